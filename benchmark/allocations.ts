@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 
 import { childEnvironment } from '../src/program/compile-cache.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
-import { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import type { AllocatedBytes } from './allocation-probe.ts';
 import { Started } from './server-process.ts';
 import { groups, isSettled } from './suite/store-cluster.ts';
@@ -99,7 +99,7 @@ function report(name: string, { background = 0, ...allocated }: AllocatedBytes):
 
 const started = new Started();
 try {
-  const cluster = await ThrowawayCluster.create({ nodes: 3, settings: { groups } });
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings: { groups } });
   await started.start(() => Promise.resolve({ stop: () => cluster.remove() }));
   const [coordinator] = cluster.ids.map((id, at) => {
     const probe = at === 0 ? ['--import', join(import.meta.dirname, 'allocation-probe.ts')] : [];

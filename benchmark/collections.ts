@@ -18,7 +18,7 @@ import { parseArgs } from 'node:util';
 
 import type { Redis } from 'ioredis';
 
-import type { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { decodeKeyHash, encodeNameKey } from '../src/core/btree/tree-keys.ts';
 import type { CollectionResults } from './collection-results.ts';
 import { Started } from './server-process.ts';
@@ -171,10 +171,10 @@ async function compare(clients: readonly Redis[], load: Load): Promise<Collectio
 }
 
 /** Restarts the cluster, and returns the mean resident memory per node. */
-async function residentBytes(cluster: ThrowawayCluster): Promise<number> {
+async function residentBytes(cluster: TemporaryCluster): Promise<number> {
   for (const id of cluster.ids) await cluster.stop(id);
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   const bytes = residentBytesOf(clusterPids(cluster.local.dataRoot)) ?? Number.NaN;
   return bytes / cluster.ids.length;
 }

@@ -214,9 +214,9 @@ try {
   say('n3 has an empty disk, and is level', await timed(() => isInSync('n3')));
 
   await joinHere(cluster.local, 'n4', {});
-  await cluster.lookAgain();
+  await cluster.reloadMembers();
   await cluster.start('n4');
-  await cluster.connected();
+  await cluster.waitForPeers();
   const member = new ClusterAdminClient(
     cluster.nodes.map(({ address }) => address),
     cluster.local.file,

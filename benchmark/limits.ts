@@ -11,7 +11,7 @@
 import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 
-import { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { marker, sendAndRead, sendUnread, type Outcome } from './limits/clients.ts';
 import { filling, loadsOf, type Load } from './limits/loads.ts';
 import { ProbedNode } from './many-keys/probed-node.ts';
@@ -61,7 +61,7 @@ async function measure(node: ProbedNode, load: Load): Promise<readonly string[]>
 }
 
 // The long timeout keeps a busy machine from causing failures.
-const cluster = await ThrowawayCluster.create({
+const cluster = await TemporaryCluster.create({
   nodes: 1,
   settings: { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never', timing: { requestTimeoutMs: 60_000 } },
 });

@@ -12,7 +12,7 @@ import { clusterSchema } from '../../src/frontends/http/openapi/response-schemas
 import type { ClusterNode } from '../../src/config/cluster-node.ts';
 import { defaultQuorumFor } from '../../src/config/cluster-settings.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { textOf, type RunningServer } from '../server-process.ts';
 import { clusterPids } from './process-stats.ts';
@@ -23,7 +23,7 @@ const settledWithinMs = 60_000;
 
 export interface RunningStore extends RunningServer {
   /** The cluster, whose nodes a benchmark may stop and restart. */
-  readonly cluster: ThrowawayCluster;
+  readonly cluster: TemporaryCluster;
 }
 
 /** Starts a cluster of `nodes` nodes, and waits until it has settled. With three or more nodes, N = 3 and R = W = 2. */
@@ -41,7 +41,7 @@ export async function startVersion(
   program: string,
   { nodes, settings }: { readonly nodes: number; readonly settings?: object },
 ): Promise<RunningStore> {
-  const cluster = await ThrowawayCluster.create({
+  const cluster = await TemporaryCluster.create({
     nodes,
     settings: { ...defaultQuorumFor(nodes), ...settings },
   });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { exportKeys } from './export-keys.ts';
-import { lineOf } from './json-line.ts';
+import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { RetryingClient } from './retrying-client.ts';
 
@@ -28,10 +28,10 @@ test('an unreadable key is reported and the export continues, but a node that is
       prefix: '',
       from: undefined,
       onRefused: (key, reason) => void refused.push(`${Buffer.from(key).toString()}: ${reason}`),
-      write: async (part) => void lines.push(await Promise.resolve(lineOf(part))),
+      write: async (part) => void lines.push(await Promise.resolve(formatLine(part))),
     });
-  const { keys, next, wereMoving } = await exportAll();
-  assert.deepEqual([keys, next, lines.length, wereMoving], [2, undefined, 2, false]);
+  const { keys, next, wasMigrating } = await exportAll();
+  assert.deepEqual([keys, next, lines.length, wasMigrating], [2, undefined, 2, false]);
   assert.match(refused.join(), /^rotten: .*damaged/);
 
   node.readyNow = { ready: false, read: false, write: false, message: 'no peers' };
@@ -46,7 +46,7 @@ test('an export during a migration into key groups warns that keys may be missin
   using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const write = (): Promise<void> => Promise.resolve();
   const onRefused = (): void => undefined;
-  const { keys, wereMoving } = await exportKeys({
+  const { keys, wasMigrating } = await exportKeys({
     client,
     task: new LongTask(),
     prefix: '',
@@ -54,5 +54,5 @@ test('an export during a migration into key groups warns that keys may be missin
     onRefused,
     write,
   });
-  assert.deepEqual([keys, wereMoving], [1, true]);
+  assert.deepEqual([keys, wasMigrating], [1, true]);
 });

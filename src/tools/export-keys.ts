@@ -17,13 +17,13 @@ import {
   parseReply,
 } from '../program/api-client/reply-fields.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachAtOnce, KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
-import { UnexpiredParts, type ExportedPart } from './unexpired-parts.ts';
+import { forEachConcurrently, KeyRefused, type HttpReply, type RetryingClient } from './retrying-client.ts';
+import { ExpiredFieldFilter, type ExportedPart } from './expired-field-filter.ts';
 import type { KeyVersion } from './version-writer.ts';
 
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
 const accept = [...kindByContentType.keys(), '*/*'].join(', ');
-const unnamedType = 'application/octet-stream';
+const defaultContentType = 'application/octet-stream';
 const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
 /** The cursor of the first page. */
 export const firstCursor = '0'.repeat(16);
@@ -48,7 +48,7 @@ export interface ExportResult {
    * Whether keys were migrating into key groups (sets of keys stored together in one record) during the export. If so, some keys may be
    * missing.
    */
-  readonly wereMoving: boolean;
+  readonly wasMigrating: boolean;
   /** The cursor to resume from; undefined if the export is complete. Some keys of that page may already have been written. */
   readonly next: string | undefined;
   readonly failure?: CommandFailure;
@@ -58,13 +58,13 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
   const { client, task, prefix, onRefused, write } = options;
   let keys = 0;
   let isPartial = false;
-  let wereMoving = await areKeysMoving(client);
+  let wasMigrating = await isMigratingKeys(client);
   let next = options.from ?? firstCursor;
   for (;;) {
     try {
-      const page = await keysFrom(client, prefix, next);
+      const page = await fetchKeysPage(client, prefix, next);
       isPartial ||= page.partial === true;
-      await forEachAtOnce(page.keys, async (fields) => {
+      await forEachConcurrently(page.keys, async (fields) => {
         const key = parseKeyFields(fields);
         try {
           if (await writeKey(client, key, write)) keys++;
@@ -74,41 +74,41 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
         }
       });
       if (page.cursor === null) {
-        wereMoving ||= await areKeysMoving(client);
-        return { keys, isPartial, wereMoving, next: undefined };
+        wasMigrating ||= await isMigratingKeys(client);
+        return { keys, isPartial, wasMigrating, next: undefined };
       }
       next = page.cursor;
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      return { keys, isPartial, wereMoving, next, failure: error };
+      return { keys, isPartial, wasMigrating, next, failure: error };
     }
     task.progress(Number.parseInt(next.slice(0, 8), 16) / 2 ** 32, () => `${keys} keys`);
-    if (task.isInterrupted) return { keys, isPartial, wereMoving, next };
+    if (task.isInterrupted) return { keys, isPartial, wasMigrating, next };
   }
 }
 
-async function areKeysMoving(client: RetryingClient): Promise<boolean> {
+async function isMigratingKeys(client: RetryingClient): Promise<boolean> {
   const { status, body } = await client.send({ method: 'GET', path: '/cluster' });
   // A user with permission to read keys may lack permission to read the cluster settings.
   const page = status === 200 ? parseReply(body, clusterSettingsSchema) : undefined;
   return page !== undefined && page.groups_taking_in.length > 0;
 }
 
-export interface NamesPage {
+export interface KeyNamesPage {
   readonly names: readonly Uint8Array[];
   /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
 }
 
 /** Fetches one page of key names, starting at `cursor`. */
-export async function namesFrom(client: RetryingClient, cursor: string): Promise<NamesPage> {
-  const page = await keysFrom(client, '', cursor);
+export async function fetchKeyNames(client: RetryingClient, cursor: string): Promise<KeyNamesPage> {
+  const page = await fetchKeysPage(client, '', cursor);
   return { names: page.keys.map((fields) => parseKeyFields(fields)), next: page.cursor };
 }
 
 type Page = z.infer<typeof keysSchema>;
 
-async function keysFrom(client: RetryingClient, prefix: string, cursor: string): Promise<Page> {
+async function fetchKeysPage(client: RetryingClient, prefix: string, cursor: string): Promise<Page> {
   const path = `/keys?cursor=${cursor}&prefix=${encodeURIComponent(prefix)}`;
   const reply = await client.send({ method: 'GET', path });
   if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
@@ -118,7 +118,7 @@ async function keysFrom(client: RetryingClient, prefix: string, cursor: string):
 }
 
 /** Maximum attempts to read a large collection. If it changes during every attempt, it is skipped. */
-const triesMax = 5;
+const attemptsMax = 5;
 
 /**
  * Exports a key as one line, or a large collection as several. Returns false if the key no longer exists. If a collection changes between
@@ -129,9 +129,9 @@ async function writeKey(
   key: Uint8Array,
   write: ExportOptions['write'],
 ): Promise<boolean> {
-  for (let tries = 0; tries < triesMax; tries++) {
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
     let tag: string | undefined;
-    const parts = new UnexpiredParts();
+    const parts = new ExpiredFieldFilter();
     for (let first = 0; ;) {
       const read = await readPart(client, key, { first, tag });
       if (read.status === 404 && first === 0) return false;
@@ -141,7 +141,8 @@ async function writeKey(
         throw new KeyRefused(formatErrorReply(read.status, read.body));
       const [, last, size] = itemsRange.exec(read.headers['content-range'] ?? '') ?? [];
       const isLast = last === undefined || Number(last) + 1 === Number(size);
-      for (const part of parts.take({ ...partOf(key, read), first, isLast }, timeOf(read))) await write(part);
+      for (const part of parts.push({ ...toKeyVersion(key, read), first, isLast }, currentTimeMs(read)))
+        await write(part);
       if (isLast) return parts.hasContent;
       first = Number(last) + 1;
       tag = read.headers.etag;
@@ -154,7 +155,7 @@ async function writeKey(
  * The current time, for deciding which hash fields have expired. It is capped by the node's `Date` header, which has whole seconds, so that
  * a fast clock on this machine cannot remove live fields.
  */
-function timeOf({ headers }: Answer): number {
+function currentTimeMs({ headers }: HttpReply): number {
   const nodeMs = Date.parse(headers.date ?? '');
   return Number.isNaN(nodeMs) ? Date.now() : Math.min(Date.now(), nodeMs + 1_000);
 }
@@ -164,22 +165,25 @@ async function readPart(
   client: RetryingClient,
   key: Uint8Array,
   { first, tag }: { readonly first: number; readonly tag: string | undefined },
-): Promise<Answer> {
+): Promise<HttpReply> {
   const headers = { range: `items=${first}-`, ...(tag === undefined ? {} : { 'if-match': tag }) };
-  const read = (type: string): Promise<Answer> =>
+  const read = (type: string): Promise<HttpReply> =>
     client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
-  const shown = await read(accept);
+  const reply = await read(accept);
   // Status 300 means that the key has siblings. They are exported as one line, with the metadata that replicas need to merge them.
-  return shown.status === 300 ? await read(siblingsContentType) : shown;
+  return reply.status === 300 ? await read(siblingsContentType) : reply;
 }
 
-function partOf(key: Uint8Array, { headers, body }: Answer): KeyVersion & { readonly value: Uint8Array } {
-  const contentType = headers['content-type'] ?? unnamedType;
+function toKeyVersion(
+  key: Uint8Array,
+  { headers, body }: HttpReply,
+): KeyVersion & { readonly value: Uint8Array } {
+  const contentType = headers['content-type'] ?? defaultContentType;
   const [version] = parseEntityTags(headers.etag ?? '') ?? [];
   return {
     key,
     value: body,
-    contentType: contentType === unnamedType ? '' : contentType,
+    contentType: contentType === defaultContentType ? '' : contentType,
     expiresAtMs: Number(headers['x-expires-at'] ?? 0),
     ...(version === undefined ? {} : { version: formatDot(version) }),
   };

@@ -8,29 +8,29 @@ import { encodeSiblings, siblingsContentType } from '../core/siblings/sibling-co
 import { encodeCollection } from '../frontends/values/collection-codec.ts';
 import { List } from '../frontends/values/collections/list.ts';
 import { exportKeys } from './export-keys.ts';
-import type { ExportedPart } from './unexpired-parts.ts';
-import { entriesOfLines, importKeys, type ImportEntry, type ImportResult } from './import-keys.ts';
-import { lineOf } from './json-line.ts';
+import type { ExportedPart } from './expired-field-filter.ts';
+import { toImportEntries, importKeys, type ImportEntry, type ImportResult } from './import-keys.ts';
+import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { RetryingClient } from './retrying-client.ts';
-import { countsText } from './version-writer.ts';
-import { writtenLines } from './written-lines.ts';
+import { formatCounts } from './version-writer.ts';
+import { readLines } from './line-reader.ts';
 
 const faults: string[] = [];
 
 async function importText(
   { port }: Harness,
   text: string,
-  { from = 1, overwrites = false, task = new LongTask() } = {},
+  { from = 1, overwrites: overwrite = false, task = new LongTask() } = {},
 ): Promise<ImportResult> {
   using client = new RetryingClient({ host: '127.0.0.1', port });
   const source = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(Buffer.from(text));
   };
   faults.length = 0;
-  const onFault = (name: string, reason: string): void => void faults.push(`${name}: ${reason}`);
-  const entries = entriesOfLines(writtenLines(source(), 10_000));
-  return await importKeys({ client, task, from, overwrites, entries, share: () => 0, onFault });
+  const onError = (name: string, reason: string): void => void faults.push(`${name}: ${reason}`);
+  const entries = toImportEntries(readLines(source(), 10_000));
+  return await importKeys({ client, task, from, overwrite, entries, progress: () => 0, onError });
 }
 
 async function valueOf({ request }: Harness, key: string): Promise<string> {
@@ -61,7 +61,7 @@ test('newer values and deletes are kept without --overwrite', async (t) => {
   const text = ['a', 'b'].map((key) => `{"key":"${key}","value":"old","version":"5-0-n9.x"}\n`).join('');
   const { counts } = await importText(harness, text);
   assert.deepEqual(counts, { written: 0, newer: 1, deleted: 1, expired: 0, refused: 0 });
-  assert.match(countsText(counts), /^1 key was not restored because of a later delete.*--overwrite/m);
+  assert.match(formatCounts(counts), /^1 key was not restored because of a later delete.*--overwrite/m);
   assert.equal(await valueOf(harness, 'a'), 'newer');
   assert.equal((await importText(harness, text, { overwrites: true })).counts.written, 2);
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['old', 'old']);
@@ -110,15 +110,15 @@ test('all elements of a collection are imported except oversized ones, in one pa
   for (const parts of [[partOf(0, items)], items.map((item, index) => partOf(index, [item]))]) {
     faults.length = 0;
     const entries = Readable.from(parts) as AsyncIterable<ImportEntry>;
-    const onFault = (name: string, reason: string): void => void faults.push(`${name}: ${reason}`);
+    const onError = (name: string, reason: string): void => void faults.push(`${name}: ${reason}`);
     const options = {
       client,
       task: new LongTask(),
       from: 1,
-      overwrites: true,
+      overwrite: true,
       entries,
-      share: () => 0,
-      onFault,
+      progress: () => 0,
+      onError,
     };
     assert.equal((await importKeys(options)).counts.refused, 1);
     assert.equal(faults.length, 1);
@@ -158,7 +158,7 @@ test('siblings come back as they were exported, unless the key has been merged o
   const lines: string[] = [];
   using client = new RetryingClient({ host: '127.0.0.1', port: source.port });
   const write = async (part: ExportedPart): Promise<void> =>
-    void lines.push(await Promise.resolve(lineOf(part)));
+    void lines.push(await Promise.resolve(formatLine(part)));
   await exportKeys({
     client,
     task: new LongTask(),

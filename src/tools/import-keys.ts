@@ -4,29 +4,29 @@ import { StoreError } from '../core/errors.ts';
 import { murmurHash } from '../core/ring/token.ts';
 import { kindByContentType } from '../frontends/values/collection-codec.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { keyOfLine } from './json-line.ts';
-import { LastNumbers } from './last-numbers.ts';
+import { parseLine } from './json-line.ts';
+import { BoundedNumberSet } from './bounded-number-set.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachAtOnce, KeyRefused, type RetryingClient } from './retrying-client.ts';
+import { forEachConcurrently, KeyRefused, type RetryingClient } from './retrying-client.ts';
 import {
-  changedMeanwhile,
+  concurrentModificationMessage,
   checkRefusals,
-  ElementsMissing,
-  noneWritten,
-  sumOf,
+  ElementsSkipped,
+  zeroCounts,
+  totalCount,
   writeVersion,
   type KeyVersion,
-  type Written,
+  type ImportOutcome,
 } from './version-writer.ts';
-import type { WrittenLine } from './written-lines.ts';
+import type { InputLine } from './line-reader.ts';
 
 const batchEntriesMax = 1_000;
 const batchBytesMax = 16 * 1024 * 1024;
 /**
- * Maximum number of collections in `#begun`. This is enough: in an export, only keys from the same page of the key listing appear between
+ * Maximum number of collections in `#openCollections`. This is enough: in an export, only keys from the same page of the key listing appear between
  * the parts of a collection, and a page has at most 1,000 keys.
  */
-const begunMax = 10_000;
+const openCollectionsMax = 10_000;
 
 /** A key, a part of a large collection, or a command. */
 export interface ImportEntry {
@@ -36,11 +36,11 @@ export interface ImportEntry {
   /** The name of the entry in messages, such as `Line 7`. */
   readonly name: () => string;
   /** Parses the entry. Throws `StoreError` if it is invalid or unsupported. */
-  readonly read: () => KeyVersion | Call;
+  readonly read: () => KeyVersion | ExecutableEntry;
 }
 
 /** An entry that is executed instead of being written as a value, such as a Redis command. */
-export interface Call {
+export interface ExecutableEntry {
   /** Entries with the same key run in order. An entry without a key never runs concurrently with another entry. */
   readonly key: Uint8Array | undefined;
   /** Executes the entry. Throws `KeyRefused` if the cluster rejects it. */
@@ -54,21 +54,21 @@ export interface ImportOptions {
   /** The number of the first entry to import. */
   readonly from: number;
   /** Whether to continue no matter how many entries are rejected. */
-  readonly skips?: boolean;
+  readonly skipErrors?: boolean;
   /**
    * Whether the entries come from another database, such as Redis. If so, unsupported entries are expected. Only entries that the cluster
    * rejects then count towards the limit at which the import is aborted.
    */
-  readonly areForeign?: boolean;
+  readonly isRedisFormat?: boolean;
   /** Whether imported values overwrite newer values in the cluster. */
-  readonly overwrites: boolean;
+  readonly overwrite: boolean;
   /** Returns the fraction of the file that has been read, from 0 to 1. */
-  readonly share: () => number;
-  readonly onFault: (name: string, reason: string) => void;
+  readonly progress: () => number;
+  readonly onError: (name: string, reason: string) => void;
 }
 
 export interface ImportResult {
-  readonly counts: Readonly<Record<Written | 'refused', number>>;
+  readonly counts: Readonly<Record<ImportOutcome | 'refused', number>>;
   /** The number of the entry to resume from; undefined if the import is complete. */
   readonly next: number | undefined;
   readonly failure?: CommandFailure;
@@ -77,13 +77,13 @@ export interface ImportResult {
 export async function importKeys(options: ImportOptions): Promise<ImportResult> {
   const run = new ImportRun(options);
   const failures: CommandFailure[] = [];
-  const note = (error: unknown): void => {
+  const recordFailure = (error: unknown): void => {
     if (!(error instanceof CommandFailure)) throw error;
     failures.push(error);
   };
-  await addEntries(run, options).catch(note);
+  await addEntries(run, options).catch(recordFailure);
   // If reading the input failed, the entries read so far are still written.
-  await run.flush().catch(note);
+  await run.flush().catch(recordFailure);
   const [failure] = failures;
   if (failure !== undefined) return { counts: run.counts, next: run.next, failure };
   return { counts: run.counts, next: options.task.isInterrupted ? run.next : undefined };
@@ -98,32 +98,32 @@ async function addEntries(run: ImportRun, { entries, from, task }: ImportOptions
 }
 
 /** Converts JSON lines in the export format to import entries. */
-export async function* entriesOfLines(lines: AsyncIterable<WrittenLine>): AsyncGenerator<ImportEntry> {
+export async function* toImportEntries(lines: AsyncIterable<InputLine>): AsyncGenerator<ImportEntry> {
   for await (const { number, bytes } of lines) {
-    yield { number, bytes: bytes.length, name: () => `Line ${number}`, read: () => keyOfLine(bytes) };
+    yield { number, bytes: bytes.length, name: () => `Line ${number}`, read: () => parseLine(bytes) };
   }
 }
 
-interface ReadEntry extends Pick<ImportEntry, 'number' | 'name'> {
+interface ParsedEntry extends Pick<ImportEntry, 'number' | 'name'> {
   /** The write, or the reason why the entry can't be written. */
-  readonly write: KeyVersion | Call | StoreError;
+  readonly write: KeyVersion | ExecutableEntry | StoreError;
 }
 
 class ImportRun {
-  readonly counts: Record<Written | 'refused', number> = { ...noneWritten, refused: 0 };
+  readonly counts: Record<ImportOutcome | 'refused', number> = { ...zeroCounts, refused: 0 };
   /** The number of the entry to resume from. All earlier entries have been processed. */
   next: number;
   readonly #options: ImportOptions;
-  #batch: ReadEntry[] = [];
+  #batch: ParsedEntry[] = [];
   #batchBytes = 0;
   /** The number of rejected entries that count towards the limit at which the import is aborted. */
-  #unexpected = 0;
-  #keysOfBatch = new Set<number>();
+  #unexpectedErrors = 0;
+  #batchKeyHashes = new Set<number>();
   /** Key hashes of the collections that may still be incomplete. The first part of each has been written. */
-  readonly #begun = new LastNumbers(begunMax);
+  readonly #openCollections = new BoundedNumberSet(openCollectionsMax);
 
   /** For each collection, by key hash, the number of elements that were skipped as too large. */
-  readonly #missing = new Map<number, number>();
+  readonly #skippedElements = new Map<number, number>();
 
   constructor(options: ImportOptions) {
     this.#options = options;
@@ -134,35 +134,35 @@ class ImportRun {
     const { number, bytes, name } = entry;
     const write = this.#read(entry);
     // Entries for the same key must be written in order, so they go into separate batches.
-    const key = write instanceof StoreError ? undefined : write.key && numberOf(write.key);
-    const isAlone = !(write instanceof StoreError) && key === undefined;
+    const key = write instanceof StoreError ? undefined : write.key && hashKey(write.key);
+    const isBarrier = !(write instanceof StoreError) && key === undefined;
     const isFull = this.#batch.length >= batchEntriesMax || this.#batchBytes + bytes > batchBytesMax;
-    if (isAlone || isFull || (key !== undefined && this.#keysOfBatch.has(key))) await this.flush();
+    if (isBarrier || isFull || (key !== undefined && this.#batchKeyHashes.has(key))) await this.flush();
     this.#batch.push({ number, name, write });
     this.#batchBytes += bytes;
-    if (key !== undefined) this.#keysOfBatch.add(key);
-    if (isAlone) await this.flush();
+    if (key !== undefined) this.#batchKeyHashes.add(key);
+    if (isBarrier) await this.flush();
   }
 
   async flush(): Promise<void> {
     const batch = this.#batch;
-    [this.#batch, this.#batchBytes, this.#keysOfBatch] = [[], 0, new Set()];
+    [this.#batch, this.#batchBytes, this.#batchKeyHashes] = [[], 0, new Set()];
     const done = new Set<number>();
-    const wrong = batch.filter(({ write }) => write instanceof StoreError);
-    const { skips, areForeign, onFault } = this.#options;
-    const refuse = ({ number, name, write }: ReadEntry, error: Error, others: number): void => {
+    const invalid = batch.filter(({ write }) => write instanceof StoreError);
+    const { skipErrors, isRedisFormat, onError } = this.#options;
+    const refuse = ({ number, name, write }: ParsedEntry, error: Error, others: number): void => {
       done.add(number);
       this.counts.refused++;
-      onFault(name(), error.message);
-      if (skips === true || (areForeign === true && write instanceof StoreError)) return;
-      const { refused: _, ...taken } = this.counts;
-      checkRefusals('entries cannot be imported', ++this.#unexpected, sumOf(taken) + others);
+      onError(name(), error.message);
+      if (skipErrors === true || (isRedisFormat === true && write instanceof StoreError)) return;
+      const { refused: _, ...accepted } = this.counts;
+      checkRefusals('entries cannot be imported', ++this.#unexpectedErrors, totalCount(accepted) + others);
     };
     try {
-      for (const entry of wrong) {
-        if (entry.write instanceof StoreError) refuse(entry, entry.write, batch.length - wrong.length);
+      for (const entry of invalid) {
+        if (entry.write instanceof StoreError) refuse(entry, entry.write, batch.length - invalid.length);
       }
-      await forEachAtOnce(batch, async (entry) => {
+      await forEachConcurrently(batch, async (entry) => {
         const { number, write } = entry;
         if (write instanceof StoreError) return;
         try {
@@ -175,59 +175,62 @@ class ImportRun {
       });
     } finally {
       const last = batch.at(-1);
-      const open = batch.find(({ number }) => !done.has(number));
-      if (last !== undefined) this.next = open?.number ?? last.number + 1;
+      const firstUnfinished = batch.find(({ number }) => !done.has(number));
+      if (last !== undefined) this.next = firstUnfinished?.number ?? last.number + 1;
     }
-    const { task, share } = this.#options;
-    task.progress(share(), () => `${this.counts.written} written, ${this.counts.newer} newer in the cluster`);
+    const { task, progress } = this.#options;
+    task.progress(
+      progress(),
+      () => `${this.counts.written} written, ${this.counts.newer} newer in the cluster`,
+    );
   }
 
-  async #write(write: KeyVersion | Call): Promise<void> {
+  async #write(write: KeyVersion | ExecutableEntry): Promise<void> {
     if ('run' in write) {
       await write.run();
       this.counts.written++;
       return;
     }
     const { first = 0, key } = write;
-    const name = numberOf(key);
-    const written = await this.#writeVersion(write, name);
+    const keyHash = hashKey(key);
+    const outcome = await this.#writeVersion(write, keyHash);
     if (first > 0) {
-      if (written !== 'newer' || !this.#begun.has(name)) return;
+      if (outcome !== 'newer' || !this.#openCollections.has(keyHash)) return;
       // The cluster has a newer version, so it will also reject the remaining parts. Report the conflict only once.
-      this.#begun.delete(name);
-      throw new KeyRefused(changedMeanwhile);
+      this.#openCollections.delete(keyHash);
+      throw new KeyRefused(concurrentModificationMessage);
     }
-    this.counts[written]++;
-    if (written === 'written' && isCollection(write)) this.#begun.add(name);
-    else this.#begun.delete(name);
+    this.counts[outcome]++;
+    if (outcome === 'written' && isCollection(write)) this.#openCollections.add(keyHash);
+    else this.#openCollections.delete(keyHash);
   }
 
   /**
    * Writes a value or a part of a collection. A part's start index is reduced by the number of earlier elements that were skipped as too
    * large.
    */
-  async #writeVersion(write: KeyVersion, name: number): Promise<Written> {
+  async #writeVersion(write: KeyVersion, keyHash: number): Promise<ImportOutcome> {
     const { first = 0 } = write;
-    if (first === 0) this.#missing.delete(name);
-    const missing = this.#missing.get(name) ?? 0;
+    if (first === 0) this.#skippedElements.delete(keyHash);
+    const skipped = this.#skippedElements.get(keyHash) ?? 0;
     try {
       return await writeVersion(
         this.#options.client,
-        missing === 0 ? write : { ...write, first: first - missing },
+        skipped === 0 ? write : { ...write, first: first - skipped },
       );
     } catch (error) {
-      if (error instanceof ElementsMissing) {
-        this.#missing.set(name, missing + error.count);
-        this.#begun.add(name);
+      if (error instanceof ElementsSkipped) {
+        this.#skippedElements.set(keyHash, skipped + error.count);
+        this.#openCollections.add(keyHash);
       }
       throw error;
     }
   }
 
-  #read({ read }: ImportEntry): ReadEntry['write'] {
+  #read({ read }: ImportEntry): ParsedEntry['write'] {
     try {
       const write = read();
-      return this.#options.overwrites && !('run' in write) ? { ...write, version: undefined } : write;
+      return this.#options.overwrite && !('run' in write) ? { ...write, version: undefined } : write;
     } catch (error) {
       if (error instanceof StoreError) return error;
       throw error;
@@ -240,7 +243,7 @@ function isCollection({ contentType = '' }: KeyVersion): boolean {
 }
 
 /** A 53-bit hash of a key; collisions are very rare. */
-function numberOf(key: Uint8Array): number {
+function hashKey(key: Uint8Array): number {
   const { high, low } = murmurHash(key);
   return high * 0x20_0000 + (low >>> 11);
 }

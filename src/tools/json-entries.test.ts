@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { jsonEntries } from './json-entries.ts';
-import { writtenLines } from './written-lines.ts';
+import { splitJsonEntries } from './json-entries.ts';
+import { readLines } from './line-reader.ts';
 
 async function entriesOf(text: string): Promise<readonly (readonly [number, unknown])[]> {
   const source = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(Buffer.from(text));
   };
   const entries: (readonly [number, unknown])[] = [];
-  for await (const { number, bytes } of jsonEntries(writtenLines(source(), 1_000), 1_000)) {
+  for await (const { number, bytes } of splitJsonEntries(readLines(source(), 1_000), 1_000)) {
     const isJson = /^[[{]/.test(bytes.toString().trim());
     entries.push([number, isJson ? JSON.parse(bytes.toString()) : bytes.toString()]);
   }

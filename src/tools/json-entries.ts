@@ -4,12 +4,12 @@
  */
 
 import { CommandFailure } from '../program/command-failure.ts';
-import type { WrittenLine } from './written-lines.ts';
+import type { InputLine } from './line-reader.ts';
 
 const space = /^\s*/;
-const onlyBracket = /^\s*[[\]],?\s*$/;
+const loneBracket = /^\s*[[\]],?\s*$/;
 const openObject = /^\s*\{\s*$/;
-const lastComma = /,\s*$/;
+const trailingComma = /,\s*$/;
 const firstBracket = /^\s*\[\s*(?=\{)/;
 const lastBracket = /(?<=\})\s*\]\s*$/;
 /**
@@ -27,10 +27,10 @@ interface OpenEntry {
 }
 
 /** Yields each object with the number of its first line. Throws `CommandFailure` if a multi-line object exceeds `entryBytesMax`. */
-export async function* jsonEntries(
-  lines: AsyncIterable<WrittenLine>,
+export async function* splitJsonEntries(
+  lines: AsyncIterable<InputLine>,
   entryBytesMax: number,
-): AsyncGenerator<WrittenLine> {
+): AsyncGenerator<InputLine> {
   let open: OpenEntry | undefined;
   for await (const { number, bytes } of lines) {
     const text = bytes.length > bracketBytesMax ? '' : bytes.toString('latin1');
@@ -43,12 +43,12 @@ export async function* jsonEntries(
         );
       }
       // Formatters indent an object's closing brace to match its opening brace.
-      if (text.replace(lastComma, '').trimEnd() !== open.end) continue;
+      if (text.replace(trailingComma, '').trimEnd() !== open.end) continue;
       yield { number: open.number, bytes: withoutComma(Buffer.concat(open.parts)) };
       open = undefined;
     } else if (openObject.test(text)) {
       open = { number, end: `${space.exec(text)?.[0] ?? ''}}`, parts: [bytes, lineFeed], length: 0 };
-    } else if (!onlyBracket.test(text)) {
+    } else if (!loneBracket.test(text)) {
       yield { number, bytes: withoutBracket(withoutComma(bytes)) };
     }
   }
@@ -59,7 +59,7 @@ const lineFeed = Buffer.from('\n');
 
 function withoutComma(bytes: Buffer): Buffer {
   const end = bytes.subarray(-bracketBytesMax).toString('latin1');
-  const comma = lastComma.exec(end);
+  const comma = trailingComma.exec(end);
   return comma === null ? bytes : bytes.subarray(0, bytes.length - comma[0].length);
 }
 

@@ -10,12 +10,12 @@ import { SortedSet } from '../frontends/values/collections/sorted-set.ts';
 import { streams } from '../../test/support/values/random-streams.ts';
 import type { Collection } from '../frontends/values/collection-codec.ts';
 import { encodeValue } from '../frontends/values/redis-value.ts';
-import { keyOfLine, lineOf } from './json-line.ts';
+import { parseLine, formatLine } from './json-line.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
 test('each kind of value has its fields', () => {
-  const table: readonly (readonly [Parameters<typeof lineOf>[0], string])[] = [
+  const table: readonly (readonly [Parameters<typeof formatLine>[0], string])[] = [
     [{ key: bytes('a'), value: bytes('é"\n') }, '{"key":"a","value":"é\\"\\n"}'],
     [{ key: Buffer.from([255]), value: Buffer.from([254]) }, '{"key_base64":"/w==","value_base64":"/g=="}'],
     // Six times as long as text.
@@ -29,7 +29,7 @@ test('each kind of value has its fields', () => {
       '{"key":"a","sorted_set":[["b","inf"]]}',
     ],
   ];
-  for (const [key, line] of table) assert.equal(lineOf(key), `${line}\n`);
+  for (const [key, line] of table) assert.equal(formatLine(key), `${line}\n`);
 });
 
 const name = fc.oneof(
@@ -63,7 +63,7 @@ test('whatever is exported is imported as the same value of the same type', () =
   );
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1 }), values, (key, { value, contentType }) => {
-      const read = keyOfLine(Buffer.from(lineOf({ key, value, contentType }).trimEnd()));
+      const read = parseLine(Buffer.from(formatLine({ key, value, contentType }).trimEnd()));
       assert.deepEqual(Buffer.from(read.key), Buffer.from(key));
       assert.deepEqual(Buffer.from(read.value ?? []), Buffer.from(value));
       assert.equal(read.contentType, contentType);
@@ -96,11 +96,11 @@ test('an invalid line is refused with the reason', () => {
     ['{"key":"a","sorted_set":[["b","much"]]}', /^sorted_set is empty, or not/],
     ['{"key":"a","stream":{"entries":[["1",["a"]]]}}', /^stream is empty, or not/],
   ];
-  for (const [line, message] of table) assert.throws(() => keyOfLine(Buffer.from(line)), { message }, line);
-  assert.throws(() => keyOfLine(Buffer.from('{"key":"ä"}', 'latin1')), { message: /^invalid UTF-8/ });
+  for (const [line, message] of table) assert.throws(() => parseLine(Buffer.from(line)), { message }, line);
+  assert.throws(() => parseLine(Buffer.from('{"key":"ä"}', 'latin1')), { message: /^invalid UTF-8/ });
   const expiring = (text: string): unknown =>
-    keyOfLine(bytes(`{"key":"a","value":"x","expires_at_ms":${text}}`)).expiresAtMs;
+    parseLine(bytes(`{"key":"a","value":"x","expires_at_ms":${text}}`)).expiresAtMs;
   assert.deepEqual([expiring('"5"'), expiring('9e15'), expiring('null')], [5, 2 ** 48 - 1, 0]);
-  assert.equal(keyOfLine(bytes('{"key":"a","value":"x","version":"1-0-n1.x\\n"}')).version, '1-0-n1.x');
-  assert.deepEqual(Buffer.from(keyOfLine(Buffer.from('{"KEY":"a","Value":"x"}')).key).toString(), 'a');
+  assert.equal(parseLine(bytes('{"key":"a","value":"x","version":"1-0-n1.x\\n"}')).version, '1-0-n1.x');
+  assert.deepEqual(Buffer.from(parseLine(Buffer.from('{"KEY":"a","Value":"x"}')).key).toString(), 'a');
 });

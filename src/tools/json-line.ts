@@ -27,7 +27,7 @@ import type { Element } from '../frontends/values/collections/collection.ts';
 import type { Hash } from '../frontends/values/collections/hash.ts';
 import { withRecordExpiry } from '../frontends/values/field-expiry.ts';
 import { expiriesToJson, collectionToJson } from '../frontends/values/json-value.ts';
-import { binaryOf, streamOfJson } from './stream-json.ts';
+import { decodeBinaryText, parseStreamJson } from './stream-json.ts';
 import type { KeyVersion } from './version-writer.ts';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -39,18 +39,18 @@ const fieldNames = [
   ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version', 'first'],
 ];
 
-export function lineOf(key: KeyVersion & { readonly value: Uint8Array }): string {
+export function formatLine(key: KeyVersion & { readonly value: Uint8Array }): string {
   const { value, contentType = '', expiresAtMs = 0, version, first = 0 } = key;
   const collection = decodeCollection({ value, contentType });
   const hash = collection?.kind === 'hash' ? collection : undefined;
-  const keyMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
+  const keyExpiryMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
   const fields = [
     JSON.stringify(toKeyFields(key.key)).slice(1, -1),
     collection === undefined ? valueField(value) : collectionField(collection),
     ...(collection !== undefined || contentType === '' ? [] : [field('content_type', contentType)]),
-    ...(keyMs === 0 ? [] : [field('expires_at_ms', keyMs)]),
+    ...(keyExpiryMs === 0 ? [] : [field('expires_at_ms', keyExpiryMs)]),
     ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesToJson(hash)}`] : []),
-    ...(keyMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
+    ...(keyExpiryMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
     ...(version === undefined ? [] : [field('version', version)]),
     ...(first === 0 ? [] : [field('first', first)]),
   ];
@@ -58,12 +58,12 @@ export function lineOf(key: KeyVersion & { readonly value: Uint8Array }): string
 }
 
 /** Parses a line. Throws a `StoreError`, such as `BAD_REQUEST`, that says what is wrong with the line. */
-export function keyOfLine(line: Uint8Array): KeyVersion {
-  const fields = fieldsOf(line);
+export function parseLine(line: Uint8Array): KeyVersion {
+  const fields = parseFields(line);
   const text = (name: string): string | undefined => {
     const value = fields.get(name);
     if (value === undefined || typeof value === 'string') return value;
-    throw invalid(
+    throw invalidEntry(
       `${name} must be a string${name === 'value' ? '; to store JSON, encode it as a string' : ''}`,
     );
   };
@@ -75,53 +75,61 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
   const versionText = text('version');
   const [dot, ...others] = parseEntityTags(versionText ?? '') ?? [];
   if (versionText !== undefined && (dot === undefined || others.length > 0))
-    throw invalid('version must be a single version id (ETag)');
+    throw invalidEntry('version must be a single version id (ETag)');
   const version = dot && formatDot(dot);
   const first = fields.get('first') ?? 0;
   if (typeof first !== 'number' || !Number.isSafeInteger(first) || first < 0)
-    throw invalid('first must be the number of preceding elements');
+    throw invalidEntry('first must be the number of preceding elements');
   const content = {
-    ...contentOf(fields, text),
-    expiresAtMs: expiryOf(fields.get('expires_at_ms'), 'expires_at_ms'),
+    ...parseContent(fields, text),
+    expiresAtMs: parseExpiry(fields.get('expires_at_ms'), 'expires_at_ms'),
   };
-  const lastMs = expiryOf(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
-  return { key, ...(lastMs === 0 ? content : withRecordExpiry(content, lastMs)), version, first };
+  const lastFieldExpiryMs = parseExpiry(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
+  return {
+    key,
+    ...(lastFieldExpiryMs === 0 ? content : withRecordExpiry(content, lastFieldExpiryMs)),
+    version,
+    first,
+  };
 }
 
 /**
  * Parses an expiry time. Strings are accepted, because spreadsheets and databases quote large numbers. Redis allows later times than this
  * store can represent, so the result is clamped to `wallMsMax`.
  */
-function expiryOf(value: unknown, name: string): number {
+function parseExpiry(value: unknown, name: string): number {
   const number = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : (value ?? 0);
   if (typeof number === 'number' && Number.isInteger(number) && number >= 0)
     return Math.min(number, wallMsMax);
-  throw invalid(`${name} must be milliseconds since 1970`);
+  throw invalidEntry(`${name} must be milliseconds since 1970`);
 }
 
-function contentOf(
+function parseContent(
   fields: ReadonlyMap<string, unknown>,
   text: (name: string) => string | undefined,
 ): { readonly value: Uint8Array; readonly contentType: string } {
-  const given = ['value', 'value_base64', ...Object.keys(kinds)].filter((name) => fields.has(name));
-  const [name] = given;
-  if (name === undefined || given.length > 1) {
-    throw invalid(`the entry must have exactly one of value, value_base64, ${Object.keys(kinds).join(', ')}`);
+  const presentFields = ['value', 'value_base64', ...Object.keys(kinds)].filter((name) => fields.has(name));
+  const [name] = presentFields;
+  if (name === undefined || presentFields.length > 1) {
+    throw invalidEntry(
+      `the entry must have exactly one of value, value_base64, ${Object.keys(kinds).join(', ')}`,
+    );
   }
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
   if (expiries !== undefined && name !== 'hash')
-    throw invalid('field_expires_at_ms is only valid for a hash');
+    throw invalidEntry('field_expires_at_ms is only valid for a hash');
   const contentType = text('content_type') ?? '';
   // The content type must be a valid HTTP header value.
-  if (!/^[ -~]*$/.test(contentType)) throw invalid('content_type must be printable ASCII');
+  if (!/^[ -~]*$/.test(contentType)) throw invalidEntry('content_type must be printable ASCII');
   if (name === 'value_base64') return { value: decodeBase64(text(name) ?? '', name), contentType };
   if (name === 'value') {
     const value = text(name) ?? '';
     if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
-    throw invalid('value contains an unpaired surrogate; use value_base64');
+    throw invalidEntry('value contains an unpaired surrogate; use value_base64');
   }
-  const collection = collectionIn(kinds[name as keyof typeof kinds], fields.get(name));
-  if (collection === undefined) throw invalid(`${name} is empty, or not in the JSON form of the HTTP API`);
+  const collection = parseCollection(kinds[name as keyof typeof kinds], fields.get(name));
+  if (collection === undefined)
+    throw invalidEntry(`${name} is empty, or not in the JSON form of the HTTP API`);
   if (collection.kind === 'hash' && expiries !== undefined) setExpiries(collection, expiries);
   // No size limit here, because the cluster enforces its own.
   return encodeCollection(collection, Infinity);
@@ -129,19 +137,19 @@ function contentOf(
 
 function setExpiries(hash: Hash, json: unknown): void {
   if (typeof json !== 'object' || json === null || Array.isArray(json))
-    throw invalid('field_expires_at_ms must be an object');
-  for (const [shown, atMs] of Object.entries(json)) {
-    const name = binaryOf(shown);
+    throw invalidEntry('field_expires_at_ms must be an object');
+  for (const [fieldName, atMs] of Object.entries(json)) {
+    const name = decodeBinaryText(fieldName);
     if (name === undefined || !hash.has(name))
-      throw invalid(
-        `field_expires_at_ms refers to ${JSON.stringify(shown.slice(0, 64))}, which is not in the hash`,
+      throw invalidEntry(
+        `field_expires_at_ms refers to ${JSON.stringify(fieldName.slice(0, 64))}, which is not in the hash`,
       );
-    hash.expireAt(name, expiryOf(atMs, 'each value of field_expires_at_ms'));
+    hash.expireAt(name, parseExpiry(atMs, 'each value of field_expires_at_ms'));
   }
 }
 
 /** Parses a line into its fields. Field names are case-insensitive, because some programs change their case. */
-function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
+function parseFields(line: Uint8Array): ReadonlyMap<string, unknown> {
   let text: string;
   let value: unknown;
   try {
@@ -155,23 +163,23 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
     });
   }
   if (Array.isArray(value)) {
-    throw invalid(
+    throw invalidEntry(
       'expected a JSON object, not an array: put each entry on its own line, for example with jq -c ".[]"',
     );
   }
-  if (typeof value !== 'object' || value === null) throw invalid('expected a JSON object');
+  if (typeof value !== 'object' || value === null) throw invalidEntry('expected a JSON object');
   const fields = new Map<string, unknown>();
   for (const [name, content] of Object.entries(value)) {
-    const known = name.toLowerCase();
-    if (!fieldNames.includes(known)) {
-      throw invalid(
+    const lowerName = name.toLowerCase();
+    if (!fieldNames.includes(lowerName)) {
+      throw invalidEntry(
         `unknown field ${JSON.stringify(name.slice(0, 64))}; the valid fields are ${fieldNames.join(', ')}`,
       );
     }
-    if (fields.has(known)) throw invalid(`duplicate field ${known}`);
+    if (fields.has(lowerName)) throw invalidEntry(`duplicate field ${lowerName}`);
     const isHash =
-      known === 'hash' && typeof content === 'object' && content !== null && !Array.isArray(content);
-    fields.set(known, isHash ? hashInOrder(text) : content);
+      lowerName === 'hash' && typeof content === 'object' && content !== null && !Array.isArray(content);
+    fields.set(lowerName, isHash ? parseHashInOrder(text) : content);
   }
   return fields;
 }
@@ -180,12 +188,12 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
  * Returns the fields of a hash in the order in which they appear in the line. `JSON.parse` moves numeric names to the front, so every name
  * is prefixed with `~` before parsing.
  */
-function hashInOrder(json: string): ReadonlyMap<string, unknown> {
+function parseHashInOrder(json: string): ReadonlyMap<string, unknown> {
   let marked = '';
   let copied = 0;
   let textStart: number | undefined;
-  for (const { 0: found, index } of json.matchAll(quoteOrEscape)) {
-    if (found !== '"') continue;
+  for (const { 0: token, index } of json.matchAll(quoteOrEscape)) {
+    if (token !== '"') continue;
     colon.lastIndex = index + 1;
     if (textStart !== undefined && colon.test(json)) {
       marked += `${json.slice(copied, textStart)}~`;
@@ -221,40 +229,40 @@ function collectionField(collection: Collection): string {
   return `${JSON.stringify(name)}:${collectionToJson(collection)}`;
 }
 
-/** The inverse of `collectionToJson`. A hash must be the map that `hashInOrder` returns. Returns undefined for an empty or malformed collection. */
-function collectionIn(kind: CollectionKind, json: unknown): Collection | undefined {
-  if (kind === 'stream') return streamOfJson(json);
+/** The inverse of `collectionToJson`. A hash must be the map that `parseHashInOrder` returns. Returns undefined for an empty or malformed collection. */
+function parseCollection(kind: CollectionKind, json: unknown): Collection | undefined {
+  if (kind === 'stream') return parseStreamJson(json);
   if (!(kind === 'hash' ? json instanceof Map : Array.isArray(json))) return undefined;
-  const elements = Array.from(json as Iterable<unknown>, elementsIn[kind]);
-  const sound = elements.filter((element) => element !== undefined);
-  if (sound.length === 0 || sound.length < elements.length) return undefined;
-  const collection = createCollection(kind, sound);
+  const elements = Array.from(json as Iterable<unknown>, elementParsers[kind]);
+  const valid = elements.filter((element) => element !== undefined);
+  if (valid.length === 0 || valid.length < elements.length) return undefined;
+  const collection = createCollection(kind, valid);
   return kind === 'hash' && collection.size < elements.length ? undefined : collection;
 }
 
 /** For each collection type, the function that parses one element from JSON. */
-const elementsIn: Readonly<
+const elementParsers: Readonly<
   Record<Exclude<CollectionKind, 'stream'>, (json: unknown) => Element | undefined>
 > = {
   hash: (json) => {
-    const [name, value] = (json as readonly unknown[]).map(binaryOf);
+    const [name, value] = (json as readonly unknown[]).map(decodeBinaryText);
     return name === undefined || value === undefined ? undefined : [name, value];
   },
   zset: (json) => {
     const [member, score] = Array.isArray(json) && json.length === 2 ? (json as readonly unknown[]) : [];
-    const name = binaryOf(member);
+    const name = decodeBinaryText(member);
     const number = score === 'inf' ? Infinity : score === '-inf' ? -Infinity : score;
     return name === undefined || typeof number !== 'number' ? undefined : [name, number];
   },
-  set: itemIn,
-  list: itemIn,
+  set: parseItem,
+  list: parseItem,
 };
 
-function itemIn(json: unknown): Element | undefined {
-  const item = binaryOf(json);
+function parseItem(json: unknown): Element | undefined {
+  const item = decodeBinaryText(json);
   return item === undefined ? undefined : [item];
 }
 
-function invalid(message: string): StoreError {
+function invalidEntry(message: string): StoreError {
   return new StoreError('BAD_REQUEST', message);
 }

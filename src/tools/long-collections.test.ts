@@ -18,14 +18,14 @@ import { Stream } from '../frontends/values/streams/stream.ts';
 import { withPages } from '../replica/pages/tree-pages.ts';
 import { readManifest } from './backup/backup-manifest.ts';
 import { exportKeys } from './export-keys.ts';
-import { entriesOfLines, importKeys, type ImportResult } from './import-keys.ts';
-import { lineOf } from './json-line.ts';
+import { toImportEntries, importKeys, type ImportResult } from './import-keys.ts';
+import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { mergeBackup } from './backup/merge-backup.ts';
 import { RetryingClient } from './retrying-client.ts';
-import { noneWritten } from './version-writer.ts';
+import { zeroCounts } from './version-writer.ts';
 import { takeBackup } from './backup/take-backup.ts';
-import { writtenLines } from './written-lines.ts';
+import { readLines } from './line-reader.ts';
 
 /** Two parts; the list has three. */
 const size = 6_000;
@@ -96,7 +96,7 @@ async function exported({ port }: Harness): Promise<readonly string[]> {
     prefix: '',
     from: undefined,
     onRefused: (_, reason) => assert.fail(reason),
-    write: async (part) => void lines.push(await Promise.resolve(lineOf(part))),
+    write: async (part) => void lines.push(await Promise.resolve(formatLine(part))),
   });
   assert.equal(failure, undefined);
   assert.equal(keys, collections.length);
@@ -108,7 +108,7 @@ const faults: string[] = [];
 async function imported(
   { port }: Harness,
   lines: readonly string[],
-  overwrites = false,
+  overwrite = false,
 ): Promise<ImportResult> {
   using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const source = async function* (): AsyncGenerator<Buffer> {
@@ -119,10 +119,10 @@ async function imported(
     client,
     task: new LongTask(),
     from: 1,
-    overwrites,
-    entries: entriesOfLines(writtenLines(source(), 10_000_000)),
-    share: () => 0,
-    onFault: (_, reason) => void faults.push(reason),
+    overwrite,
+    entries: toImportEntries(readLines(source(), 10_000_000)),
+    progress: () => 0,
+    onError: (_, reason) => void faults.push(reason),
   });
 }
 
@@ -216,8 +216,8 @@ test('large collections are restored unchanged, even if no node had all of their
   const target = await start(t);
   using client = new RetryingClient({ host: '127.0.0.1', port: target.port });
   const manifest = await readManifest(backup);
-  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false };
+  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false };
   const { counts, refused } = await mergeBackup(options);
-  assert.deepEqual([counts, refused.lines], [{ ...noneWritten, written: backedUp.length }, []]);
+  assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: backedUp.length }, []]);
   for (const value of backedUp) assert.deepEqual(await held(target, value), comparable(value), value.kind);
 });

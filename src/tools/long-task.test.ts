@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { commandFrom } from './long-task.ts';
+import { formatResumeHint } from './long-task.ts';
 
 test('the resume command has the new position and no password', () => {
   const words = [
@@ -16,5 +16,5 @@ test('the resume command has the new position and no password', () => {
     'n1:9001',
     '--user=x:y',
   ];
-  assert.match(commandFrom('9', words), / import ['"]a b['"] --addr n1:9001 --from 9$/);
+  assert.match(formatResumeHint('9', words), / import ['"]a b['"] --addr n1:9001 --from 9$/);
 });

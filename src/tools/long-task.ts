@@ -4,62 +4,63 @@ import { CommandFailure } from '../program/command-failure.ts';
 import { printProgress } from '../program/terminal.ts';
 import { formatCommandLine } from '../program/command-line.ts';
 
-const showEveryMs = 2_000;
-const showInTerminalEveryMs = 200;
+const logIntervalMs = 2_000;
+const ttyIntervalMs = 200;
 const barCells = 20;
 
 export class LongTask {
   /** Whether Ctrl+C was pressed. The task then finishes the work in flight and stops. */
   isInterrupted = false;
-  #shownAtMs = performance.now();
-  #shown = '';
+  #printedAtMs = performance.now();
+  #lastLine = '';
   /** The progress and the time at the start of the current phase, used to estimate the remaining time. */
-  #begun = { share: 0, atMs: performance.now() };
+  #phaseStart = { fraction: 0, atMs: performance.now() };
 
-  /** Prints a rate-limited progress line. `share` is the completed fraction, from 0 to 1. */
-  progress(share: number, text: () => string): void {
+  /** Prints a rate-limited progress line. `fraction` is the completed fraction, from 0 to 1. */
+  progress(fraction: number, text: () => string): void {
     // Progress went backwards, so a new phase has begun.
-    if (share < this.#begun.share) this.#begun = { share, atMs: performance.now() };
+    if (fraction < this.#phaseStart.fraction) this.#phaseStart = { fraction, atMs: performance.now() };
     this.show(() => {
-      const perShare = (performance.now() - this.#begun.atMs) / (share - this.#begun.share);
-      return `${barOf(share)}${Math.floor(100 * share)} %${timeText((1 - share) * perShare)}: ${text()}`;
+      const estimatedTotalMs =
+        (performance.now() - this.#phaseStart.atMs) / (fraction - this.#phaseStart.fraction);
+      return `${renderBar(fraction)}${Math.floor(100 * fraction)} %${formatRemaining((1 - fraction) * estimatedTotalMs)}: ${text()}`;
     });
   }
 
   /** Prints a rate-limited progress line, unless the text is unchanged. */
   show(text: () => string): void {
-    const everyMs = process.stderr.isTTY ? showInTerminalEveryMs : showEveryMs;
-    if (performance.now() - this.#shownAtMs < everyMs) return;
-    this.#shownAtMs = performance.now();
+    const everyMs = process.stderr.isTTY ? ttyIntervalMs : logIntervalMs;
+    if (performance.now() - this.#printedAtMs < everyMs) return;
+    this.#printedAtMs = performance.now();
     const line = text();
-    if (line !== this.#shown) printProgress(line);
-    this.#shown = line;
+    if (line !== this.#lastLine) printProgress(line);
+    this.#lastLine = line;
   }
 }
 
-function barOf(share: number): string {
+function renderBar(fraction: number): string {
   if (!process.stderr.isTTY) return '';
-  const done = Math.floor(barCells * share);
+  const done = Math.floor(barCells * fraction);
   return `${'█'.repeat(done)}${'░'.repeat(barCells - done)} `;
 }
 
 /** Formats the estimated time remaining; empty if there is no estimate yet. */
-function timeText(leftMs: number): string {
-  if (!Number.isFinite(leftMs) || leftMs <= 0) return '';
-  const seconds = Math.ceil(leftMs / 1000);
+function formatRemaining(remainingMs: number): string {
+  if (!Number.isFinite(remainingMs) || remainingMs <= 0) return '';
+  const seconds = Math.ceil(remainingMs / 1000);
   return seconds < 100 ? `, ${seconds} s left` : `, ${Math.ceil(seconds / 60)} min left`;
 }
 
 /** Options left out of the resume command: `--from` gets a new value, and `--user` may hold a password. */
-const notRepeated = /^--(?:from|user)(?:=|$)/;
+const omittedOptions = /^--(?:from|user)(?:=|$)/;
 
-/** Returns the "Resume with:" message: the current command line with `--from` set to `place`. */
-export function commandFrom(place: string, words: readonly string[] = process.argv.slice(2)): string {
-  const kept = words.filter((word, at) => {
-    const before = words[at - 1] ?? '';
-    return !notRepeated.test(word) && !(notRepeated.test(before) && !before.includes('='));
+/** Returns the "Resume with:" message: the current command line with `--from` set to `position`. */
+export function formatResumeHint(position: string, args: readonly string[] = process.argv.slice(2)): string {
+  const keptArgs = args.filter((arg, index) => {
+    const previous = args[index - 1] ?? '';
+    return !omittedOptions.test(arg) && !(omittedOptions.test(previous) && !previous.includes('='));
   });
-  return `Resume with: ${formatCommandLine(...kept, '--from', place)}`;
+  return `Resume with: ${formatCommandLine(...keptArgs, '--from', position)}`;
 }
 
 /** Throws `CommandFailure` if the task has not finished. The message includes the command that resumes the task. */
@@ -71,7 +72,7 @@ export function failUnlessDone({
   readonly failure?: Error | undefined;
 }): void {
   if (next === undefined) return;
-  throw new CommandFailure(`${failure?.message ?? 'Interrupted.'}\n${commandFrom(String(next))}`);
+  throw new CommandFailure(`${failure?.message ?? 'Interrupted.'}\n${formatResumeHint(String(next))}`);
 }
 
 /** Runs a task that can be interrupted with Ctrl+C. A second Ctrl+C terminates this process immediately. */

@@ -17,14 +17,14 @@ import { CommandFailure } from '../program/command-failure.ts';
 import { throwIfAuthFailed, formatErrorReply } from '../program/api-client/reply-fields.ts';
 
 const requestTimeoutMs = 30_000;
-const pauseMsMin = 100;
-const pauseMsMax = 2_000;
-const giveUpAfterMsDefault = 60_000;
+const backoffMsMin = 100;
+const backoffMsMax = 2_000;
+const retryTimeoutMsDefault = 60_000;
 /** The server errors that say "not supported", for example at this compatibility level. */
 const permanentStatuses = new Set([501, 505]);
 
 /** Maximum requests in flight. It is high enough for writes to share fsyncs, and low enough to leave capacity for other clients. */
-const requestsAtOnce = 128;
+const concurrencyMax = 128;
 /** Maximum open connections. A connection carries one request at a time, so additional requests wait for a free connection. */
 const connectionsMax = 64;
 
@@ -34,16 +34,16 @@ export class KeyRefused extends CommandFailure {}
 /** The key was still unavailable when the retry timeout expired. */
 export class KeyUnavailable extends KeyRefused {}
 
-export type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
+export type HttpReply = Extract<NodeReply, { readonly kind: 'answered' }>;
 
 export class RetryingClient implements Disposable {
   readonly #address: Address;
-  readonly #giveUpAfterMs: number;
+  readonly #retryTimeoutMs: number;
   readonly #agent: Agent;
 
-  constructor(address: Address, giveUpAfterMs = giveUpAfterMsDefault) {
+  constructor(address: Address, retryTimeoutMs = retryTimeoutMsDefault) {
     this.#address = address;
-    this.#giveUpAfterMs = giveUpAfterMs;
+    this.#retryTimeoutMs = retryTimeoutMs;
     this.#agent = createKeepAliveAgent(address, connectionsMax);
   }
 
@@ -51,9 +51,9 @@ export class RetryingClient implements Disposable {
    * Retries until it gets a reply that a retry would not change, and returns that reply. When the retry timeout expires, throws `KeyUnavailable`
    * if the node is ready to serve other requests, and `CommandFailure` otherwise.
    */
-  async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<Answer> {
-    const endMs = performance.now() + this.#giveUpAfterMs;
-    for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
+  async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<HttpReply> {
+    const deadlineMs = performance.now() + this.#retryTimeoutMs;
+    for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
       const reply = await requestNode(this.#address, {
         ...request,
         timeoutMs: requestTimeoutMs,
@@ -63,11 +63,11 @@ export class RetryingClient implements Disposable {
       if (reply.kind === 'answered' && reply.status !== 403) throwIfAuthFailed(this.#address, reply);
       if (reply.kind === 'answered' && (reply.status < 500 || permanentStatuses.has(reply.status)))
         return reply;
-      if (performance.now() + pauseMs > endMs) {
-        const isOfKey = reply.kind === 'answered' && (await this.#isReady());
-        throw new (isOfKey ? KeyUnavailable : CommandFailure)(this.#describe(reply));
+      if (performance.now() + backoffMs > deadlineMs) {
+        const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
+        throw new (isKeySpecific ? KeyUnavailable : CommandFailure)(this.#describe(reply));
       }
-      await sleep(pauseMs);
+      await sleep(backoffMs);
     }
   }
 
@@ -82,21 +82,21 @@ export class RetryingClient implements Disposable {
   }
 
   #describe(reply: NodeReply): string {
-    const where = formatAddress(this.#address);
-    if (reply.kind !== 'answered') return `${where} is not responding: ${reply.message}`;
-    return `${where}: ${formatErrorReply(reply.status, reply.body)}`;
+    const addressText = formatAddress(this.#address);
+    if (reply.kind !== 'answered') return `${addressText} is not responding: ${reply.message}`;
+    return `${addressText}: ${formatErrorReply(reply.status, reply.body)}`;
   }
 }
 
 /** Calls `work` for each item, with limited concurrency. After a failure, no more calls are started. */
-export async function forEachAtOnce<Item>(
+export async function forEachConcurrently<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<void>,
 ): Promise<void> {
-  const left = items.values();
+  const remaining = items.values();
   let hasFailed = false;
   const worker = async (): Promise<void> => {
-    for (const item of left) {
+    for (const item of remaining) {
       if (hasFailed) return;
       try {
         await work(item);
@@ -107,7 +107,7 @@ export async function forEachAtOnce<Item>(
     }
   };
   // All calls must finish before the caller continues or reports the failure.
-  const results = await Promise.allSettled(Array.from({ length: requestsAtOnce }, worker));
+  const results = await Promise.allSettled(Array.from({ length: concurrencyMax }, worker));
   const failed = results.find((result) => result.status === 'rejected');
   if (failed !== undefined) throw failed.reason;
 }

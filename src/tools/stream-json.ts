@@ -10,15 +10,15 @@ import type { Stream } from '../frontends/values/streams/stream.ts';
 
 const base64Prefix = 'base64:';
 
-const text = z.string().transform((given, context) => {
-  const binary = binaryOf(given);
+const text = z.string().transform((input, context) => {
+  const binary = decodeBinaryText(input);
   if (binary !== undefined) return binary;
   context.addIssue('expected a well-formed string');
   return z.NEVER;
 });
-const id = z.string().transform((given, context) => {
-  const found = parseStreamId(given);
-  if (found !== undefined) return found;
+const id = z.string().transform((input, context) => {
+  const parsed = parseStreamId(input);
+  if (parsed !== undefined) return parsed;
   context.addIssue('expected a stream id');
   return z.NEVER;
 });
@@ -36,7 +36,7 @@ const group = z
     name,
     lastId,
     entriesRead: read ?? undefined,
-    consumers: consumers.map(([own, seenMs]) => ({ name: own, seenMs })),
+    consumers: consumers.map(([consumerName, seenMs]) => ({ name: consumerName, seenMs })),
     pending: pending.map(([entry, consumer, deliveredMs, deliveries]) => ({
       id: entry,
       consumer,
@@ -65,12 +65,12 @@ const stream = z
   );
 
 /** Parses a stream; undefined if `json` is not a valid stream. */
-export function streamOfJson(json: unknown): Stream | undefined {
+export function parseStreamJson(json: unknown): Stream | undefined {
   return stream.safeParse(json).data;
 }
 
 /** Decodes a field, member or item to a string with one character per byte; undefined unless `text` is a well-formed string. */
-export function binaryOf(text: unknown): BinaryText | undefined {
+export function decodeBinaryText(text: unknown): BinaryText | undefined {
   if (typeof text !== 'string' || !text.isWellFormed()) return undefined;
   if (!text.startsWith(base64Prefix)) return Buffer.from(text).toString('latin1');
   return Buffer.from(decodeBase64(text.slice(base64Prefix.length), 'a field, member or item')).toString(

@@ -10,10 +10,10 @@ import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { formatErrorReply } from '../program/api-client/reply-fields.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
+import { KeyRefused, type HttpReply, type RetryingClient } from './retrying-client.ts';
 
 /** Maximum size of a collection that is written in one request. Larger collections are written in parts. */
-const importedWholeBytesMax = 512 * 1024;
+const singleRequestBytesMax = 512 * 1024;
 
 export interface KeyVersion {
   readonly key: Uint8Array;
@@ -34,20 +34,25 @@ export interface KeyVersion {
  * The outcome of a write. `newer`: the cluster already has this version or a later one. `deleted`: the key was deleted in the cluster after
  * this version was written.
  */
-export type Written = 'written' | 'newer' | 'deleted' | 'expired';
+export type ImportOutcome = 'written' | 'newer' | 'deleted' | 'expired';
 
-export const noneWritten: Readonly<Record<Written, number>> = {
+export const zeroCounts: Readonly<Record<ImportOutcome, number>> = {
   written: 0,
   newer: 0,
   deleted: 0,
   expired: 0,
 };
 
-export function sumOf(counts: Readonly<Record<Written, number>>): number {
+export function totalCount(counts: Readonly<Record<ImportOutcome, number>>): number {
   return Object.values(counts).reduce((sum, count) => sum + count);
 }
 
-export function countsText({ written, newer, deleted, expired }: Readonly<Record<Written, number>>): string {
+export function formatCounts({
+  written,
+  newer,
+  deleted,
+  expired,
+}: Readonly<Record<ImportOutcome, number>>): string {
   const text = `${written} keys written; ${newer} had this version or a newer one, ${expired} have expired`;
   if (deleted === 0) return text;
   return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} not restored because of a later delete in the cluster: use --overwrite to restore deleted keys`;
@@ -57,21 +62,21 @@ export function countsText({ written, newer, deleted, expired }: Readonly<Record
  * Writes one version of a key. A large collection is written in parts. Throws `KeyRefused` if the cluster rejects the key, or another
  * `CommandFailure` if the node is unavailable.
  */
-export async function writeVersion(client: RetryingClient, write: KeyVersion): Promise<Written> {
+export async function writeVersion(client: RetryingClient, write: KeyVersion): Promise<ImportOutcome> {
   const { value, contentType = '', first = 0 } = write;
-  const isLong = value !== undefined && value.length > importedWholeBytesMax;
-  const collection = isLong ? decodeCollection({ value, contentType }, Infinity) : undefined;
+  const isLarge = value !== undefined && value.length > singleRequestBytesMax;
+  const collection = isLarge ? decodeCollection({ value, contentType }, Infinity) : undefined;
   if (collection !== undefined) return await writeParts(client, write, splitIntoChunks(collection));
-  if (first === 0) return await writeWhole(client, write);
-  const added = await addPart(client, write, first);
-  return added === 'there' ? 'written' : added;
+  if (first === 0) return await writeInOneRequest(client, write);
+  const added = await appendPart(client, write, first);
+  return added === 'duplicate' ? 'written' : added;
 }
 
 /** The value exceeds the size limit of the cluster. */
-class ValueTooLong extends KeyRefused {}
+class ValueTooLarge extends KeyRefused {}
 
 /** Some elements are too large for the cluster; all other elements were written. */
-export class ElementsMissing extends KeyRefused {
+export class ElementsSkipped extends KeyRefused {
   readonly count: number;
 
   constructor(count: number, reason: string) {
@@ -80,46 +85,46 @@ export class ElementsMissing extends KeyRefused {
   }
 }
 
-/** Writes a collection part by part. Throws `ElementsMissing` for oversized elements, after writing the rest. */
+/** Writes a collection part by part. Throws `ElementsSkipped` for oversized elements, after writing the rest. */
 export async function writeParts(
   client: RetryingClient,
   write: Omit<KeyVersion, 'value'>,
   parts: Iterable<CollectionChunk> | AsyncIterable<CollectionChunk>,
-): Promise<Written> {
-  let written: Written | undefined;
-  let [missing, reason] = [0, ''];
+): Promise<ImportOutcome> {
+  let written: ImportOutcome | undefined;
+  let [skipped, reason] = [0, ''];
   for await (const { value, contentType, start, end } of parts) {
-    const first = (write.first ?? 0) + start - missing;
+    const first = (write.first ?? 0) + start - skipped;
     const part = { ...write, value, contentType };
-    let next: Written | 'there';
+    let next: ImportOutcome | 'duplicate';
     try {
-      next = first === 0 ? await writeWhole(client, part) : await addPart(client, part, first);
+      next = first === 0 ? await writeInOneRequest(client, part) : await appendPart(client, part, first);
     } catch (error) {
-      if (!(error instanceof ValueTooLong)) throw error;
-      [missing, reason] = [missing + end - start, error.message];
+      if (!(error instanceof ValueTooLarge)) throw error;
+      [skipped, reason] = [skipped + end - start, error.message];
       continue;
     }
     if (next === 'expired') return next;
-    if (next === 'there') continue;
+    if (next === 'duplicate') continue;
     // When an interrupted import is resumed, `newer` is expected for the first parts. But once a part has been written, `newer` means that
     // a client modified the key.
-    if (next === 'newer' && written === 'written') throw new KeyRefused(changedMeanwhile);
+    if (next === 'newer' && written === 'written') throw new KeyRefused(concurrentModificationMessage);
     written = next === 'written' ? next : (written ?? next);
   }
-  if (missing > 0) throw new ElementsMissing(missing, reason);
+  if (skipped > 0) throw new ElementsSkipped(skipped, reason);
   return written ?? 'newer';
 }
 
 /** The error message for a collection that a client modified while its parts were being imported. */
-export const changedMeanwhile =
+export const concurrentModificationMessage =
   'a client modified this collection during the import, so its remaining elements were skipped: import it again with --overwrite';
 
 /** Appends a part to a collection. Returns `there` if the collection already contains the part. */
-async function addPart(
+async function appendPart(
   client: RetryingClient,
   write: KeyVersion,
   first: number,
-): Promise<'written' | 'there' | 'newer'> {
+): Promise<'written' | 'duplicate' | 'newer'> {
   const { key, value = new Uint8Array(0), contentType = '', version } = write;
   const part = decodeCollection({ value, contentType });
   if (part === undefined) throw new KeyRefused('only a collection can be written in parts');
@@ -133,21 +138,21 @@ async function addPart(
     },
     body: value,
   });
-  if (reply.status === 204) return reply.headers.etag === undefined ? 'there' : 'written';
+  if (reply.status === 204) return reply.headers.etag === undefined ? 'duplicate' : 'written';
   if (reply.status === 412) return 'newer';
-  throw refusalOf(reply);
+  throw toKeyRefused(reply);
 }
 
-async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Written> {
+async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Promise<ImportOutcome> {
   const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
   if (version === undefined && value !== undefined && contentType === siblingsContentType) {
     // Without a version id, each sibling is written separately. If the key is not configured to keep siblings, only the last write would
     // survive. Sending an empty causal context makes the cluster reject the writes in that case.
     const siblings = decodeSiblings(value)?.siblings ?? [];
-    const beside = siblings.length > 1 ? { context: '' } : {};
-    const written: Written[] = [];
+    const emptyContext = siblings.length > 1 ? { context: '' } : {};
+    const written: ImportOutcome[] = [];
     for (const sibling of siblings) {
-      written.push(await writeVersion(client, { key, ...sibling, ...beside }));
+      written.push(await writeVersion(client, { key, ...sibling, ...emptyContext }));
     }
     return written.includes('written') ? 'written' : 'expired';
   }
@@ -176,12 +181,12 @@ async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Wr
     const { etag } = reply.headers;
     return etag === undefined || (version !== undefined && etag === `"${version}"`) ? 'newer' : 'written';
   }
-  throw refusalOf(reply);
+  throw toKeyRefused(reply);
 }
 
-function refusalOf({ status, body }: Answer): KeyRefused {
+function toKeyRefused({ status, body }: HttpReply): KeyRefused {
   const reason = formatErrorReply(status, body);
-  return status === 413 ? new ValueTooLong(reason) : new KeyRefused(reason);
+  return status === 413 ? new ValueTooLarge(reason) : new KeyRefused(reason);
 }
 
 /** Whether the write is a delete. For a key that keeps siblings, a delete is a value with a causal context but no siblings. */
@@ -197,7 +202,7 @@ async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boole
 }
 
 /** Throws `CommandFailure` if many keys have been rejected and they outnumber the other keys. The cause then probably affects all keys. */
-export function checkRefusals(what: string, refused: number, others: number): void {
+export function checkRefusals(message: string, refused: number, others: number): void {
   if (refused < programLimits.importErrorsMax || refused <= others) return;
-  throw new CommandFailure(`${refused} ${what}; the rest were not attempted.`);
+  throw new CommandFailure(`${refused} ${message}; the rest were not attempted.`);
 }

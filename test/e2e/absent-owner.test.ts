@@ -13,19 +13,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
 
 const concurrency = 64;
 /** Longer than the failure detector needs to mark a node down. */
 const pauseMs = 2_500;
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 let paused = 0;
 before(async () => {
-  cluster = await ThrowawayCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 afterEach(resume);
 after(() => cluster.remove());
@@ -63,7 +63,7 @@ test(
     await cluster.kill('n1', 'n2', 'n3');
     paused = 0;
     await cluster.start();
-    await cluster.connected();
+    await cluster.waitForPeers();
     await eachInParallel([...acknowledged], concurrency, async (key) => {
       const reply = await cluster.client('n1').get(key);
       assert.ok(hasStatus(reply, 200), `${key}: ${formatStatus(reply)}`);

@@ -13,7 +13,7 @@ import * as z from 'zod';
 
 import { withoutProgram } from '../support/skips.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
 import { boundMs } from './wait-bound.ts';
@@ -26,7 +26,7 @@ const answerSchema = z.object({
 });
 
 test('Prometheus alerts on a member that is down', { skip }, async (context) => {
-  const cluster = await ThrowawayCluster.create({ nodes: 3 });
+  const cluster = await TemporaryCluster.create({ nodes: 3 });
   const write = (name: string, content: unknown): Promise<void> =>
     // YAML includes JSON.
     writeFile(join(cluster.folder, name), JSON.stringify(content));
@@ -55,7 +55,7 @@ test('Prometheus alerts on a member that is down', { skip }, async (context) => 
   });
 
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   await cluster.kill('n2');
   let firing: readonly string[] = [];
   const tell = async (): Promise<boolean> => {

@@ -14,7 +14,7 @@ import { callRoute, toInspectedNode } from '../../src/program/api-client/typed-r
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { encodeValue } from '../../src/frontends/values/redis-value.ts';
 import { connect } from '../../src/client/client.ts';
 import { eachInParallel } from './load.ts';
@@ -23,25 +23,25 @@ import { runCommand, startCommand, type CommandResult } from './run-command.ts';
 /** Between the writes of a client. */
 const pauseMs = 20;
 
-let first: ThrowawayCluster;
-let other: ThrowawayCluster;
+let first: TemporaryCluster;
+let other: TemporaryCluster;
 /** The writes that the first cluster had acknowledged when the backup began. */
 const acknowledged = new Map<string, string>();
 
 before(async () => {
-  first = await ThrowawayCluster.create({ nodes: 3 });
+  first = await TemporaryCluster.create({ nodes: 3 });
   const ports = await freePorts(2);
   const nodes = ports.map((port, index) => ({ id: `other${index}`, addr: `127.0.0.1:${port}` }));
-  other = await ThrowawayCluster.create({ nodes: 0, settings: { nodes, vnodes: 5, n: 2, r: 1 } });
+  other = await TemporaryCluster.create({ nodes: 0, settings: { nodes, vnodes: 5, n: 2, r: 1 } });
   await Promise.all([first.start(), other.start()]);
-  await Promise.all([first.connected(), other.connected()]);
+  await Promise.all([first.waitForPeers(), other.waitForPeers()]);
 });
 after(async () => {
   await Promise.all([first.remove(), other.remove()]);
 });
 
 function command(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   name: string,
   ...rest: readonly string[]
 ): Promise<CommandResult> {
@@ -54,12 +54,12 @@ async function succeed(...call: Parameters<typeof command>): Promise<CommandResu
   return result;
 }
 
-async function put(cluster: ThrowawayCluster, key: string, value: string): Promise<void> {
+async function put(cluster: TemporaryCluster, key: string, value: string): Promise<void> {
   const reply = await cluster.client(cluster.ids[0] ?? '').put(key, value);
   assert.ok(hasStatus(reply, 204), formatStatus(reply));
 }
 
-async function valueIn(cluster: ThrowawayCluster, key: string): Promise<string | undefined> {
+async function valueIn(cluster: TemporaryCluster, key: string): Promise<string | undefined> {
   const reply = await cluster.client(cluster.ids.at(-1) ?? '').get(key);
   assert.ok(reply.kind === 'answered' && [200, 404].includes(reply.status), formatStatus(reply));
   return reply.status === 200 ? reply.body.toString() : undefined;
@@ -69,7 +69,7 @@ const accounts = Array.from({ length: 6 }, (_, index) => `account ${index}`);
 const amountAtFirst = 100;
 
 /** Moves amounts between accounts through all nodes, each in one transaction. */
-async function moveAmounts(cluster: ThrowawayCluster, isOver: () => boolean): Promise<void> {
+async function moveAmounts(cluster: TemporaryCluster, isOver: () => boolean): Promise<void> {
   await eachInParallel(cluster.ids, 3, async (id) => {
     const db = connect(`http://${formatAddress(cluster.node(id).address)}`);
     for (let from = 0; !isOver(); from++) {
@@ -85,7 +85,7 @@ async function moveAmounts(cluster: ThrowawayCluster, isOver: () => boolean): Pr
  * Each key has the value that it had when the backup began, or one that was written meanwhile. Each transaction is present completely or
  * not at all.
  */
-async function checkAll(cluster: ThrowawayCluster): Promise<void> {
+async function checkAll(cluster: TemporaryCluster): Promise<void> {
   const amounts = await Promise.all(accounts.map((account) => valueIn(cluster, account)));
   const sum = amounts.reduce((total, amount) => total + Number(amount), 0);
   assert.equal(sum, accounts.length * amountAtFirst, amounts.join(' '));
@@ -158,7 +158,7 @@ test('a backup is restored to the stopped nodes, but overwrites their data only 
   const { stderr } = await succeed(first, 'restore', folder, '--replace', ...dataDir);
   assert.equal(stderr.match(/The previous data was moved to /g)?.length, 3);
   await first.start();
-  await first.connected();
+  await first.waitForPeers();
   await checkAll(first);
   await put(first, 'after', 'the restore');
 });

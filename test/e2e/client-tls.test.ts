@@ -15,7 +15,7 @@ import { Redis } from 'ioredis';
 
 import { withoutProgram } from '../support/skips.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
 import { boundMs } from './wait-bound.ts';
@@ -28,12 +28,12 @@ const forPeers = (file: string): string => join(fixtures, 'peer-tls', file);
 const clientLibrary = new URL('../../src/client/client.ts', import.meta.url).href;
 
 describe('nodes that speak TLS with clients and with each other', () => {
-  let cluster: ThrowawayCluster;
+  let cluster: TemporaryCluster;
   let ca = '';
   before(async () => {
     ca = await readFile(fixture('ca.crt'), 'utf8');
     const { text: password } = await hashPassword('secret', { ln: 4, r: 1, p: 1 });
-    cluster = await ThrowawayCluster.create({
+    cluster = await TemporaryCluster.create({
       nodes: 3,
       settings: {
         peerTls: { ca: forPeers('ca.crt'), cert: forPeers('{id}.crt'), key: forPeers('{id}.key') },
@@ -193,7 +193,7 @@ test(
       key: fixture('node.key'),
       clientCertificates: true,
     };
-    const cluster = await ThrowawayCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, tls } });
+    const cluster = await TemporaryCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, tls } });
     context.after(() => cluster.remove());
     await cluster.start();
     const got = await runCommand(['put', 'a', 'b', '--config', cluster.local.configPath]);

@@ -10,7 +10,7 @@ import { callRouteOrUndefined } from '../../src/program/api-client/typed-request
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { joinCluster } from '../../src/server/joined-node.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
@@ -21,7 +21,7 @@ import { runCommand, startCommand } from './run-command.ts';
 import { asks, meet, regionOf } from './small-region.ts';
 
 /** Waits until all nodes have one id. */
-async function idOf({ nodes }: ThrowawayCluster): Promise<string> {
+async function idOf({ nodes }: TemporaryCluster): Promise<string> {
   let ids: readonly (string | null | undefined)[] = [];
   const areEqual = async (): Promise<boolean> => {
     ids = await Promise.all(
@@ -33,11 +33,11 @@ async function idOf({ nodes }: ThrowawayCluster): Promise<string> {
   return String(ids[0]);
 }
 
-async function restore(cluster: ThrowawayCluster, ...words: readonly string[]): Promise<void> {
+async function restore(cluster: TemporaryCluster, ...words: readonly string[]): Promise<void> {
   assert.match(await asks(cluster, 'restore', ...words, '--data-dir', cluster.local.dataRoot), /restored to/);
 }
 
-async function untilValue(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
+async function untilValue(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
   assert.ok(
     await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), { timeoutMs: boundMs }),
     key,
@@ -46,7 +46,7 @@ async function untilValue(cluster: ThrowawayCluster, id: string, key: string): P
 
 test('a restored cluster gets a new id, and a single restored node adopts that of its cluster', async (t) => {
   const options = { nodes: 2, settings: { n: 2 } };
-  const [shop, copy] = [await ThrowawayCluster.create(options), await ThrowawayCluster.create(options)];
+  const [shop, copy] = [await TemporaryCluster.create(options), await TemporaryCluster.create(options)];
   t.after(() => Promise.all([shop.remove(), copy.remove()]));
   await shop.start();
   const id = await idOf(shop);
@@ -64,7 +64,7 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   await Promise.all([untilValue(shop, 'n2', 'price'), untilValue(copy, 'n2', 'price')]);
 
   const addresses = [shop.node('n1'), copy.node('n2')].map(({ address }) => formatAddress(address));
-  const mixed = await ThrowawayCluster.create({
+  const mixed = await TemporaryCluster.create({
     nodes: 2,
     settings: { n: 2, nodes: addresses.map((addr, index) => ({ id: `n${index + 1}`, addr })) },
   });
@@ -126,7 +126,7 @@ for (const release of releases.filter(({ level }) => level === levelFor.clusterI
   const title = `a stranger of ${release.commit} does not get in, remembers no member, and is told to upgrade`;
   test(title, { skip: withoutRelease(release) }, async (t) => {
     const { main, folder } = await formerProgram(release);
-    const shop = await ThrowawayCluster.create({ nodes: 3 });
+    const shop = await TemporaryCluster.create({ nodes: 3 });
     t.after(() => Promise.all([shop.remove(), rm(folder, { recursive: true, force: true })]));
     await shop.start();
     const id = await idOf(shop);
@@ -145,7 +145,7 @@ for (const release of releases.filter(({ level }) => level === levelFor.clusterI
     assert.equal((await result).code, 0);
     assert.ok(!(await readdir(data)).includes('known-peers.json'));
     await shop.start('n2');
-    await shop.connected();
+    await shop.waitForPeers();
     assert.equal(await idOf(shop), id);
   });
 }

@@ -14,7 +14,7 @@ import { after, before, describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { unsupported, withoutProgram } from '../support/skips.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { budgets, syncsOfOnePut, type CostBudget } from './costs/cost-budgets.ts';
 import { CountedClient } from './costs/counted-client.ts';
@@ -33,17 +33,17 @@ const idleWindowMs = 600;
 const skip = !existsSync('/proc/self/io') && unsupported('calls are counted from /proc/self/io');
 
 describe('what an operation costs three nodes', { skip }, () => {
-  let cluster: ThrowawayCluster;
+  let cluster: TemporaryCluster;
   let nodes: CountedNode[] = [];
   /** What heartbeats and background loops cost in a second. */
   let idle: Counts = { reads: 0, writes: 0, heapBytes: 0 };
   before(async () => {
-    cluster = await ThrowawayCluster.create({ nodes: 3 });
+    cluster = await TemporaryCluster.create({ nodes: 3 });
     nodes = cluster.ids.map((id) => new CountedNode(cluster, id));
     const answers = async (id: string): Promise<boolean> =>
       (await cluster.client(id).get('any')).kind === 'answered';
     for (const id of cluster.ids) await waitUntil(() => answers(id), { timeoutMs: boundMs });
-    await cluster.connected();
+    await cluster.waitForPeers();
     idle = await idleRate(nodes);
   });
   after(async () => {

@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-client/key-client.ts';
 import { checkHealth } from '../../src/program/api-client/health-check.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
 import { mainPath } from './run-command.ts';
@@ -33,7 +33,7 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
   if (disk === undefined) return;
   const ballast = join(disk, 'ballast');
   await writeFile(ballast, Buffer.alloc(8 * 1024 * kibibyte));
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone, dataRoot: join(disk, 'data') });
+  const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone, dataRoot: join(disk, 'data') });
   context.after(() => cluster.remove());
   const n1 = await serveNode(cluster, 'n1');
   const client = cluster.client('n1');
@@ -67,7 +67,7 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
 test('a node that was killed on a disk without a free byte starts, says that it is full, and serves reads', async (context) => {
   const disk = await smallDisk(context, '8m');
   if (disk === undefined) return;
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone, dataRoot: join(disk, 'data') });
+  const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone, dataRoot: join(disk, 'data') });
   context.after(() => cluster.remove());
   const client = cluster.client('n1');
   let node = await serveNode(cluster, 'n1');
@@ -86,12 +86,12 @@ test('a node that was killed on a disk without a free byte starts, says that it 
 test('with one full disk of three, quorums are met by the others and a write to all replicas fails', async (context) => {
   const disk = await smallDisk(context, '8m');
   if (disk === undefined) return;
-  const cluster = await ThrowawayCluster.create({ nodes: 3 });
+  const cluster = await TemporaryCluster.create({ nodes: 3 });
   context.after(() => cluster.remove());
   await mkdir(cluster.local.dataRoot, { recursive: true });
   await run('ln', ['-s', disk, cluster.dataDirectory('n3')]);
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   const value = 'x'.repeat(64 * kibibyte);
   let refusal = '';
   // A batch of writes may be refused where a single one still fits. So each write waits for n3, and is judged by what n3 holds.
@@ -131,7 +131,7 @@ test('with one full disk of three, quorums are met by the others and a write to 
 
 test('a node whose log lies on a full disk starts, serves and stops as any other', async (context) => {
   if (!existsSync('/dev/full')) return context.skip(unsupported('there is no /dev/full'));
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone });
+  const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
   context.after(() => cluster.remove());
   const full = openSync('/dev/full', 'w');
   const { configPath } = cluster.local;
@@ -152,7 +152,7 @@ test(
   'a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing',
   { skip: withoutLinux || withoutProgram('strace') },
   async (context) => {
-    const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone });
+    const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
     context.after(() => cluster.remove());
     const n1 = await serveNode(cluster, 'n1');
     const client = cluster.client('n1');

@@ -9,7 +9,7 @@ import { gunzipSync } from 'node:zlib';
 import { Redis } from 'ioredis';
 
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { boundMs } from './wait-bound.ts';
@@ -20,8 +20,8 @@ const script = "return redis.call('GET',KEYS[1])";
 async function withFormerData(
   fixture: string,
   others: Readonly<Record<string, unknown>>,
-  look: (redis: Redis, cluster: ThrowawayCluster) => Promise<void>,
-  beforeStart?: (cluster: ThrowawayCluster) => Promise<void>,
+  look: (redis: Redis, cluster: TemporaryCluster) => Promise<void>,
+  beforeStart?: (cluster: TemporaryCluster) => Promise<void>,
 ): Promise<void> {
   const settings = {
     clusterName: 'fixture',
@@ -34,7 +34,7 @@ async function withFormerData(
   };
   const root = join(import.meta.dirname, '../fixtures', fixture);
   const ids = (await readdir(root)).filter((name) => /^n\d$/.test(name));
-  const cluster = await ThrowawayCluster.create({ nodes: ids.length, settings });
+  const cluster = await TemporaryCluster.create({ nodes: ids.length, settings });
   try {
     for (const id of ids) {
       const [from, folder] = [join(root, id), cluster.dataDirectory(id)];

@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test';
 import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { replyFields } from '../../src/program/api-client/reply-fields.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './wait-bound.ts';
@@ -19,10 +19,10 @@ const inFlight = 32;
 /** How long a request that never ends has held up a stop. */
 let heldUpMs = 0;
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 let snapshotBytesBefore = 0;
 before(async () => {
-  cluster = await ThrowawayCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start('n2', 'n3');
 });
 after(() => cluster.remove());
@@ -32,7 +32,7 @@ test(
   { skip: withoutPosix },
   async () => {
     const n1 = await serveNode(cluster, 'n1');
-    await cluster.connected();
+    await cluster.waitForPeers();
     // A new node writes an empty checkpoint once its peers have said that nothing is missing.
     snapshotBytesBefore = await snapshotBytesOf('n1');
     const keys = numbered('under-way', inFlight);

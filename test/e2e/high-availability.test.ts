@@ -13,7 +13,7 @@ import { Redis } from 'ioredis';
 
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { missing, withoutLinux, withoutProgram } from '../support/skips.ts';
@@ -42,12 +42,12 @@ const skip =
 class Site {
   readonly clients: Program[] = [];
   readonly proxies: Program[] = [];
-  readonly cluster: ThrowawayCluster;
+  readonly cluster: TemporaryCluster;
   /** By node. */
   readonly #ports: ReadonlyMap<string, number>;
   readonly #login: object;
 
-  constructor(context: TestContext, cluster: ThrowawayCluster, login: object = {}) {
+  constructor(context: TestContext, cluster: TemporaryCluster, login: object = {}) {
     this.cluster = cluster;
     this.#login = login;
     this.#ports = new Map(
@@ -159,7 +159,7 @@ async function assertKeysUnchanged(proxy: number, node: number): Promise<void> {
 
 describe('high availability', { skip, concurrency: true }, () => {
   test('clients and proxies continue, and lose no write, while the Sentinel master is killed, frozen and stopped', async (context) => {
-    const cluster = await ThrowawayCluster.create({ nodes: 3, settings: { groups: ['{}', 'bull:'] } });
+    const cluster = await TemporaryCluster.create({ nodes: 3, settings: { groups: ['{}', 'bull:'] } });
     const site = new Site(context, cluster);
     await cluster.start();
     const { place } = site;
@@ -201,7 +201,7 @@ describe('high availability', { skip, concurrency: true }, () => {
     }));
     nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await firstOfFreePorts(2)}` };
     const users = { app: { token: hashToken('secret'), write: [''] } };
-    const cluster = await ThrowawayCluster.create({
+    const cluster = await TemporaryCluster.create({
       nodes: 3,
       settings: { nodes, users, tls: { ca, cert, key } },
     });

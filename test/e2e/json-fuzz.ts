@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
@@ -123,7 +123,7 @@ class BodyWriter {
 /** Runs `work` on one node whose heap is capped, and fails if the node does not survive it. */
 export async function withSmallHeap(work: (url: string) => Promise<void>): Promise<void> {
   const settings = { n: 1, r: 1, w: 1, groups: ['{}'], timing: { requestTimeoutMs: 60_000 } };
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings });
+  const cluster = await TemporaryCluster.create({ nodes: 1, settings });
   const serve = [
     'serve',
     '--id',

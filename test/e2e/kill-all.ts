@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
 import { KeyClient, hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 
 const connections = 64;
@@ -29,7 +29,7 @@ const { values } = parseArgs({
 const rounds = Number(values.rounds);
 if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds must be a whole number above 0');
 
-const cluster = await ThrowawayCluster.create({ nodes: 3 });
+const cluster = await TemporaryCluster.create({ nodes: 3 });
 try {
   const total = await playRounds();
   await cluster.remove();
@@ -47,7 +47,7 @@ try {
 async function playRounds(): Promise<number> {
   const all = new Map<string, string>();
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   for (let round = 1; round <= rounds; round++) {
     for (const [key, value] of await oneRound(round)) all.set(key, value);
   }
@@ -69,7 +69,7 @@ async function oneRound(round: number): Promise<ReadonlyMap<string, string>> {
   const unknown = await written;
   const restartedAt = performance.now();
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   const restartMs = Math.round(performance.now() - restartedAt);
   await readBack(acknowledged);
   console.log(

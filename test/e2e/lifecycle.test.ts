@@ -10,16 +10,16 @@ import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { contentOf } from './folder-content.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
 /** Between the requests of a client. */
 const pauseMs = 100;
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await ThrowawayCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3 });
 });
 after(() => cluster.remove());
 
@@ -66,7 +66,7 @@ test('down says where it looked, and where the nodes run instead', async () => {
 });
 
 test('after up the nodes see each other, also where each can meet the quorums alone', async () => {
-  const alone = await ThrowawayCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
+  const alone = await TemporaryCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
   const location = ['--config', alone.local.configPath, '--data-dir', alone.local.dataRoot];
   try {
     const { code, stdout, stderr } = await runCommand(['up', ...location]);

@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
 import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
 import { eachInParallel, numbered } from './load.ts';
@@ -39,14 +39,14 @@ const deleted = numbered('deleted', 2_000);
 
 const connections = Number(options.connections);
 const agent = new Agent({ keepAlive: true, maxSockets: connections });
-const cluster = await ThrowawayCluster.create({ nodes: 3, settings: { quorumMode: 'strict' } });
+const cluster = await TemporaryCluster.create({ nodes: 3, settings: { quorumMode: 'strict' } });
 let nodes: ReadonlyMap<string, KeyClient> = new Map();
 let isOver = false;
 let latencies: number[] = [];
 let retries = 0;
 
 async function lookAgain(): Promise<void> {
-  await cluster.lookAgain();
+  await cluster.reloadMembers();
   nodes = new Map(cluster.nodes.map(({ id, address }) => [id, new KeyClient(address, agent)]));
 }
 
@@ -137,7 +137,7 @@ async function fillForAWhile(victim: string): Promise<void> {
 
 try {
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   await lookAgain();
   const keys = numbered('key', Number(options.keys));
   await eachInParallel([...keys.entries()], connections, async ([index, key]) => {

@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
 import { eachInParallel, numbered } from './load.ts';
@@ -29,11 +29,11 @@ const pauseMs = 200;
 const settings = { quorumMode: 'strict', durability: 'interval:50' };
 const agent = new Agent({ keepAlive: true });
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await ThrowawayCluster.create({ nodes: 3, settings });
+  cluster = await TemporaryCluster.create({ nodes: 3, settings });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 after(async () => {
   agent.destroy();
@@ -179,7 +179,7 @@ test(
       await succeeds('start', 'n4', '--join'),
       /^n4 .* started, pid \d+\. It owns nothing yet\. To plan a rebalance: .* plan/,
     );
-    await cluster.lookAgain();
+    await cluster.reloadMembers();
     const joining = await succeeds('plan');
     assert.match(
       joining,
@@ -198,13 +198,13 @@ test(
       await succeeds('apply', versionIn(leaving)),
       /^n1 has left: its process exits automatically/m,
     );
-    await cluster.lookAgain();
+    await cluster.reloadMembers();
     assert.deepEqual(cluster.ids, ['n2', 'n3', 'n4']);
     await assertNamed('n3');
 
     await cluster.kill('n3');
     await succeeds('start', 'n5', '--join');
-    await cluster.lookAgain();
+    await cluster.reloadMembers();
     const replacing = await succeeds('replace', 'n3', 'n5');
     assert.match(replacing, /^n5 replaces n3: 256 of 768 copies move/);
     // Ctrl+C ends the command, and not the change.
@@ -217,7 +217,7 @@ test(
     assert.ok(
       await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { timeoutMs: boundMs }),
     );
-    await cluster.lookAgain();
+    await cluster.reloadMembers();
     assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);
 
     isOver = true;

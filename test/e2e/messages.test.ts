@@ -9,7 +9,7 @@ import { after, before, describe, test } from 'node:test';
 import { createClient, createCluster } from '@redis/client';
 import { Cluster, Redis } from 'ioredis';
 
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect } from '../../src/client/client.ts';
 import { openChat } from './chat-server.ts';
@@ -18,12 +18,12 @@ import { boundMs } from './wait-bound.ts';
 const host = '127.0.0.1';
 
 describe('two nodes, of which one dies', () => {
-  let cluster: ThrowawayCluster;
+  let cluster: TemporaryCluster;
   let ports: readonly number[];
   before(async () => {
-    cluster = await ThrowawayCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
+    cluster = await TemporaryCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
     await cluster.start();
-    await cluster.connected();
+    await cluster.waitForPeers();
     ports = cluster.nodes.map(({ address }) => address.port);
   });
   after(() => cluster.remove());
@@ -64,7 +64,7 @@ describe('two nodes, of which one dies', () => {
       );
     } finally {
       await cluster.start('n2');
-      await cluster.connected();
+      await cluster.waitForPeers();
     }
   }
 
@@ -186,7 +186,7 @@ describe('two nodes, of which one dies', () => {
       );
     } finally {
       await cluster.start('n2');
-      await cluster.connected();
+      await cluster.waitForPeers();
     }
   });
 });

@@ -7,17 +7,17 @@ import { after, before, test } from 'node:test';
 
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
 import { startCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await ThrowawayCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 
@@ -53,7 +53,7 @@ async function serveUntilNoticed(incarnation: number): Promise<string> {
   const noticed = await waitUntil(async () => (await incarnationOf('n3').catch(() => 0)) === incarnation, {
     timeoutMs: boundMs,
   });
-  await cluster.connected();
+  await cluster.waitForPeers();
   if (noticed) {
     await put('n3', `written as ${incarnation}`);
     const read = await cluster.client('n1').get(`written as ${incarnation}`);
@@ -74,7 +74,7 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
   await cluster.stop('n3');
   await cp(folder, copy, { recursive: true });
   await cluster.start('n3');
-  await cluster.connected();
+  await cluster.waitForPeers();
   await put('n1', 'after');
   assert.equal(await incarnationOf('n3'), 2);
   await cluster.kill('n3');
@@ -90,7 +90,7 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
 
 test('a copy of a node beside the original is kept out, and exits with a message that names both', async () => {
   await cluster.start('n3');
-  await cluster.connected();
+  await cluster.waitForPeers();
   const original = await incarnationOf('n1');
   const copy = join(cluster.folder, 'copy of n1');
   // The copy has all data of the original, so it would look like a restart. The lock is removed, as after a move to another machine.

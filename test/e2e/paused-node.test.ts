@@ -14,7 +14,7 @@ import { connect as connectTls } from 'node:tls';
 
 import { withoutPosix } from '../support/skips.ts';
 import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
 import { repositoryRoot } from './run-command.ts';
@@ -40,7 +40,7 @@ function put(key: string, headers: string, body: string): string {
 
 const fixture = (file: string): string => join(repositoryRoot, 'test', 'fixtures', 'client-tls', file);
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 before(async () => {
   const tls = {
     mode: 'optional',
@@ -48,9 +48,9 @@ before(async () => {
     cert: fixture('node.crt'),
     key: fixture('node.key'),
   };
-  cluster = await ThrowawayCluster.create({ nodes: 3, settings: { tls } });
+  cluster = await TemporaryCluster.create({ nodes: 3, settings: { tls } });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 
@@ -94,7 +94,7 @@ for (const isEncrypted of [false, true]) {
         assert.ok(await waitUntil(isWritten, { timeoutMs: boundMs }), key);
       }
       goOn();
-      await cluster.connected();
+      await cluster.waitForPeers();
       await sleep(1_000);
       for (const key of early.keys()) {
         const reply = await other.get(key);

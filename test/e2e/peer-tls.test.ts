@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { deployedQueries } from '../docs/deploy-files.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
@@ -24,9 +24,9 @@ interface PeersSaid {
   readonly peers: readonly { readonly encrypted: boolean }[];
 }
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await ThrowawayCluster.create({
+  cluster = await TemporaryCluster.create({
     nodes: 3,
     settings: {
       peerTls: { ca: at('ca.crt'), cert: at('{id}.crt'), key: at('{id}.key') },
@@ -34,7 +34,7 @@ before(async () => {
     },
   });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 
@@ -111,7 +111,7 @@ test('a node that was killed receives the writes that it missed', async () => {
   await servesWhatIsAsked('n3', 'n2');
   await cluster.start('n2');
   await holdsAll('n2', keys);
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 
 test('a node without TLS is refused, and both ends say why', async () => {

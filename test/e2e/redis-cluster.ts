@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createCluster, ErrorReply } from '@redis/client';
 import { Cluster, Redis } from 'ioredis';
 
-import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './wait-bound.ts';
@@ -55,7 +55,7 @@ export const clusterClients = [
 
 /** Increments counters through a client while its `victim` node is killed, checks the totals, and restarts the node. */
 export async function countThroughDeath(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   { name, connect, victim, resends }: (typeof clusterClients)[number],
 ): Promise<void> {
   const ports = cluster.nodes.map(({ address }) => address.port);
@@ -102,7 +102,7 @@ export async function countThroughDeath(
     isOver = true;
     client.close();
     await cluster.start(victim);
-    await cluster.connected();
+    await cluster.waitForPeers();
   }
 }
 

@@ -12,7 +12,7 @@ import { Redis } from 'ioredis';
 
 import { withoutProgram } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './wait-bound.ts';
@@ -21,11 +21,11 @@ import { clusterClients, countThroughDeath } from './redis-cluster.ts';
 const host = '127.0.0.1';
 
 describe('three nodes, asked by Redis clients', () => {
-  let cluster: ThrowawayCluster;
+  let cluster: TemporaryCluster;
   before(async () => {
-    cluster = await ThrowawayCluster.create({ nodes: 3, settings: { redisFlush: true } });
+    cluster = await TemporaryCluster.create({ nodes: 3, settings: { redisFlush: true } });
     await cluster.start();
-    await cluster.connected();
+    await cluster.waitForPeers();
   });
   after(() => cluster.remove());
 

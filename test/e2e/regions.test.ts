@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
-import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
 import { asks, meet, regionOf } from './small-region.ts';
 
-let eu: ThrowawayCluster;
-let us: ThrowawayCluster;
+let eu: TemporaryCluster;
+let us: TemporaryCluster;
 before(async () => {
   eu = await regionOf('e1');
   us = await regionOf('u1');

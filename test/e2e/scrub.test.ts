@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { damageValue } from './damage-value.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await ThrowawayCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 

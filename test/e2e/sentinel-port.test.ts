@@ -12,7 +12,7 @@ import { Redis } from 'ioredis';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
 import { boundMs } from './wait-bound.ts';
@@ -38,7 +38,7 @@ test(
       app: { token: hashToken('app'), write: [''], channels: [''] },
       ops: { token: hashToken('ops'), admin: true },
     };
-    const cluster = await ThrowawayCluster.create({
+    const cluster = await TemporaryCluster.create({
       nodes: 3,
       settings: { nodes, users, tls: { ca, cert, key } },
     });

@@ -1,7 +1,7 @@
 /** Runs a node of a throwaway cluster in the foreground, so that a test can observe how its process exits. */
 
 import { runningProcess } from '../../src/server/pid-file.ts';
-import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
 import { startCommand, type CommandResult } from './run-command.ts';
@@ -14,7 +14,7 @@ export interface ServedNode {
 
 /** Starts `serve` for one node and waits until the node replies. If the process exits first, throws an error that includes its output. */
 export async function serveNode(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   id: string,
   ...options: readonly string[]
 ): Promise<ServedNode> {

@@ -9,7 +9,7 @@ import { Redis } from 'ioredis';
 
 import { keyPath, requestNode, type NodeReply } from '../../src/program/api-client/node-client.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
@@ -19,7 +19,7 @@ type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
 
 test('writes through two nodes stay as siblings until a write that has seen both replaces them', async (context) => {
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
-  const cluster = await ThrowawayCluster.create({ nodes: 3, settings: { siblings } });
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings: { siblings } });
   const { port } = cluster.node('n3').address;
   const redis = new Redis({ host: '127.0.0.1', port, lazyConnect: true });
   context.after(async () => {
@@ -27,7 +27,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
     await cluster.remove();
   });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
 
   const ask = async (
     id: string,
@@ -134,7 +134,7 @@ const pauseMs = 100;
 
 /** Writes keys of each kind one after the other, and reads each back. */
 function writeOn(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   ids: readonly string[],
 ): { readonly end: () => Promise<{ readonly written: number; readonly failed: readonly string[] }> } {
   let [isEnding, written] = [false, 0];

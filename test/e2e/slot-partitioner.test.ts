@@ -9,7 +9,7 @@ import { Cluster, Redis } from 'ioredis';
 
 import { slotOf } from '../../src/core/ring/partitioner.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { numbered } from './load.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { boundMs } from './wait-bound.ts';
@@ -17,21 +17,21 @@ import { boundMs } from './wait-bound.ts';
 const keys = [...numbered('counter', 40), ...numbered('{shop}:item', 5)];
 const largeHash = Object.fromEntries(numbered('field', 2_000).map((field) => [field, field]));
 
-let slots: ThrowawayCluster;
-let plain: ThrowawayCluster;
+let slots: TemporaryCluster;
+let plain: TemporaryCluster;
 
 before(async () => {
-  slots = await ThrowawayCluster.create({
+  slots = await TemporaryCluster.create({
     nodes: 5,
     settings: { partitioner: 'redis-slots', groups: ['{}'] },
   });
-  plain = await ThrowawayCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, groups: ['{}'] } });
+  plain = await TemporaryCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, groups: ['{}'] } });
   await Promise.all([slots.start(), plain.start()]);
-  await slots.connected();
+  await slots.waitForPeers();
 });
 after(() => Promise.all([slots.remove(), plain.remove()]));
 
-function run({ local }: ThrowawayCluster, ...args: readonly string[]): Promise<CommandResult> {
+function run({ local }: TemporaryCluster, ...args: readonly string[]): Promise<CommandResult> {
   return runCommand([...args, '--config', local.configPath]);
 }
 
@@ -40,12 +40,12 @@ async function succeed(...call: Parameters<typeof run>): Promise<void> {
   assert.equal(code, 0, stderr);
 }
 
-async function withRedis(cluster: ThrowawayCluster, use: (redis: Redis) => Promise<unknown>): Promise<void> {
+async function withRedis(cluster: TemporaryCluster, use: (redis: Redis) => Promise<unknown>): Promise<void> {
   const redis = new Redis(cluster.node('n1').address);
   await use(redis).finally(() => redis.disconnect());
 }
 
-function assertData(cluster: ThrowawayCluster): Promise<void> {
+function assertData(cluster: TemporaryCluster): Promise<void> {
   return withRedis(cluster, async (redis) => {
     // Restored nodes answer once they have compared their data.
     const readAll = (): Promise<unknown> => Promise.all([redis.mget(keys), redis.hgetall('large')]);
@@ -96,6 +96,6 @@ test('without the partitioner in the nodes file, neither the data nor its backup
   await writeFile(configPath, text);
   await succeed(slots, ...restore);
   await slots.start();
-  await slots.connected();
+  await slots.waitForPeers();
   await assertData(slots);
 });

@@ -4,23 +4,23 @@ import assert from 'node:assert/strict';
 
 import { formatAddress } from '../../src/program/address.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { runCommand } from './run-command.ts';
 
-export async function regionOf(id: string): Promise<ThrowawayCluster> {
+export async function regionOf(id: string): Promise<TemporaryCluster> {
   const [port] = await freePorts(1);
   const settings = { nodes: [{ id, addr: `127.0.0.1:${port}` }], n: 1, r: 1, w: 1 };
-  return ThrowawayCluster.create({ nodes: 1, settings });
+  return TemporaryCluster.create({ nodes: 1, settings });
 }
 
 /** Runs a CLI command against a region and returns its output, or its exit code and standard error if it fails. */
-export async function asks(region: ThrowawayCluster, ...words: readonly string[]): Promise<string> {
+export async function asks(region: TemporaryCluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand([...words, '--config', region.local.configPath]);
   return code === 0 ? stdout : `exit code ${code}: ${stderr}`;
 }
 
 /** Adds `us` as a region that replicates from `eu`. */
-export async function meet(eu: ThrowawayCluster, us: ThrowawayCluster): Promise<void> {
+export async function meet(eu: TemporaryCluster, us: TemporaryCluster): Promise<void> {
   const [node] = us.nodes;
   assert.ok(node !== undefined);
   const added = await asks(eu, 'regions', 'add', 'us', formatAddress(node.address), '--here', 'eu');

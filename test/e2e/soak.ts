@@ -11,7 +11,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { ProbedNode, type Usage } from './soak/probed-node.ts';
 import { SoakLoad } from './soak/soak-load.ts';
 
@@ -50,7 +50,7 @@ const measures = [
 ] as const;
 type Measure = (typeof measures)[number];
 
-const cluster = await ThrowawayCluster.create({ nodes: 5 });
+const cluster = await TemporaryCluster.create({ nodes: 5 });
 const victim = 'n5';
 const nodes = new Map(cluster.ids.map((id): [string, ProbedNode] => [id, new ProbedNode(cluster, id)]));
 /** For each phase, the samples of all running nodes, one list per interval. */
@@ -59,7 +59,7 @@ const interrupted = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.abort());
 
 try {
-  await cluster.connected();
+  await cluster.waitForPeers();
   const load = new SoakLoad(cluster.nodes.flatMap(({ id, address }) => (id === victim ? [] : address.port)));
   try {
     await load.listen();
@@ -97,7 +97,7 @@ async function runPhases(load: SoakLoad): Promise<void> {
       }
       if (phase === recovered) {
         nodes.set(victim, new ProbedNode(cluster, victim));
-        await cluster.connected();
+        await cluster.waitForPeers();
       }
       for (; interval < phase.until; interval++) {
         const dueMs = beganMs + ((interval + 1) * minutes * 60_000) / intervals;

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { text } from 'node:stream/consumers';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
 import { hasRisen } from './copies-on-owners.ts';
@@ -40,7 +40,7 @@ const spans: CollectedSpan[] = [];
 /** All that the nodes have sent. */
 let sent = '';
 let collector: Server;
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 let redis: RawRedisClient;
 
 before(async () => {
@@ -59,9 +59,9 @@ before(async () => {
   // The nodes get the environment of this process, which no other test shares.
   process.env['OTEL_EXPORTER_OTLP_ENDPOINT'] = `http://127.0.0.1:${port}`;
   process.env['OTEL_BSP_SCHEDULE_DELAY'] = '100';
-  cluster = await ThrowawayCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   assert.ok(await waitUntil(() => hasRisen(cluster.client('n1')), { timeoutMs: boundMs }));
   redis = new RawRedisClient(cluster.node('n1').address.port);
 });

@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test';
 
 import { formatAddress } from '../../src/program/address.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstLevel, levelFor } from '../../src/core/ring/cluster-level.ts';
 import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
@@ -38,7 +38,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
     siblings: [siblingPrefix],
     ...(hasTransactions && { groups: ['{}'] }),
   };
-  const cluster = await ThrowawayCluster.create({ nodes: 3, settings });
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings });
   t.after(() => cluster.remove());
   const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
   const run = async (main: string, ...words: readonly string[]): Promise<void> => {
@@ -67,7 +67,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
     return !changing && members.every(({ owns }) => owns > 0);
   };
   assert.ok(await waitUntil(hasJoined, { timeoutMs: boundMs }), 'n4 owns nothing');
-  await cluster.lookAgain();
+  await cluster.reloadMembers();
 
   await run(mainPath, 'restart', 'n2', '--rolling');
   await clients.goOn();

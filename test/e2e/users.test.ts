@@ -13,7 +13,7 @@ import { Redis } from 'ioredis';
 import { withoutProgram } from '../support/skips.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
@@ -23,12 +23,12 @@ import { runCommand, type CommandResult } from './run-command.ts';
 const host = '127.0.0.1';
 
 describe('a cluster that gets users while it runs', () => {
-  let cluster: ThrowawayCluster;
+  let cluster: TemporaryCluster;
   let token = '';
   before(async () => {
-    cluster = await ThrowawayCluster.create({ nodes: 3 });
+    cluster = await TemporaryCluster.create({ nodes: 3 });
     await cluster.start();
-    await cluster.connected();
+    await cluster.waitForPeers();
     assert.ok(hasStatus(await cluster.client('n1').put('cart/1', 'apples'), 204));
     await user('add', 'ops', '--admin', 'root\r\n');
     await user('add', 'alice', '--write', 'cart/', '--into', cluster.local.configPath, 'secret');

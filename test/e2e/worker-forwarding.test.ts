@@ -8,12 +8,12 @@ import { Redis } from 'ioredis';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
 import { runCommand } from './run-command.ts';
 import { boundMs } from './wait-bound.ts';
 
-let cluster: ThrowawayCluster;
+let cluster: TemporaryCluster;
 /** The own port of the first node's first worker. */
 let port = 0;
 const clients: Redis[] = [];
@@ -38,7 +38,7 @@ before(async () => {
     shop: { token: hashToken('shop-token'), read: ['shop:'], write: ['shop:'] },
   };
   const settings = { nodes, users, groups: ['{}'], n: 2, r: 1, w: 2 };
-  cluster = await ThrowawayCluster.create({ nodes: 2, settings });
+  cluster = await TemporaryCluster.create({ nodes: 2, settings });
   await onCluster('up');
 });
 

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './wait-bound.ts';
@@ -23,7 +23,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
     { id: 'n2', addr: `127.0.0.1:${addr2}`, peerAddr: `127.0.0.1:${peer2}`, workers: 2 },
   ];
   const quorum = { n: 2, r: 1, w: 2 };
-  const cluster = await ThrowawayCluster.create({ nodes: 2, settings: { nodes: nodes(1), ...quorum } });
+  const cluster = await TemporaryCluster.create({ nodes: 2, settings: { nodes: nodes(1), ...quorum } });
   const onCluster = async (name: string, ...rest: readonly string[]): Promise<string> => {
     const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
     const { code, stdout, stderr } = await runCommand([name, ...rest, ...location]);

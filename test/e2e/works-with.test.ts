@@ -37,7 +37,7 @@ import { createStorage } from 'unstorage';
 import redisDriver from 'unstorage/drivers/redis';
 
 import manifest from '../../tooling/package.json' with { type: 'json' };
-import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { computeRedisLimits } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
@@ -362,13 +362,13 @@ const jobs: readonly Job[] = [
 ];
 
 test('packages for Redis do their job on two nodes, and docs/guides/compatible-packages.md lists them', async (context) => {
-  const cluster = await ThrowawayCluster.create({
+  const cluster = await TemporaryCluster.create({
     nodes: 3,
     settings: { timing: { requestTimeoutMs: 60_000 }, groups: ['{}', 'bull:'] },
   });
   context.after(() => cluster.remove());
   await cluster.start();
-  await cluster.connected();
+  await cluster.waitForPeers();
   for (const id of ['n1', 'n2']) await untilGrouped(cluster.node(id).address.port);
   const rows = new Map<Job, string>();
   await Promise.all(

@@ -15,7 +15,7 @@ import type { RouteReply } from '../../program/api-client/routes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { formatBytes, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { BackupSeries } from '../../tools/backup/backup-series.ts';
-import { LastingFailure, takeBackup } from '../../tools/backup/take-backup.ts';
+import { PermanentFailure, takeBackup } from '../../tools/backup/take-backup.ts';
 import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import {
   parseInteger,
@@ -79,10 +79,10 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
     throw error;
   }
   if (keep === undefined) return;
-  const { removed, others } = await series.advance(basename(folder), keep);
+  const { removed, retained } = await series.rotate(basename(folder), keep);
   for (const oldBackup of removed) printLine(`${oldBackup} was removed.`);
-  for (const other of others) printDiagnostic(`${other.folder} is kept because ${other.reason}.`);
-  if (others.length > 0)
+  for (const other of retained) printDiagnostic(`${other.folder} is kept because ${other.reason}.`);
+  if (retained.length > 0)
     printDiagnostic(
       'Delete these when you no longer need them. Give each cluster a folder of its own: "latest" links to the newest backup of any cluster.',
     );
@@ -96,7 +96,7 @@ async function withRetries(
     try {
       return await work();
     } catch (error) {
-      const isPermanent = error instanceof LastingFailure || error instanceof AuthFailure;
+      const isPermanent = error instanceof PermanentFailure || error instanceof AuthFailure;
       if (!(error instanceof CommandFailure) || isPermanent || retry === options.retries) throw error;
       const backoffMs = Math.min(backoffMsMin * 2 ** retry, backoffMsMax);
       printDiagnostic(
@@ -188,7 +188,7 @@ async function findLiveMembers(
     .filter(({ isDown }) => !isDown)
     .map(({ id, address }) => {
       if (address !== undefined) return { name: id, address };
-      throw new LastingFailure(
+      throw new PermanentFailure(
         `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
       );
     });

@@ -12,7 +12,7 @@ import { withExamples } from '../options/command-options.ts';
 import { scenarios, type DemoScenario } from '../demo/demo-scenarios.ts';
 import { StepRunner } from '../demo/step-runner.ts';
 import { printLine } from '../../program/terminal.ts';
-import { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../testing/temporary-cluster.ts';
 
 const interruptedExitCode = 130;
 
@@ -29,15 +29,15 @@ async function demo(): Promise<void> {
     scenarios.filter(({ hints }) => hints !== false),
     scenarios.filter(({ hints }) => hints === false),
   ];
-  await runOnCluster(await ThrowawayCluster.create({ nodes: 3 }), withHints, steps);
+  await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, steps);
   const settings = { hintedHandoff: false };
-  await runOnCluster(await ThrowawayCluster.create({ nodes: 3, settings }), withoutHints, steps);
+  await runOnCluster(await TemporaryCluster.create({ nodes: 3, settings }), withoutHints, steps);
   printLine(`\nAll ${steps.passed} steps passed.`);
 }
 
 /** Runs scenarios (`DemoScenario`) on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
 async function runOnCluster(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   selected: readonly DemoScenario[],
   steps: StepRunner,
 ): Promise<void> {
@@ -60,13 +60,13 @@ async function runOnCluster(
 
 /** Starts the cluster and runs the scenarios in order. Returns the title of the first failed scenario, or undefined if all pass. */
 async function runScenarios(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   selected: readonly DemoScenario[],
   steps: StepRunner,
 ): Promise<string | undefined> {
   const isUp = await steps.step('three nodes are up and ready', async () => {
     await cluster.start();
-    await cluster.connected();
+    await cluster.waitForPeers();
   });
   if (!isUp) return 'Start';
   for (const scenario of selected) {

@@ -10,7 +10,7 @@ import { withoutPosix } from '../../../test/support/skips.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { childEnvironment } from '../../program/compile-cache.ts';
-import { forEachAtOnce, RetryingClient } from '../../tools/retrying-client.ts';
+import { forEachConcurrently, RetryingClient } from '../../tools/retrying-client.ts';
 
 const main = join(import.meta.dirname, '..', 'main.ts');
 
@@ -22,7 +22,7 @@ test(
     using client = new RetryingClient({ host: '127.0.0.1', port });
     const keys = Array.from({ length: 300 }, (_, index) => `key-${index}`);
     const body = Buffer.from('é'.repeat(200));
-    await forEachAtOnce(
+    await forEachConcurrently(
       keys,
       async (key) => void (await client.send({ method: 'PUT', path: `/kv/${key}`, body })),
     );

@@ -12,11 +12,11 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { describeCause } from '../../program/system-error.ts';
 import { isStdoutOpen, printDiagnostic } from '../../program/terminal.ts';
 import { exportKeys } from '../../tools/export-keys.ts';
-import type { ExportedPart } from '../../tools/unexpired-parts.ts';
-import { lineOf } from '../../tools/json-line.ts';
+import type { ExportedPart } from '../../tools/expired-field-filter.ts';
+import { formatLine } from '../../tools/json-line.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
-import { CommandWriter } from '../../tools/redis-migration/commands-of-key.ts';
+import { CommandWriter } from '../../tools/redis-migration/command-writer.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
@@ -59,7 +59,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   let writtenBytes = file === undefined ? 0 : (await stat(file)).size;
   const commands = new CommandWriter();
   const write = (part: ExportedPart): Promise<void> => {
-    const text = options.format === 'resp' ? commands.commandsOf(part) : lineOf(part);
+    const text = options.format === 'resp' ? commands.encode(part) : formatLine(part);
     return new Promise((resolve, reject) => {
       output.write(text, (error) => {
         if (error) {
@@ -79,7 +79,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isStdoutOpen()) return;
-  const { keys, isPartial, wereMoving } = result;
+  const { keys, isPartial, wasMigrating } = result;
   if (file !== undefined && output.errored === null) {
     output.end();
     await finished(output);
@@ -90,7 +90,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   printDiagnostic(`${keys} keys exported`);
   if (isPartial)
     printDiagnostic('This user lacks permission to read some keys. Only the readable keys were exported.');
-  if (wereMoving) {
+  if (wasMigrating) {
     printDiagnostic(
       'Keys were migrating into key groups during the export: some may be missing or duplicated. ' +
         'Export again once "mini-dynamo settings" no longer shows the migration.',

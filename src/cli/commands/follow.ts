@@ -72,18 +72,18 @@ async function followServer(
   server: RedisServer,
   options: FollowCommandOptions,
 ): Promise<void> {
-  const { copied, refused, extra, lost, isWhole, silentMs } = await follow({
+  const { copied, refused, extra, lost, isSynced, silentMs } = await follow({
     ...nodeOptions(options),
     ...{ server, task, folder: options.folder },
-    deletes: options.delete === true,
-    acceptsLoss: options.acceptLoss === true,
+    deleteExtra: options.delete === true,
+    acceptLoss: options.acceptLoss === true,
   });
   const [firstLost] = lost;
-  const isCaughtUp = isWhole && firstLost === undefined;
+  const isCaughtUp = isSynced && firstLost === undefined;
   printLine(
     `${copied} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
   );
-  if (!isWhole)
+  if (!isSynced)
     throw new CommandFailure(
       'Interrupted before all keys were copied. Run the same command to resume or start over.',
     );

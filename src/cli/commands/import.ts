@@ -10,16 +10,16 @@ import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
-import { entriesOfLines, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
-import { jsonEntries } from '../../tools/json-entries.ts';
+import { toImportEntries, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
+import { splitJsonEntries } from '../../tools/json-entries.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
-import { appendOnlyFiles } from '../../tools/redis-migration/append-only-folder.ts';
-import { HeldExpiries } from '../../tools/redis-migration/held-expiries.ts';
-import { entriesOfRedis, isOfRedis } from '../../tools/redis-migration/redis-file.ts';
-import { CommandSender } from '../../tools/redis-migration/sent-commands.ts';
-import { countsText, sumOf } from '../../tools/version-writer.ts';
-import { peeked, unzipped, writtenLines, type Chunks } from '../../tools/written-lines.ts';
+import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
+import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.ts';
+import { readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
+import { CommandSender } from '../../tools/redis-migration/command-sender.ts';
+import { formatCounts, totalCount } from '../../tools/version-writer.ts';
+import { peek, gunzipIfNeeded, readLines, type Chunks } from '../../tools/line-reader.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 
@@ -74,50 +74,50 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
         yield chunk;
       }
     };
-    return await peeked(await unzipped(source()));
+    return await peek(await gunzipIfNeeded(source()));
   };
   const progress = (): number => (bytes === 0 ? 0 : bytesRead / bytes);
   const first = await open();
-  const isRedisFormat = isOfRedis(first.start);
+  const isRedisFormat = isRedisFile(first.start);
   let entries: AsyncIterable<ImportEntry>;
   if (isRedisFormat) {
-    const expiries = new HeldExpiries();
+    const expiries = new DeferredExpiries();
     if (file !== undefined) {
       // Validate the whole file first, so that corruption is detected before anything is written.
       let keys = 0;
-      for await (const _ of entriesOfRedis(first.all, { sender, expiries })) {
+      for await (const _ of readRedisFile(first.all, { sender, expiries })) {
         keys++;
         task.progress(progress(), () => `${keys} keys checked`);
         if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
       }
     }
     const { all } = file === undefined ? first : await open();
-    entries = entriesOfRedis(all, { sender, expiries });
+    entries = readRedisFile(all, { sender, expiries });
   } else {
     const bytesMax = programLimits.importLineBytesMax;
-    entries = entriesOfLines(jsonEntries(writtenLines(first.all, bytesMax), bytesMax));
+    entries = toImportEntries(splitJsonEntries(readLines(first.all, bytesMax), bytesMax));
   }
   const errors: string[] = [];
   const result = await importKeys({
     client,
     task,
     from: options.from,
-    overwrites: options.overwrite === true,
-    skips: options.skip === true,
-    areForeign: isRedisFormat,
+    overwrite: options.overwrite === true,
+    skipErrors: options.skip === true,
+    isRedisFormat,
     entries,
-    share: progress,
-    onFault: (name, reason) => void (errors.length < printedErrorsMax && errors.push(`${name}: ${reason}`)),
+    progress,
+    onError: (name, reason) => void (errors.length < printedErrorsMax && errors.push(`${name}: ${reason}`)),
   });
   const { counts } = result;
-  printLine(countsText(counts));
+  printLine(formatCounts(counts));
   for (const error of errors) printDiagnostic(error);
   if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
   failUnlessDone(result);
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
   const mayBeEmpty = isRedisFormat || options.from > 1 || file?.endsWith('.incr.aof') === true;
   // Empty input causes a warning, not an error, since exporting an empty cluster produces an empty file.
-  if (!mayBeEmpty && sumOf(counts) === 0) printDiagnostic('The input is empty.');
+  if (!mayBeEmpty && totalCount(counts) === 0) printDiagnostic('The input is empty.');
   if (counts.refused === 0) return;
   const text =
     counts.refused === 1 ? '1 entry was not imported.' : `${counts.refused} entries were not imported.`;
@@ -139,7 +139,7 @@ async function openInput(file: string | undefined): Promise<Input> {
     if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
     return { bytes: 0, chunks: () => process.stdin };
   }
-  const paths = (await stat(file)).isDirectory() ? await appendOnlyFiles(file) : [file];
+  const paths = (await stat(file)).isDirectory() ? await listAofFiles(file) : [file];
   const stats = await Promise.all(paths.map((path) => stat(path)));
   return {
     bytes: stats.reduce((sum, { size }) => sum + size, 0),

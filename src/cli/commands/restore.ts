@@ -13,16 +13,16 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import {
   findPartitioner,
-  lackOf,
-  missingIn,
+  describeMissingMembers,
+  findMissingMembers,
   readManifest,
   type BackupManifest,
 } from '../../tools/backup/backup-manifest.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { mergeBackup } from '../../tools/backup/merge-backup.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
-import { restoreFolders, type FolderToFill } from '../../tools/backup/restore-folders.ts';
-import { countsText } from '../../tools/version-writer.ts';
+import { restoreFolders, type RestoreTarget } from '../../tools/backup/restore-folders.ts';
+import { formatCounts } from '../../tools/version-writer.ts';
 import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 
@@ -102,16 +102,16 @@ async function merge(
   task: LongTask,
   { folder, manifest, options }: { folder: string; manifest: BackupManifest; options: RestoreOptions },
 ): Promise<void> {
-  const warning = lackOf(manifest);
+  const warning = describeMissingMembers(manifest);
   if (warning !== undefined && manifest.isComplete === false && options.partial !== true) {
     throw new CommandFailure(`${warning} Add --partial to restore it anyway.`);
   }
   if (warning !== undefined) printDiagnostic(warning);
   using client = new RetryingClient(await chooseTarget(options));
-  const { from, overwrite: overwrites = false } = options;
-  const result = await mergeBackup({ folder, manifest, client, task, from, overwrites });
+  const { from, overwrite: shouldOverwrite = false } = options;
+  const result = await mergeBackup({ folder, manifest, client, task, from, overwrite: shouldOverwrite });
   const { counts, refused } = result;
-  printLine(countsText(counts));
+  printLine(formatCounts(counts));
   refused.lines.forEach(printDiagnostic);
   failUnlessDone(result);
   if (refused.count > 0) throw new CommandFailure(`${refused.count} keys were not written.`);
@@ -128,9 +128,16 @@ async function restoreOffline(
 ): Promise<void> {
   const { folder, manifest } = options;
   const targets = await resolveTargets(manifest, options.ids, options.options);
-  const replaces = options.options.replace === true;
+  const replaceExisting = options.options.replace === true;
   const { wholeCluster: isWholeCluster = false, to } = options.options;
-  const movedFolders = await restoreFolders({ folder, manifest, targets, replaces, isWholeCluster, task });
+  const movedFolders = await restoreFolders({
+    folder,
+    manifest,
+    targets,
+    replaceExisting,
+    isWholeCluster,
+    task,
+  });
   for (const { node, startsEmpty, dataDirectory } of targets) {
     const outcome = startsEmpty
       ? 'is not in the backup: it starts empty, and is rebuilt from the other nodes'
@@ -150,8 +157,8 @@ async function resolveTargets(
   manifest: BackupManifest,
   ids: readonly string[],
   options: RestoreOptions,
-): Promise<readonly FolderToFill[]> {
-  const targetFor = (id: string, dataDirectory: string): FolderToFill => {
+): Promise<readonly RestoreTarget[]> {
+  const targetFor = (id: string, dataDirectory: string): RestoreTarget => {
     const node = manifest.nodes.find((candidate) => candidate.id === id);
     if (node !== undefined) return { node, dataDirectory, startsEmpty: false };
     throw new CommandFailure(
@@ -168,7 +175,7 @@ async function resolveTargets(
     }
     if (options.wholeCluster === true) {
       requireComplete(manifest, options);
-      const missing = missingIn(manifest).find((candidate) => candidate === id);
+      const missing = findMissingMembers(manifest).find((candidate) => candidate === id);
       const dataDirectory = resolve(options.to);
       if (missing !== undefined)
         return [{ node: { id: missing, files: [] }, dataDirectory, startsEmpty: true }];
@@ -189,7 +196,7 @@ async function resolveTargets(
     if (!nodes.some((node) => (node.worker?.node ?? node.id) === id))
       throw new UsageFailure(`There is no node ${id}.`);
   }
-  const missing = new Set(missingIn(manifest));
+  const missing = new Set(findMissingMembers(manifest));
   if (ids.length === 0) requireComplete(manifest, options);
   return selected.map((node) => {
     const dataDirectory = dataDirectoryOf(cluster, node);
@@ -199,7 +206,7 @@ async function resolveTargets(
 }
 
 function requireComplete(manifest: BackupManifest, { partial }: RestoreOptions): void {
-  const warning = lackOf(manifest);
+  const warning = describeMissingMembers(manifest);
   if (warning === undefined || manifest.isComplete === true || partial === true) return;
   throw new CommandFailure(
     `${warning} Add --partial to restore it anyway; the missing nodes then start empty.`,

@@ -7,7 +7,7 @@
 
 import { hasStatus, formatStatus } from '../../program/api-client/key-client.ts';
 import { expect, type StepRunner } from './step-runner.ts';
-import type { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../../testing/temporary-cluster.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 /** Maximum wait for hinted handoff or repair, which usually takes seconds. */
@@ -21,7 +21,7 @@ export interface DemoScenario {
   /** False if the story needs a cluster with hinted handoff turned off. */
   readonly hints?: false;
   /** Runs the steps. Resolves to false as soon as a step fails. */
-  readonly run: (cluster: ThrowawayCluster, steps: StepRunner) => Promise<boolean>;
+  readonly run: (cluster: TemporaryCluster, steps: StepRunner) => Promise<boolean>;
 }
 
 export const scenarios: readonly DemoScenario[] = [
@@ -48,7 +48,7 @@ async function runSteps(steps: StepRunner, list: readonly Step[]): Promise<boole
   return true;
 }
 
-function runHandoff(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
+function runHandoff(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const key = 'story-1';
   return runSteps(steps, [
     ['no node stores any hints', () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0)],
@@ -70,7 +70,7 @@ function runHandoff(cluster: ThrowawayCluster, steps: StepRunner): Promise<boole
   ]);
 }
 
-function runDelete(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
+function runDelete(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const key = 'story-2';
   return runSteps(steps, [
     ['a key is written', () => putAt(cluster, 'n1', key, 'old value')],
@@ -83,11 +83,11 @@ function runDelete(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolea
       () => expectNoStaleReads(cluster, key),
     ],
     ['n2 has the tombstone on its own disk', () => expectTombstone(cluster, 'n2', key)],
-    ['the three nodes reconnect', () => cluster.connected()],
+    ['the three nodes reconnect', () => cluster.waitForPeers()],
   ]);
 }
 
-function runCatchUp(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
+function runCatchUp(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: missedWrites }, (_, index) => `story-3-${index + 1}`);
   return runSteps(steps, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
@@ -108,7 +108,7 @@ function runCatchUp(cluster: ThrowawayCluster, steps: StepRunner): Promise<boole
   ]);
 }
 
-function runCatchUpWithoutHints(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
+function runCatchUpWithoutHints(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: missedWrites }, (_, index) => `story-5-${index + 1}`);
   return runSteps(steps, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
@@ -131,7 +131,7 @@ function runCatchUpWithoutHints(cluster: ThrowawayCluster, steps: StepRunner): P
   ]);
 }
 
-function runRestart(cluster: ThrowawayCluster, steps: StepRunner): Promise<boolean> {
+function runRestart(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: restartKeyCount }, (_, index) => `story-4-${index + 1}`);
   const write = async (generation: string): Promise<void> => {
     for (const key of keys) await putAt(cluster, 'n1', key, `${key} ${generation}`);
@@ -163,22 +163,22 @@ function runRestart(cluster: ThrowawayCluster, steps: StepRunner): Promise<boole
   ]);
 }
 
-async function startAndConnect(cluster: ThrowawayCluster, ...ids: readonly string[]): Promise<void> {
+async function startAndConnect(cluster: TemporaryCluster, ...ids: readonly string[]): Promise<void> {
   await cluster.start(...ids);
-  await cluster.connected();
+  await cluster.waitForPeers();
 }
 
-async function putAt(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
+async function putAt(cluster: TemporaryCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).put(key, value);
   expect(hasStatus(reply, 204), `PUT ${key} at ${id} returned ${formatStatus(reply)}`);
 }
 
-async function deleteAt(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
+async function deleteAt(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
   const reply = await cluster.client(id).delete(key);
   expect(hasStatus(reply, 204), `DELETE ${key} at ${id} returned ${formatStatus(reply)}`);
 }
 
-async function expectRead(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
+async function expectRead(cluster: TemporaryCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).get(key);
   expect(hasStatus(reply, 200), `GET ${key} at ${id} returned ${formatStatus(reply)}`);
   expect(
@@ -189,7 +189,7 @@ async function expectRead(cluster: ThrowawayCluster, id: string, key: string, va
 
 /** Waits until the total number of hints on the nodes in `ids` satisfies `condition`. */
 async function expectHints(
-  cluster: ThrowawayCluster,
+  cluster: TemporaryCluster,
   ids: readonly string[],
   condition: (count: number) => boolean,
 ): Promise<void> {
@@ -205,7 +205,7 @@ async function expectHints(
   expect(isMet, `the hint count on ${ids.join(' and ')} is still ${count} after ${repairTimeoutMs / 1000} s`);
 }
 
-async function expectLocal(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
+async function expectLocal(cluster: TemporaryCluster, id: string, key: string, value: string): Promise<void> {
   const client = cluster.client(id);
   let actual = 'nothing';
   const found = await waitUntil(
@@ -222,7 +222,7 @@ async function expectLocal(cluster: ThrowawayCluster, id: string, key: string, v
   );
 }
 
-async function expectTombstone(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
+async function expectTombstone(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
   let actual = '';
   const found = await waitUntil(
     async () => {
@@ -238,7 +238,7 @@ async function expectTombstone(cluster: ThrowawayCluster, id: string, key: strin
 }
 
 /** Reads the key from every node repeatedly until n2 has the tombstone. Fails if any read returns the deleted value. */
-async function expectNoStaleReads(cluster: ThrowawayCluster, key: string): Promise<void> {
+async function expectNoStaleReads(cluster: TemporaryCluster, key: string): Promise<void> {
   let reads = 0;
   const responders = new Set<string>();
   const hasTombstone = await waitUntil(

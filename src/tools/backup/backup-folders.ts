@@ -10,23 +10,26 @@ import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { BackupRecords } from '../../replica/backup/backup-records.ts';
 import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
-import { frozen } from './frozen-disk.ts';
+import { readOnlyDisk } from './read-only-disk.ts';
 
 /** Opens the nodes' folders without modifying them. */
 export function openBackup(folders: readonly string[], partitions: number): Promise<BackupRecords> {
   return BackupRecords.open(
-    folders.map((root) => frozen(new FileDisk({ root }))),
+    folders.map((root) => readOnlyDisk(new FileDisk({ root }))),
     { partitions, checksum: zlibChecksum, clock: new SystemClock(), random: new SystemRandom() },
   );
 }
 
 /** Yields a large collection in parts; undefined for any other value. The collection's B+tree pages may be spread over several nodes. */
-export function partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionChunk> | undefined {
-  return pages && partsIn(pages, version.contentType);
+export function readCollectionParts({
+  pages,
+  version,
+}: KeyContent): AsyncGenerator<CollectionChunk> | undefined {
+  return pages && iterateParts(pages, version.contentType);
 }
 
 /** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its B+tree pages is missing from all stores. */
-async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionChunk> {
+async function* iterateParts(pages: TreePages, contentType: string): AsyncGenerator<CollectionChunk> {
   for (let start = 0; ;) {
     const read = await withPages(pages, () => {
       const value = openLargeValue({ trees: pages.trees, contentType });

@@ -26,7 +26,7 @@ import type { LongTask } from '../long-task.ts';
 
 export const manifestName = 'backup.json';
 /** This file exists while a backup is in progress, and locks other backups out of the folder. It lists the node folders. */
-const unfinishedName = `${manifestName}.tmp`;
+const pendingManifestName = `${manifestName}.tmp`;
 /** Format 2 is written only for `redis-slots`, so that releases that would misread such a backup refuse it. */
 const format = 2;
 
@@ -62,25 +62,28 @@ export function findPartitioner({ nodes }: Pick<BackupManifest, 'nodes'>): Parti
 }
 
 /** The members whose stores are not in a backup. */
-export function missingIn({ record, nodes }: Pick<BackupManifest, 'record' | 'nodes'>): readonly NodeId[] {
+export function findMissingMembers({
+  record,
+  nodes,
+}: Pick<BackupManifest, 'record' | 'nodes'>): readonly NodeId[] {
   const ids = new Set(nodes.map(({ id }) => id));
   return record.members.map(({ id }) => id).filter((id) => !ids.has(id));
 }
 
 /** Returns a message that names the members missing from a backup; undefined if none is missing. */
-export function lackOf(manifest: BackupManifest): string | undefined {
-  const missing = missingIn(manifest).join(', ');
+export function describeMissingMembers(manifest: BackupManifest): string | undefined {
+  const missing = findMissingMembers(manifest).join(', ');
   if (missing === '') return undefined;
   const nodes = manifest.nodes.map(({ id }) => id).join(', ');
-  const lack = `The backup includes ${nodes} but not ${missing}`;
-  if (manifest.isComplete === true) return `${lack}. The included nodes had every acknowledged write.`;
-  return `${lack}. It lacks any writes that were stored only on the missing nodes.`;
+  const summary = `The backup includes ${nodes} but not ${missing}`;
+  if (manifest.isComplete === true) return `${summary}. The included nodes had every acknowledged write.`;
+  return `${summary}. It lacks any writes that were stored only on the missing nodes.`;
 }
 
 /** Locks the folder for a new backup. Returns false if the folder contains another unfinished backup. */
 export async function beginManifest(folder: string): Promise<boolean> {
   try {
-    const file = await open(join(folder, unfinishedName), 'wx');
+    const file = await open(join(folder, pendingManifestName), 'wx');
     await file.close();
     return true;
   } catch (error) {
@@ -90,20 +93,20 @@ export async function beginManifest(folder: string): Promise<boolean> {
 }
 
 /** Notes a node's folder before it is created, so that the folder can be told from others if the backup is interrupted. */
-export async function noteNodeFolder(folder: string, id: NodeId): Promise<void> {
-  await appendFile(join(folder, unfinishedName), `${id}\n`, {
+export async function recordNodeFolder(folder: string, id: NodeId): Promise<void> {
+  await appendFile(join(folder, pendingManifestName), `${id}\n`, {
     flag: constants.O_WRONLY | constants.O_APPEND,
   });
 }
 
 /** The node folders of an unfinished backup. Rejects with `ENOENT` if the folder has no such backup. */
 export async function readNodeFolders(folder: string): Promise<readonly string[]> {
-  return (await readFile(join(folder, unfinishedName), 'utf8')).split('\n');
+  return (await readFile(join(folder, pendingManifestName), 'utf8')).split('\n');
 }
 
 /** Removes the lock file that `beginManifest` created, after which `writeManifest` fails. */
-export async function dropManifest(folder: string): Promise<void> {
-  await rm(join(folder, unfinishedName), { force: true });
+export async function abortManifest(folder: string): Promise<void> {
+  await rm(join(folder, pendingManifestName), { force: true });
 }
 
 /** Completes a backup by writing its manifest. Resolves once the manifest is durable. */
@@ -115,7 +118,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
     ...manifest,
     record: JSON.parse(serializeClusterRecord(manifest.record)) as unknown,
   });
-  const temporary = join(folder, unfinishedName);
+  const temporary = join(folder, pendingManifestName);
   {
     await using file = await open(temporary, 'r+');
     // The manifest names each node too, so it is longer than the list that it overwrites.
@@ -154,10 +157,10 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   } catch (error) {
     throw new CommandFailure(`${path} is corrupt: it is not JSON.`, { cause: error });
   }
-  const found = z.object({ format: z.number() }).safeParse(value);
-  if (found.success && found.data.format > format) {
+  const header = z.object({ format: z.number() }).safeParse(value);
+  if (header.success && header.data.format > format) {
     throw new CommandFailure(
-      `${path} has format ${found.data.format}, but this version supports only formats up to ${format}. Restore the backup with the version that created it.`,
+      `${path} has format ${header.data.format}, but this version supports only formats up to ${format}. Restore the backup with the version that created it.`,
     );
   }
   try {
@@ -171,39 +174,41 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
  * Verifies the size and checksum of each file, and throws `CommandFailure` at the first mismatch. If `copiedTo` is given, verifies the
  * copies in that folder instead, but errors still name the original file.
  */
-export async function checkFiles(
+export async function verifyFiles(
   folder: string,
   nodes: readonly NodeBackup[],
   task: LongTask,
   copiedTo?: string,
 ): Promise<void> {
-  const files = nodes.flatMap(({ id, files: ofNode }) => ofNode.map((file) => ({ id, file })));
+  const files = nodes.flatMap(({ id, files: nodeFiles }) => nodeFiles.map((file) => ({ id, file })));
   const bytes = files.reduce((sum, { file }) => sum + file.bytes, 0);
-  let checked = 0;
+  let checkedBytes = 0;
   for (const { id, file } of files) {
     if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
-    task.progress(checked / bytes, () => 'verifying the backup');
-    await checkFile(join(copiedTo ?? join(folder, id), file.path), file, join(folder, id, file.path));
-    checked += file.bytes;
+    task.progress(checkedBytes / bytes, () => 'verifying the backup');
+    await verifyFile(join(copiedTo ?? join(folder, id), file.path), file, join(folder, id, file.path));
+    checkedBytes += file.bytes;
   }
 }
 
-async function checkFile(path: string, file: BackupFile, shown: string): Promise<void> {
-  const found = await stat(path).catch((error: unknown) => {
+async function verifyFile(path: string, file: BackupFile, displayPath: string): Promise<void> {
+  const stats = await stat(path).catch((error: unknown) => {
     if (errnoOf(error) === 'ENOENT') return undefined;
     throw error;
   });
-  if (found === undefined) throw new CommandFailure(`The backup is incomplete: ${shown} is missing.`);
-  if (found.size !== file.bytes) {
-    throw new CommandFailure(`The backup is corrupt: ${shown} has ${found.size} bytes, not ${file.bytes}.`);
+  if (stats === undefined) throw new CommandFailure(`The backup is incomplete: ${displayPath} is missing.`);
+  if (stats.size !== file.bytes) {
+    throw new CommandFailure(
+      `The backup is corrupt: ${displayPath} has ${stats.size} bytes, not ${file.bytes}.`,
+    );
   }
-  if ((await checksumOf(path)) !== file.sha256) {
-    throw new CommandFailure(`The backup is corrupt: ${shown} does not match its checksum.`);
+  if ((await computeSha256(path)) !== file.sha256) {
+    throw new CommandFailure(`The backup is corrupt: ${displayPath} does not match its checksum.`);
   }
 }
 
 /** The SHA-256 of a file in hex, as `sha256sum` prints it. */
-export async function checksumOf(path: string): Promise<string> {
+export async function computeSha256(path: string): Promise<string> {
   const hash = createHash('sha256');
   for await (const chunk of createReadStream(path, { highWaterMark: 1 << 20 })) hash.update(chunk as Buffer);
   return hash.digest('hex');

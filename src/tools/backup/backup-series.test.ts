@@ -10,9 +10,9 @@ import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { lockDirectory } from '../../platform/disk/directory-lock.ts';
 import { currentProcessIdentity } from '../../platform/disk/process-identity.ts';
-import { beginManifest, noteNodeFolder, writeManifest } from './backup-manifest.ts';
+import { beginManifest, recordNodeFolder, writeManifest } from './backup-manifest.ts';
 import { BackupSeries } from './backup-series.ts';
-import { clearInterrupted } from './interrupted-backup.ts';
+import { removeInterruptedBackup } from './interrupted-backup.ts';
 
 const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
 const day = (number: number): string => `2026-12-0${number}T030000Z`;
@@ -21,7 +21,7 @@ async function begin(folder: string, name: string): Promise<string> {
   const backup = join(folder, name);
   mkdirSync(join(backup, 'n1'), { recursive: true });
   await beginManifest(backup);
-  await noteNodeFolder(backup, 'n1' as NodeId);
+  await recordNodeFolder(backup, 'n1' as NodeId);
   return backup;
 }
 
@@ -45,7 +45,7 @@ test(
       await finish(await begin(folder, name), { id: shop });
     // Unfinished ones don't count, and may still be running.
     for (const name of [day(1), day(4)]) await begin(folder, name);
-    const { removed } = await new BackupSeries(folder, undefined).advance(day(5), 2);
+    const { removed } = await new BackupSeries(folder, undefined).rotate(day(5), 2);
     assert.deepEqual(removed, [join(folder, day(2))]);
     assert.deepEqual(
       readdirSync(folder).toSorted(),
@@ -60,7 +60,7 @@ test('the new backup is kept although the clock was set back, and gets a free na
   const series = new BackupSeries(folder, undefined);
   for (const name of [day(1), day(9)]) await finish(await begin(folder, name), { id: shop });
   assert.equal(basename(series.nextFolder(Date.parse('2026-12-01T03:00:00.5Z'))), '2026-12-01T030001Z');
-  await series.advance(day(1), 1);
+  await series.rotate(day(1), 1);
   assert.deepEqual(readdirSync(folder).toSorted(), [day(1), 'latest']);
 });
 
@@ -70,10 +70,10 @@ test('backups with another cluster id, without one, or with an unreadable manife
   for (const [index, cluster] of clusters.entries())
     await finish(await begin(folder, day(index + 1)), cluster);
   writeFileSync(join(folder, day(4), 'backup.json'), '{');
-  const { removed, others } = await new BackupSeries(folder, undefined).advance(day(6), 2);
+  const { removed, retained } = await new BackupSeries(folder, undefined).rotate(day(6), 2);
   assert.deepEqual(removed, [join(folder, day(1))]);
   assert.match(
-    others.map((other) => `${basename(other.folder)} ${other.reason}`).join('\n'),
+    retained.map((other) => `${basename(other.folder)} ${other.reason}`).join('\n'),
     /^2026-12-04.* cannot be read\n2026-12-03.* no cluster id.*\n2026-12-02.* cluster id b{32}: .*$/,
   );
 });
@@ -83,7 +83,7 @@ test('a cluster without an id prunes the backups without an id that have its mem
   const clusters = [{}, { address: 'elsewhere:9001' }, { id: shop }, {}];
   for (const [index, cluster] of clusters.entries())
     await finish(await begin(folder, day(index + 1)), cluster);
-  const { removed } = await new BackupSeries(folder, undefined).advance(day(4), 1);
+  const { removed } = await new BackupSeries(folder, undefined).rotate(day(4), 1);
   assert.deepEqual(removed, [join(folder, day(1))]);
 });
 
@@ -109,7 +109,7 @@ test('a frozen writer on another machine cannot finish a backup that was removed
   const backup = await begin(await temporaryFolder(context), 'monday');
   for (const name of ['lock-1-5-deadbeef-4-other-host', 'notes.txt']) writeFileSync(join(backup, name), '');
   mkdirSync(join(backup, 'tuesday'));
-  assert.ok(await clearInterrupted(backup, { staleAfterMs: 10 }));
+  assert.ok(await removeInterruptedBackup(backup, { staleAfterMs: 10 }));
   await assert.rejects(finish(backup, { id: shop }), { code: 'ENOENT' });
   assert.deepEqual(readdirSync(backup).toSorted(), ['notes.txt', 'tuesday']);
 });

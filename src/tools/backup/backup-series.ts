@@ -15,19 +15,19 @@ import { join } from 'node:path';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { manifestName, readManifest } from './backup-manifest.ts';
-import { clearInterrupted } from './interrupted-backup.ts';
+import { removeInterruptedBackup } from './interrupted-backup.ts';
 
 const timePattern = /^\d{4}-\d\d-\d\dT\d{6}Z/;
 
-/** What `advance` did with the older backups, by their paths. */
-export interface Pruned {
+/** What `rotate` did with the older backups, by their paths. */
+export interface PruneResult {
   readonly removed: readonly string[];
   /** Backups that do not count towards `keep`, and that are never removed. `reason` completes the sentence "It is kept because …". */
-  readonly others: readonly { readonly folder: string; readonly reason: string }[];
+  readonly retained: readonly { readonly folder: string; readonly reason: string }[];
 }
 
 /** The cluster that a backup is of. Clusters from the same nodes file differ only in `id`. */
-interface Origin {
+interface ClusterIdentity {
   readonly id: string | undefined;
   /** The fingerprint of the initial placement. */
   readonly founding: number;
@@ -61,8 +61,8 @@ export class BackupSeries {
   /** Removes the unfinished backups whose writers are gone, and returns their folders. */
   async removeInterrupted(): Promise<readonly string[]> {
     if (!existsSync(this.#folder)) return [];
-    const folders = (await this.#names()).map((name) => join(this.#folder, name));
-    const cleared = await Promise.all(folders.map((folder) => clearInterrupted(folder)));
+    const folders = (await this.#listBackups()).map((name) => join(this.#folder, name));
+    const cleared = await Promise.all(folders.map((folder) => removeInterruptedBackup(folder)));
     const removed = folders.filter((_, index) => cleared[index]);
     // A folder stays if somebody has put other files into it.
     await Promise.allSettled(removed.map((folder) => rmdir(folder)));
@@ -70,52 +70,52 @@ export class BackupSeries {
   }
 
   /** Points `latest` at the finished backup `name`, and prunes the backups of its cluster to the newest `keep`. */
-  async advance(name: string, keep: number): Promise<Pruned> {
-    await this.#link(name);
-    const origin = await readOrigin(join(this.#folder, name));
-    const own: string[] = [];
-    const others: Pruned['others'][number][] = [];
+  async rotate(name: string, keep: number): Promise<PruneResult> {
+    await this.#linkLatest(name);
+    const identity = await readClusterIdentity(join(this.#folder, name));
+    const sameCluster: string[] = [];
+    const retained: PruneResult['retained'][number][] = [];
     // The new backup is treated as the newest, even if the clock was set back.
-    for (const other of (await this.#names()).filter((each) => each !== name)) {
+    for (const other of (await this.#listBackups()).filter((candidate) => candidate !== name)) {
       const folder = join(this.#folder, other);
-      const reason = await reasonToKeep(folder, origin);
-      if (reason === undefined) own.push(folder);
-      else others.push({ folder, reason });
+      const reason = await reasonToKeep(folder, identity);
+      if (reason === undefined) sameCluster.push(folder);
+      else retained.push({ folder, reason });
     }
-    const removed = own.slice(keep - 1);
+    const removed = sameCluster.slice(keep - 1);
     for (const folder of removed) {
       // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
       await rm(join(folder, manifestName), { force: true });
       await rm(folder, { recursive: true, force: true });
     }
-    return { removed, others };
+    return { removed, retained };
   }
 
   /** The names of the backups, finished or not, newest first. */
-  async #names(): Promise<readonly string[]> {
+  async #listBackups(): Promise<readonly string[]> {
     const entries = await readdir(this.#folder, { withFileTypes: true });
     return entries
-      .filter((entry) => entry.isDirectory() && this.#has(entry.name))
+      .filter((entry) => entry.isDirectory() && this.#isInSeries(entry.name))
       .map((entry) => entry.name)
       .toSorted()
       .toReversed();
   }
 
-  #has(name: string): boolean {
+  #isInSeries(name: string): boolean {
     return timePattern.test(name) && name.replace(timePattern, '') === this.#suffix;
   }
 
-  async #link(name: string): Promise<void> {
+  async #linkLatest(name: string): Promise<void> {
     const latest = join(this.#folder, `latest${this.#suffix}`);
-    const present = await lstat(latest).catch(() => undefined);
-    if (present?.isSymbolicLink() === false) {
+    const existing = await lstat(latest).catch(() => undefined);
+    if (existing?.isSymbolicLink() === false) {
       throw new CommandFailure(
         `Cannot link to the newest backup: ${latest} exists and is not a symlink. Rename it.`,
       );
     }
-    const fresh = `${latest}.${process.pid}`;
+    const temporaryLink = `${latest}.${process.pid}`;
     try {
-      await symlink(name, fresh, 'junction');
+      await symlink(name, temporaryLink, 'junction');
     } catch (error) {
       // Some file systems, such as SMB shares, do not support symlinks. The folder names still identify the newest backup.
       if (['EPERM', 'ENOTSUP', 'ENOSYS'].includes(errnoOf(error) ?? '')) return;
@@ -123,32 +123,32 @@ export class BackupSeries {
     }
     // On Windows, a rename cannot replace a link to a folder.
     if (process.platform === 'win32') await rm(latest, { force: true });
-    await rename(fresh, latest);
+    await rename(temporaryLink, latest);
   }
 }
 
-async function readOrigin(folder: string): Promise<Origin> {
+async function readClusterIdentity(folder: string): Promise<ClusterIdentity> {
   const { id, founding, members } = (await readManifest(folder)).record;
   return { id, founding, members: members.map((member) => `${member.id} ${member.address}`) };
 }
 
 /**
- * Why a backup must not be pruned by the cluster `own`; undefined if it is of that cluster. A restored cluster has a new id and may run
+ * Why a backup must not be pruned by the cluster `current`; undefined if it is of that cluster. A restored cluster has a new id and may run
  * beside the original, so it cannot claim the backups from before the restore.
  */
-async function reasonToKeep(folder: string, own: Origin): Promise<string | undefined> {
+async function reasonToKeep(folder: string, current: ClusterIdentity): Promise<string | undefined> {
   if (!existsSync(join(folder, manifestName))) return 'it is unfinished, and may still be written';
-  const other = await readOrigin(folder).catch(() => undefined);
+  const other = await readClusterIdentity(folder).catch(() => undefined);
   if (other === undefined) return `its ${manifestName} cannot be read`;
   if (other.id !== undefined) {
-    return other.id === own.id
+    return other.id === current.id
       ? undefined
       : `it has the cluster id ${other.id}: it is of another cluster, or from before a restore`;
   }
   // A cluster below compatibility level 5 has no id, and must still be able to prune its backups.
-  const isAlike =
-    other.founding === own.founding && other.members.some((member) => own.members.includes(member));
-  return own.id === undefined && isAlike
+  const isSimilar =
+    other.founding === current.founding && other.members.some((member) => current.members.includes(member));
+  return current.id === undefined && isSimilar
     ? undefined
     : 'it has no cluster id, so it may be of another cluster';
 }

@@ -17,9 +17,9 @@ import { createKeepAliveAgent } from '../../program/api-client/node-client.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
 const pollMs = 50;
-const triesMax = 8;
+const attemptsMax = 8;
 
-export class CommonMoment implements Disposable {
+export class ConsistentCutCoordinator implements Disposable {
   readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof createKeepAliveAgent> })[];
 
   /**
@@ -31,27 +31,27 @@ export class CommonMoment implements Disposable {
   }
 
   /**
-   * Sets a common end point for all copies. Returns false if `isOver` reports that a copy has already finished. Throws `CommandFailure` if
+   * Sets a common end point for all copies. Returns false if `isAnyCopyFinished` reports that a copy has already finished. Throws `CommandFailure` if
    * a node does not respond, or if every attempt times out.
    */
-  async mark(isOver: () => boolean): Promise<boolean> {
-    for (let isMet = false; !isMet;) {
-      const replies = await this.#send('meet');
+  async mark(isAnyCopyFinished: () => boolean): Promise<boolean> {
+    for (let areAllReady = false; !areAllReady;) {
+      const replies = await this.#broadcast('meet');
       // compat(0.1.0): a node that replies 404 predates this route. Its cluster has no multi-key transactions, so no common end point is
       // needed.
-      if (replies.some(({ said }) => said.kind === 'refused' && said.status === 404)) return true;
-      isMet = replies.map(({ node, said }) => unwrapOutcome(node, said).is).every(Boolean);
-      if (!isMet && isOver()) return false;
-      if (!isMet) await sleep(pollMs);
+      if (replies.some(({ result }) => result.kind === 'refused' && result.status === 404)) return true;
+      areAllReady = replies.map(({ node, result }) => unwrapOutcome(node, result).is).every(Boolean);
+      if (!areAllReady && isAnyCopyFinished()) return false;
+      if (!areAllReady) await sleep(pollMs);
     }
     // Measure the round-trip time with a separate request, because the first requests may have included connection setup.
     const startMs = performance.now();
-    await this.#ask('meet');
+    await this.#confirm('meet');
     let holdMs = clientLimits.commitPauseMsDefault + 3 * Math.ceil(performance.now() - startMs);
-    for (let tries = 0; tries < triesMax; tries++, holdMs *= 2) {
-      const areMarked = (await this.#ask('hold', holdMs)) && (await this.#ask('mark'));
-      if ((await this.#ask('release')) && areMarked) return true;
-      if (isOver()) return false;
+    for (let attempt = 0; attempt < attemptsMax; attempt++, holdMs *= 2) {
+      const areMarked = (await this.#confirm('hold', holdMs)) && (await this.#confirm('mark'));
+      if ((await this.#confirm('release')) && areMarked) return true;
+      if (isAnyCopyFinished()) return false;
       // Let the paused transactions commit before the next attempt.
       await sleep(clientLimits.commitPauseMsDefault);
     }
@@ -62,7 +62,7 @@ export class CommonMoment implements Disposable {
 
   /** Lets the nodes finish their copies. If `mark` has set an end point, the copies end there. */
   async finish(): Promise<void> {
-    await Promise.all([this.#send('release'), this.#send('finish')]);
+    await Promise.all([this.#broadcast('release'), this.#broadcast('finish')]);
   }
 
   [Symbol.dispose](): void {
@@ -73,17 +73,17 @@ export class CommonMoment implements Disposable {
    * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the unanswered request
    * could still arrive after `release` and change the end point of that node's copy.
    */
-  async #ask(to: CutRequest, holdMs?: number): Promise<boolean> {
-    const replies = await this.#send(to, holdMs);
-    return replies.map(({ node, said }) => unwrapOutcome(node, said).is).every(Boolean);
+  async #confirm(to: CutRequest, holdMs?: number): Promise<boolean> {
+    const replies = await this.#broadcast(to, holdMs);
+    return replies.map(({ node, result }) => unwrapOutcome(node, result).is).every(Boolean);
   }
 
-  #send(to: CutRequest, holdMs?: number) {
+  #broadcast(to: CutRequest, holdMs?: number) {
     const query = holdMs === undefined ? {} : { hold_ms: String(holdMs) };
     return Promise.all(
       this.#nodes.map(async (node) => ({
         node,
-        said: await tryCallRoute(node.address, 'POST /debug/backup/moment', {
+        result: await tryCallRoute(node.address, 'POST /debug/backup/moment', {
           body: { to },
           query,
           agent: node.agent,

@@ -11,17 +11,17 @@ import { join } from 'node:path';
 
 import { isLockAbandoned, type DirectoryLockOptions } from '../../platform/disk/directory-lock.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
-import { dropManifest, manifestName, readNodeFolders } from './backup-manifest.ts';
+import { abortManifest, manifestName, readNodeFolders } from './backup-manifest.ts';
 
 /** Removes the files of an unfinished backup whose writer is gone, and nothing else in the folder. Returns whether it did. */
-export async function clearInterrupted(
+export async function removeInterruptedBackup(
   folder: string,
   options: Pick<DirectoryLockOptions, 'staleAfterMs'> = {},
 ): Promise<boolean> {
   try {
     const nodes = await readNodeFolders(folder);
     if (!(await isLockAbandoned(folder, options))) return false;
-    await dropManifest(folder);
+    await abortManifest(folder);
     if (existsSync(join(folder, manifestName))) return false;
     for (const name of await readdir(folder)) {
       if (nodes.includes(name) || /^lock-\d+-\d+-/.test(name))

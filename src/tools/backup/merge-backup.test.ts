@@ -24,7 +24,7 @@ import { writeChecksummed } from '../../storage/node-files/checksummed-file.ts';
 import { LongTask } from '../long-task.ts';
 import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
-import { noneWritten } from '../version-writer.ts';
+import { zeroCounts } from '../version-writer.ts';
 
 test('keys that the cluster refuses are named, and all others written', async (t) => {
   const folder = await temporaryFolder(t);
@@ -39,7 +39,7 @@ test('keys that the cluster refuses are named, and all others written', async (t
   const { port, node: target } = await startHarness(t, { valueBytesMax: 5 });
   using client = new RetryingClient({ host: '127.0.0.1', port });
   assert.equal(manifest.isComplete, false);
-  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false };
+  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false };
   const { counts, refused, next } = await mergeBackup(options);
   assert.deepEqual([counts.written, refused.count, next], [21, 10, undefined]);
   assert.match(refused.lines[0] ?? '', /^"\d+": .*5 bytes/);
@@ -62,7 +62,7 @@ test('a backup names its partitioner, and merges into a cluster with another one
 
   const { port, node: target } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false });
+  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
   assert.deepEqual([...target.records.keys()].toSorted(), keys.toSorted());
 });
 
@@ -113,7 +113,7 @@ test('the newest version of each key on any node is written, hints included, and
   });
   using client = new RetryingClient({ host: '127.0.0.1', port });
   const merge = (task: LongTask, from: number): ReturnType<typeof mergeBackup> =>
-    mergeBackup({ folder: backup, manifest, client, task, from, overwrites: false });
+    mergeBackup({ folder: backup, manifest, client, task, from, overwrite: false });
   const task = new LongTask();
   // Interrupts the task like Ctrl+C, once the first keys are written.
   task.progress = () => void (task.isInterrupted ||= target.records.size > 0);
@@ -155,10 +155,10 @@ test('a key with one sibling is restored into a cluster without siblings, also o
     ),
   );
   const { backup, manifest } = await backupOf(folder, [source]);
-  for (const overwrites of [false, true]) {
+  for (const overwrite of [false, true]) {
     const { port, node } = await startHarness(t);
     using client = new RetryingClient({ host: '127.0.0.1', port });
-    const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites };
+    const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite };
     const { counts, refused } = await mergeBackup(options);
     assert.deepEqual([counts.written, refused.lines], [1, []]);
     const { value = '', contentType } = node.records.get('cart/1')?.version ?? {};
@@ -208,10 +208,10 @@ test('the keys of a key group are written one by one, and keys that migrated int
     client,
     task: new LongTask(),
     from: 0,
-    overwrites: false,
+    overwrite: false,
   };
   const { counts, refused } = await mergeBackup(options);
-  assert.deepEqual([counts, refused.lines], [{ ...noneWritten, written: names.length }, []]);
+  assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: names.length }, []]);
   for (const name of names.filter((each) => each !== '{shop}8')) {
     const { version } = target.records.get(name) ?? {};
     assert.deepEqual(
@@ -240,6 +240,6 @@ test('a version that the cache of any node has evicted is not merged, since its 
 
   const { port, node: target } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false });
+  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
   assert.deepEqual([...target.records.keys()].toSorted(), ['cache:later', 'kept']);
 });

@@ -13,18 +13,18 @@ import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { BackupRecords } from '../../replica/backup/backup-records.ts';
 import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { checkFiles, type BackupManifest } from './backup-manifest.ts';
-import { openBackup, partsOf } from './backup-folders.ts';
+import { verifyFiles, type BackupManifest } from './backup-manifest.ts';
+import { openBackup, readCollectionParts } from './backup-folders.ts';
 import type { LongTask } from '../long-task.ts';
-import { forEachAtOnce, KeyRefused, type RetryingClient } from '../retrying-client.ts';
+import { forEachConcurrently, KeyRefused, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
 import {
   checkRefusals,
-  noneWritten,
-  sumOf,
+  zeroCounts,
+  totalCount,
   writeParts,
   writeVersion,
-  type Written,
+  type ImportOutcome,
 } from '../version-writer.ts';
 
 const batchRecords = 1_000;
@@ -38,11 +38,11 @@ export interface MergeOptions {
   /** The first partition of the backup to merge. */
   readonly from: number;
   /** Whether values from the backup overwrite newer values in the cluster. */
-  readonly overwrites: boolean;
+  readonly overwrite: boolean;
 }
 
 export interface MergeResult {
-  readonly counts: Readonly<Record<Written, number>>;
+  readonly counts: Readonly<Record<ImportOutcome, number>>;
   /** The keys that the cluster rejected. */
   readonly refused: RefusedKeys;
   /** The partition to resume from; undefined if the merge is complete. */
@@ -53,22 +53,22 @@ export interface MergeResult {
 
 /** Verifies the backup, then merges it. If the backup is corrupt, throws `CommandFailure` before anything is written. */
 export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
-  const { folder, manifest, client, task, from, overwrites } = options;
-  await checkFiles(folder, manifest.nodes, task);
+  const { folder, manifest, client, task, from, overwrite } = options;
+  await verifyFiles(folder, manifest.nodes, task);
   const folders = manifest.nodes.map(({ id }) => join(folder, id));
   const partitions = manifest.record.owners.length;
   await using records = await openBackup(folders, partitions);
-  const counts: Record<Written, number> = { ...noneWritten };
+  const counts: Record<ImportOutcome, number> = { ...zeroCounts };
   const refused = new RefusedKeys();
   const { groups = [], wholeGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
   const isMigrating = groups.some((name) => !wholeGroups.includes(name));
   const write = async (content: KeyContent): Promise<void> => {
-    const { key, version: held } = content;
-    const { dot, tombstone, contentType, expiresAtMs, value } = held;
-    // With `overwrites`, skip tombstones: an unconditional delete would remove values written after the backup.
-    if (tombstone && overwrites) return;
-    const version = overwrites ? undefined : formatDot(dot);
+    const { key, version: stored } = content;
+    const { dot, tombstone, contentType, expiresAtMs, value } = stored;
+    // With `overwrite`, skip tombstones: an unconditional delete would remove values written after the backup.
+    if (tombstone && overwrite) return;
+    const version = overwrite ? undefined : formatDot(dot);
     try {
       // If a key keeps siblings (concurrent versions), its tombstone is written as a value, because the tombstone contains the causal
       // context.
@@ -76,8 +76,8 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
       // When a key migrates into a key group (keys stored in one record), its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
-      const parts = isDelete ? undefined : partsOf(content);
-      const written =
+      const parts = isDelete ? undefined : readCollectionParts(content);
+      const outcome =
         parts === undefined
           ? await writeVersion(client, {
               key,
@@ -85,7 +85,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
               ...(isDelete ? { value: undefined } : { value, contentType, expiresAtMs }),
             })
           : await writeParts(client, { key, version, expiresAtMs }, parts);
-      counts[written]++;
+      counts[outcome]++;
     } catch (error) {
       if (!(error instanceof KeyRefused) && !(error instanceof StoreError)) throw error;
       refused.add(key, error.message);
@@ -108,10 +108,10 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   // All partitions before `next` have been written.
   let next = from;
   try {
-    for await (const batch of batchesOf(records, from)) {
-      await forEachAtOnce(batch.records, writeRecord);
+    for await (const batch of readBatches(records, from)) {
+      await forEachConcurrently(batch.records, writeRecord);
       next = batch.next;
-      checkRefusals('keys cannot be written', refused.count, sumOf(counts));
+      checkRefusals('keys cannot be written', refused.count, totalCount(counts));
       task.progress(
         next / partitions,
         () => `${counts.written} written, ${counts.newer} newer in the cluster`,
@@ -126,7 +126,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
 }
 
 /** Groups the records into batches for concurrent writing. A batch may span several partitions, or only part of a partition. */
-async function* batchesOf(
+async function* readBatches(
   records: BackupRecords,
   from: number,
 ): AsyncGenerator<{ readonly records: readonly StoredRecord[]; readonly next: number }> {

@@ -15,7 +15,7 @@ import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
 import { freePorts } from '../../server/local-cluster/free-ports.ts';
-import { checkFiles, lackOf, readManifest } from './backup-manifest.ts';
+import { verifyFiles, describeMissingMembers, readManifest } from './backup-manifest.ts';
 import { openBackup } from './backup-folders.ts';
 import { LongTask } from '../long-task.ts';
 import { restoreFolders } from './restore-folders.ts';
@@ -99,7 +99,7 @@ test('of two backups that start at the same time in one folder, one completes an
   assert.equal(refused.length, 1);
   assert.match(refused[0] ?? '', /is not empty\. Choose a new folder/);
   const manifest = await readManifest(backup);
-  await checkFiles(backup, manifest.nodes, new LongTask());
+  await verifyFiles(backup, manifest.nodes, new LongTask());
   assert.deepEqual(
     (await readdir(backup)).toSorted(),
     ['backup.json', ...manifest.nodes.map(({ id }) => id)].toSorted(),
@@ -148,7 +148,7 @@ test('a copy that the node removes while checksums are made is in the backup', a
   t.after(syncBuiltinESMExports);
   const { backup, manifest } = await backupOf(folder, [node]);
   assert.ok((manifest.nodes[0]?.files.length ?? 0) > 2);
-  await checkFiles(backup, manifest.nodes, new LongTask());
+  await verifyFiles(backup, manifest.nodes, new LongTask());
 });
 
 test('members that are restored together keep their cluster record, and can vote with their new disks', async (t) => {
@@ -177,7 +177,7 @@ test('members that are restored together keep their cluster record, and can vote
       folder: backup,
       manifest: { ...manifest, record: { ...record, members } },
       targets: [{ node, dataDirectory, startsEmpty: false }],
-      replaces: false,
+      replaceExisting: false,
       isWholeCluster,
       task: new LongTask(),
     });
@@ -199,7 +199,10 @@ test('a member that is not in a backup starts empty and does not vouch; read-onl
   await node.store.merge(recordOf({ key: 'a', value: 'x' }));
   const { backup, manifest } = await backupOf(folder, [node], 3);
   assert.equal(manifest.isComplete, true);
-  assert.match(lackOf(manifest) ?? '', /^The backup includes n1 but not n2, n3\. The included nodes had /);
+  assert.match(
+    describeMissingMembers(manifest) ?? '',
+    /^The backup includes n1 but not n2, n3\. The included nodes had /,
+  );
   const [copy] = manifest.nodes;
   assert.ok(copy !== undefined);
   for (const { path } of copy.files) await chmod(join(backup, 'n1', path), 0o444);
@@ -213,7 +216,7 @@ test('a member that is not in a backup starts empty and does not vouch; read-onl
       return { node: missing, dataDirectory: directoryOf(id), startsEmpty: true };
     }),
   ];
-  await restoreFolders({ folder: backup, manifest, targets, replaces: true, task: new LongTask() });
+  await restoreFolders({ folder: backup, manifest, targets, replaceExisting: true, task: new LongTask() });
   for (const { path } of copy.files) {
     assert.equal(
       (await stat(join(directoryOf('n1'), path))).mode & 0o777,
@@ -240,7 +243,7 @@ test('a piece of a file that a busy node refuses is fetched again', async (t) =>
   const node = await startStoredNode(t, { id: 'n1', folder, isRemote: true });
   await node.store.merge(recordOf({ key: 'a', value: 'x' }));
   const { backup, manifest } = await backupOf(folder, [node]);
-  await checkFiles(backup, manifest.nodes, new LongTask());
+  await verifyFiles(backup, manifest.nodes, new LongTask());
   assert.ok(asked > 1);
 });
 
@@ -259,7 +262,7 @@ test(
     await writeFile(join(dataDirectory, 'node-state.json'), 'former');
     for (const path of [dataDirectory, join(dataDirectory, 'node-state.json')]) await chown(path, 12, 34);
     const targets = [{ node, dataDirectory, startsEmpty: false }];
-    await restoreFolders({ folder: backup, manifest, targets, replaces: true, task: new LongTask() });
+    await restoreFolders({ folder: backup, manifest, targets, replaceExisting: true, task: new LongTask() });
     const names = await readdir(dataDirectory, { recursive: true });
     assert.ok(names.length > node.files.length);
     for (const name of names) {
@@ -277,9 +280,9 @@ test('a corrupt backup changes no data directory, and a directory that has data 
   const [copy] = manifest.nodes;
   assert.ok(copy !== undefined);
   const dataDirectory = join(folder, 'restored');
-  const restore = (replaces: boolean): Promise<readonly string[]> => {
+  const restore = (replaceExisting: boolean): Promise<readonly string[]> => {
     const targets = [{ node: copy, dataDirectory, startsEmpty: false }];
-    return restoreFolders({ folder: backup, manifest, targets, replaces, task: new LongTask() });
+    return restoreFolders({ folder: backup, manifest, targets, replaceExisting, task: new LongTask() });
   };
   await mkdir(dataDirectory);
   await writeFile(join(dataDirectory, 'node-state.json'), 'former');

@@ -22,30 +22,30 @@ import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import type { JobReport } from '../../program/api-client/routes.ts';
 import {
   beginManifest,
-  checksumOf,
-  dropManifest,
-  missingIn,
-  noteNodeFolder,
+  computeSha256,
+  abortManifest,
+  findMissingMembers,
+  recordNodeFolder,
   writeManifest,
   type BackupFile,
   type NodeBackup,
 } from './backup-manifest.ts';
-import { CommonMoment } from './consistent-cut.ts';
-import { clearInterrupted } from './interrupted-backup.ts';
+import { ConsistentCutCoordinator } from './consistent-cut.ts';
+import { removeInterruptedBackup } from './interrupted-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 
 const removalTimeoutMs = 60_000;
 
 /** A permanent failure, which a retry would not fix. */
-export class LastingFailure extends CommandFailure {}
+export class PermanentFailure extends CommandFailure {}
 
-export interface TakenBackup {
+export interface BackupResult {
   readonly nodes: readonly NodeBackup[];
   /** Members that the backup does not include. */
   readonly missing: readonly NodeId[];
 }
 
-export interface BackupTask {
+export interface TakeBackupOptions {
   /** The destination folder. It must be empty or not exist. */
   readonly folder: string;
   readonly nodes: readonly InspectedNode[];
@@ -55,9 +55,14 @@ export interface BackupTask {
 }
 
 /** Takes a backup. On failure, removes the partial backup and throws a `CommandFailure` that names each failed node. */
-export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupTask): Promise<TakenBackup> {
+export async function takeBackup({
+  folder,
+  nodes,
+  writeQuorum,
+  onNode,
+}: TakeBackupOptions): Promise<BackupResult> {
   const made = new Date().toISOString();
-  await takeFolder(folder);
+  await lockFolder(folder);
   let release: ReleaseLock | undefined;
   try {
     release = await lockDirectory(folder);
@@ -67,7 +72,7 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
     const clusterIds = new Set(copies.flatMap(({ copy }) => copy.record.id ?? []));
     if (clusterIds.size > 1) {
       const ids = copies.map(({ copy }) => `${copy.id} to ${copy.record.id ?? 'none'}`).join(', ');
-      throw new LastingFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
+      throw new PermanentFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
     }
     const { replicas, level = newest.copy.record.level } = newest.copy;
     const record = { ...newest.copy.record, level };
@@ -78,11 +83,11 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
         'Partitions moved while the nodes were being copied, so some keys could be missing.',
       );
     }
-    const taken = copies.map(({ backup }) => backup);
-    const missing = missingIn({ record, nodes: taken });
+    const nodeBackups = copies.map(({ backup }) => backup);
+    const missing = findMissingMembers({ record, nodes: nodeBackups });
     const isComplete = missing.length < writeQuorum;
-    await writeManifest(folder, { made, replicas, isComplete, record, nodes: taken });
-    return { nodes: taken, missing };
+    await writeManifest(folder, { made, replicas, isComplete, record, nodes: nodeBackups });
+    return { nodes: nodeBackups, missing };
   } catch (error) {
     for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true, force: true });
     throw error;
@@ -92,13 +97,13 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
 }
 
 /** Locks the folder for this backup. If two backups start in the same folder concurrently, one of them fails. */
-async function takeFolder(folder: string): Promise<void> {
-  await clearInterrupted(folder);
+async function lockFolder(folder: string): Promise<void> {
+  await removeInterruptedBackup(folder);
   await mkdir(folder, { recursive: true });
   const isFirst = await beginManifest(folder);
   if (isFirst && (await readdir(folder)).length === 1) return;
-  if (isFirst) await dropManifest(folder);
-  throw new LastingFailure(`${folder} is not empty. Choose a new folder for the backup.`);
+  if (isFirst) await abortManifest(folder);
+  throw new PermanentFailure(`${folder} is not empty. Choose a new folder for the backup.`);
 }
 
 interface CopiedNode {
@@ -106,7 +111,7 @@ interface CopiedNode {
   readonly backup: NodeBackup;
 }
 
-type Destination = Pick<BackupTask, 'onNode'> & { readonly backupFolder: string };
+type Destination = Pick<TakeBackupOptions, 'onNode'> & { readonly backupFolder: string };
 
 /** Requests a copy from each node, makes all copies end at the same moment (consistent-cut.ts), and collects their files. */
 async function copyNodes(
@@ -117,35 +122,36 @@ async function copyNodes(
   const starts = await Promise.allSettled(
     nodes.map(async (node) => ({ node, job: await callRoute(node, 'POST /debug/backup', input) })),
   );
-  const begun = valuesOf(starts);
-  let isOver = false;
-  const following = Promise.allSettled(
-    begun.map(async ({ node, job }) => {
-      const copy = await pollJob(node, 'backup', job).finally(() => (isOver = true));
+  const started = fulfilledValues(starts);
+  let isAnyCopyFinished = false;
+  const copying = Promise.allSettled(
+    started.map(async ({ node, job }) => {
+      const copy = await pollJob(node, 'backup', job).finally(() => (isAnyCopyFinished = true));
       return { node, copy };
     }),
   );
-  using moment = new CommonMoment(nodes.length > 1 ? begun.map(({ node }) => node) : []);
-  const marking = begun.length < nodes.length ? Promise.resolve(false) : moment.mark(() => isOver);
+  using moment = new ConsistentCutCoordinator(nodes.length > 1 ? started.map(({ node }) => node) : []);
+  const marking =
+    started.length < nodes.length ? Promise.resolve(false) : moment.mark(() => isAnyCopyFinished);
   const [marked] = await Promise.allSettled([marking]);
   await Promise.allSettled([moment.finish()]);
-  const made = await following;
+  const copyResults = await copying;
   try {
-    throwIfAnyFailed([...starts, ...made, marked]);
+    throwIfAnyFailed([...starts, ...copyResults, marked]);
     if (marked.status === 'fulfilled' && !marked.value) {
       throw new CommandFailure(
         'A node finished its copy before the others, so the backup could contain a partial transaction.',
       );
     }
     const copied = await Promise.allSettled(
-      valuesOf(made).map(({ node, copy }) => takeOver(node, copy, destination)),
+      fulfilledValues(copyResults).map(({ node, copy }) => collectFiles(node, copy, destination)),
     );
     throwIfAnyFailed(copied);
-    return valuesOf(copied);
+    return fulfilledValues(copied);
   } finally {
     await Promise.all(
       // If this request fails, the node removes its copy automatically after a timeout.
-      valuesOf(made).map(({ node, copy }) =>
+      fulfilledValues(copyResults).map(({ node, copy }) =>
         requestNode(node.address, {
           method: 'DELETE',
           path: `/debug/backup?copy=${copy.copy}`,
@@ -156,24 +162,24 @@ async function copyNodes(
   }
 }
 
-function valuesOf<Value>(results: readonly PromiseSettledResult<Value>[]): readonly Value[] {
+function fulfilledValues<Value>(results: readonly PromiseSettledResult<Value>[]): readonly Value[] {
   return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
 }
 
 /** Links or fetches the files of a node's copy. */
-async function takeOver(
+async function collectFiles(
   node: InspectedNode,
   copy: JobReport<'backup'>,
   { backupFolder, onNode }: Destination,
 ): Promise<CopiedNode> {
   const folder = join(backupFolder, copy.id);
-  await noteNodeFolder(backupFolder, copy.id);
-  await makeFolderOf(node, copy.id, folder);
+  await recordNodeFolder(backupFolder, copy.id);
+  await createNodeFolder(node, copy.id, folder);
   const linked = new Set<string>();
   // Link all files before computing any checksum. Checksums are slow, and the node removes its copy after a period without requests for it.
   for (const { path } of copy.files) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
-    if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);
+    if (await tryLink(join(copy.folder, path), join(folder, path))) linked.add(path);
   }
   using client = new RetryingClient(node.address);
   const files: BackupFile[] = [];
@@ -187,7 +193,7 @@ async function takeOver(
         });
       });
     }
-    files.push({ ...file, sha256: await checksumOf(to) });
+    files.push({ ...file, sha256: await computeSha256(to) });
   }
   for (const name of new Set([...copy.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(folder, name));
@@ -201,7 +207,7 @@ async function takeOver(
  * Creates the node's folder in the backup. Fails if the folder already exists: its files may be hard links to a running node's files, and
  * must not be overwritten.
  */
-async function makeFolderOf(node: InspectedNode, id: NodeId, folder: string): Promise<void> {
+async function createNodeFolder(node: InspectedNode, id: NodeId, folder: string): Promise<void> {
   try {
     await mkdir(folder);
   } catch (error) {
@@ -219,7 +225,7 @@ async function makeFolderOf(node: InspectedNode, id: NodeId, folder: string): Pr
  * Tries to hard-link a file. Returns false if the file is not on this file system, or the user lacks permission. The source folder has a
  * random name, so the path cannot accidentally match a file of another node on this machine.
  */
-async function hasLinked(from: string, to: string): Promise<boolean> {
+async function tryLink(from: string, to: string): Promise<boolean> {
   try {
     await link(from, to);
     return true;
@@ -235,14 +241,14 @@ async function fetchFile(
   to: string,
 ): Promise<void> {
   await using target = await open(to, 'wx');
-  for (let done = 0; done < file.bytes;) {
-    const query = new URLSearchParams({ copy: file.copy, path: file.path, from: String(done) });
+  for (let receivedBytes = 0; receivedBytes < file.bytes;) {
+    const query = new URLSearchParams({ copy: file.copy, path: file.path, from: String(receivedBytes) });
     const reply = await client.send({ method: 'GET', path: `/debug/backup/file?${query.toString()}` });
     if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
     if (reply.body.length === 0)
-      throw new CommandFailure(`${file.path} is truncated: received ${done} of ${file.bytes} bytes`);
+      throw new CommandFailure(`${file.path} is truncated: received ${receivedBytes} of ${file.bytes} bytes`);
     await target.writeFile(reply.body);
-    done += reply.body.length;
+    receivedBytes += reply.body.length;
   }
   await target.sync();
 }

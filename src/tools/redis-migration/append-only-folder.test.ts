@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { filesOfManifest } from './append-only-folder.ts';
+import { parseManifest } from './append-only-folder.ts';
 
 const manifest = 'file a.base seq 1 type b\nfile a.1 seq 1 type i\nfile a.2 seq 2 type i\n';
 
@@ -16,7 +16,7 @@ test('a manifest may have any order of pairs, unknown pairs, comments, quotes, C
   fc.assert(
     fc.property(fc.tuple(...lines), ...layout, (written, start, end) => {
       const text = start + written.map((pairs) => pairs.join(' ') + end).join('');
-      assert.deepEqual(filesOfManifest(text, 'm'), ['a bä', 'a.2']);
+      assert.deepEqual(parseManifest(text, 'm'), ['a bä', 'a.2']);
     }),
     { seed: 1 },
   );
@@ -25,7 +25,7 @@ test('a manifest may have any order of pairs, unknown pairs, comments, quotes, C
 test('a manifest that is cut off within any line is refused', () => {
   for (let length = 0; length < manifest.length; length++) {
     const text = manifest.slice(0, length);
-    if (!/type .\n?$/.test(text)) assert.throws(() => filesOfManifest(text, 'm'), UsageFailure, text);
+    if (!/type .\n?$/.test(text)) assert.throws(() => parseManifest(text, 'm'), UsageFailure, text);
   }
 });
 
@@ -38,5 +38,5 @@ test('a line that can not be read is named, and files that contradict each other
     ['file a.2 seq 2 type i', /out of order/],
     ['file b.base seq 2 type b', /more than one base file/],
   ] as const)
-    assert.throws(() => filesOfManifest(manifest + line, 'm'), message);
+    assert.throws(() => parseManifest(manifest + line, 'm'), message);
 });

@@ -21,14 +21,14 @@ interface ManifestLine {
 }
 
 /** The paths of the AOF files in replay order. Throws `UsageFailure` if `folder` is not a valid `appendonlydir`. */
-export async function appendOnlyFiles(folder: string): Promise<readonly string[]> {
+export async function listAofFiles(folder: string): Promise<readonly string[]> {
   const names = await readdir(folder);
   // Skip `temp-*`, which Redis uses while it writes a new manifest.
   const [manifest, ...others] = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name));
   if (manifest === undefined) throw new UsageFailure(`${folder} is a folder without an AOF manifest.`);
   if (others.length > 0) throw new UsageFailure(`${folder} contains more than one AOF manifest.`);
   const path = join(folder, manifest);
-  const files = filesOfManifest(await readFile(path, 'utf8'), path);
+  const files = parseManifest(await readFile(path, 'utf8'), path);
   const missing = files.find((name) => !names.includes(name));
   if (missing !== undefined)
     throw new UsageFailure(`${folder} does not contain ${missing}, which is listed in its manifest.`);
@@ -36,10 +36,10 @@ export async function appendOnlyFiles(folder: string): Promise<readonly string[]
 }
 
 /** The names of the files to read, in replay order. Throws `UsageFailure` if the manifest is corrupt. `path` is used in error messages. */
-export function filesOfManifest(text: string, path: string): readonly string[] {
+export function parseManifest(text: string, path: string): readonly string[] {
   // Trimming removes a byte-order mark and carriage returns too.
-  const lines = text.split('\n').flatMap((written, index) => {
-    const line = written.trim();
+  const lines = text.split('\n').flatMap((rawLine, index) => {
+    const line = rawLine.trim();
     if (line === '' || line.startsWith('#')) return [];
     const parsed = parseLine(line);
     if (parsed !== undefined) return [parsed];
@@ -47,8 +47,8 @@ export function filesOfManifest(text: string, path: string): readonly string[] {
       `Line ${index + 1} of ${path} is truncated or corrupt: expected the fields "file", "seq" and "type" (b, i or h).`,
     );
   });
-  const [bases = [], increments = []] = ['b', 'i'].map((wanted) =>
-    lines.filter(({ type }) => type === wanted),
+  const [bases = [], increments = []] = ['b', 'i'].map((fileType) =>
+    lines.filter(({ type }) => type === fileType),
   );
   if (bases.length > 1) throw new UsageFailure(`${path} lists more than one base file.`);
   if (increments.some(({ sequence }, at) => sequence <= (increments[at - 1]?.sequence ?? 0)))
@@ -59,13 +59,13 @@ export function filesOfManifest(text: string, path: string): readonly string[] {
 }
 
 function parseLine(line: string): ManifestLine | undefined {
-  const words = splitInlineArguments(Buffer.from(line))?.map(String) ?? [];
+  const args = splitInlineArguments(Buffer.from(line))?.map(String) ?? [];
   const pairs = new Map<string, string | undefined>();
-  for (let at = 0; at < words.length; at += 2) pairs.set(words[at]?.toLowerCase() ?? '', words[at + 1]);
+  for (let at = 0; at < args.length; at += 2) pairs.set(args[at]?.toLowerCase() ?? '', args[at + 1]);
   const [file, sequence = '', type = ''] = ['file', 'seq', 'type'].map((name) => pairs.get(name));
   // A duplicate field is rejected, because it means that a newline is missing between two lines.
-  const isSound = pairs.size * 2 === words.length && /^\d+$/.test(sequence) && /^[bih]$/i.test(type);
-  return isSound && file !== undefined
+  const isValid = pairs.size * 2 === args.length && /^\d+$/.test(sequence) && /^[bih]$/i.test(type);
+  return isValid && file !== undefined
     ? { file, sequence: Number(sequence), type: type.toLowerCase() }
     : undefined;
 }

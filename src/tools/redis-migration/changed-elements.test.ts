@@ -3,9 +3,9 @@ import { test } from 'node:test';
 
 import { wordsOf } from '../../../test/support/redis/command-keys.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { copyElements, elementsIn } from './changed-elements.ts';
+import { copyElements, findChangedElements } from './changed-elements.ts';
 import { DatabaseClients } from './database-clients.ts';
-import { CommandSender } from './sent-commands.ts';
+import { CommandSender } from './command-sender.ts';
 
 test('the fields that a command names are copied with their current expiries', async (t) => {
   const [source, target] = [await startRedisHarness(t), await startRedisHarness(t)];
@@ -18,7 +18,7 @@ test('the fields that a command names are copied with their current expiries', a
   ]) {
     const words = wordsOf(command);
     await source.ask(...words);
-    const elements = elementsIn(words);
+    const elements = findChangedElements(words);
     assert.ok(elements !== undefined, command);
     const copying = { server, sender, mayRemove: () => Promise.resolve(true) };
     assert.ok(await copyElements(copying, { database: 0, key: Buffer.from('h') }, elements));

@@ -9,9 +9,9 @@
 
 import type { DatabaseClients } from './database-clients.ts';
 import { KeyRefused } from '../retrying-client.ts';
-import { fieldWords, groupedByExpiry } from './field-words.ts';
-import { RedisError, type RedisReply, type Word } from './resp.ts';
-import type { CommandSender } from './sent-commands.ts';
+import { fieldArgs, groupByExpiry } from './field-args.ts';
+import { RedisError, type RedisReply, type Arg } from './resp.ts';
+import type { CommandSender } from './command-sender.ts';
 import type { RedisKey } from './store-keys.ts';
 
 type Kind = 'hash' | 'set' | 'zset';
@@ -24,12 +24,12 @@ export interface ChangedElements {
 
 /** Maximum changed elements to track per key. Above this limit, the whole key is copied. */
 const elementsMax = 10_000;
-const elementsAtOnce = 500;
+const batchSize = 500;
 /** Special return values of `HPEXPIRETIME`. */
 const [noExpiry, noField] = [-1, -2];
 
 /** For each command: the collection type, the argument index of the first element name, and the stride between names. */
-const places: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
+const elementPositions: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
   ['hset', ['hash', 2, 2]],
   ['hmset', ['hash', 2, 2]],
   ['hsetnx', ['hash', 2, 2]],
@@ -52,46 +52,46 @@ const commands = {
 } as const;
 
 /** The elements that a command changes; undefined if it may change elements that it does not name. */
-export function elementsIn(words: readonly Buffer[]): ChangedElements | undefined {
-  const name = String(words[0]).toLowerCase();
-  if (fieldCommands.test(name)) return fieldsIn(words, name === 'hsetex' ? 2 : 1);
-  const place = places.get(name);
-  if (place === undefined) return undefined;
-  const [kind, first, step] = place;
-  const isOption = (word: Buffer): boolean =>
-    name === 'zadd' && /^(?:nx|xx|gt|lt|ch|incr)$/i.test(String(word));
-  const options = words.slice(2).findIndex((word) => !isOption(word));
-  const names = words.slice(first + Math.max(0, options)).filter((_, index) => index % step === 0);
-  return changed(kind, names);
+export function findChangedElements(args: readonly Buffer[]): ChangedElements | undefined {
+  const name = String(args[0]).toLowerCase();
+  if (fieldCommands.test(name)) return findChangedFields(args, name === 'hsetex' ? 2 : 1);
+  const position = elementPositions.get(name);
+  if (position === undefined) return undefined;
+  const [kind, first, step] = position;
+  const isOption = (arg: Buffer): boolean =>
+    name === 'zadd' && /^(?:nx|xx|gt|lt|ch|incr)$/i.test(String(arg));
+  const options = args.slice(2).findIndex((arg) => !isOption(arg));
+  const names = args.slice(first + Math.max(0, options)).filter((_, index) => index % step === 0);
+  return toChangedElements(kind, names);
 }
 
 /** The fields after `FIELDS <count>` in a command; each field takes `step` arguments. */
-function fieldsIn(words: readonly Buffer[], step: number): ChangedElements | undefined {
-  const at = words.findIndex((word, index) => index > 1 && /^fields$/i.test(String(word)));
-  const listed = words.slice(at + 2, at + 2 + step * Number(words[at + 1]));
-  return at < 0
+function findChangedFields(args: readonly Buffer[], step: number): ChangedElements | undefined {
+  const fieldsIndex = args.findIndex((arg, index) => index > 1 && /^fields$/i.test(String(arg)));
+  const fieldTokens = args.slice(fieldsIndex + 2, fieldsIndex + 2 + step * Number(args[fieldsIndex + 1]));
+  return fieldsIndex < 0
     ? undefined
-    : changed(
+    : toChangedElements(
         'hash',
-        listed.filter((_, index) => index % step === 0),
+        fieldTokens.filter((_, index) => index % step === 0),
       );
 }
 
-function changed(kind: Kind, names: readonly Buffer[]): ChangedElements {
-  return { kind, names: new Map(names.map((each) => [each.toString('latin1'), each])) };
+function toChangedElements(kind: Kind, names: readonly Buffer[]): ChangedElements {
+  return { kind, names: new Map(names.map((element) => [element.toString('latin1'), element])) };
 }
 
 /** Merges the changed elements of two commands; undefined if the whole key has to be copied. */
-export function joinedElements(
-  one: ChangedElements | undefined,
-  other: ChangedElements | undefined,
+export function mergeChangedElements(
+  left: ChangedElements | undefined,
+  right: ChangedElements | undefined,
 ): ChangedElements | undefined {
-  if (one === undefined || other === undefined || one.kind !== other.kind) return undefined;
-  const names = new Map([...one.names, ...other.names]);
-  return names.size > elementsMax ? undefined : { kind: one.kind, names };
+  if (left === undefined || right === undefined || left.kind !== right.kind) return undefined;
+  const names = new Map([...left.names, ...right.names]);
+  return names.size > elementsMax ? undefined : { kind: left.kind, names };
 }
 
-export interface ElementCopying {
+export interface CopyElementsOptions {
   readonly server: DatabaseClients;
   readonly sender: CommandSender;
   /** Whether elements that no longer exist on the source server may be removed from the cluster. */
@@ -103,42 +103,43 @@ export interface ElementCopying {
  * cluster rejected the elements.
  */
 export async function copyElements(
-  { server, sender, mayRemove }: ElementCopying,
+  { server, sender, mayRemove }: CopyElementsOptions,
   { database, key }: RedisKey,
   { kind, names }: ChangedElements,
 ): Promise<boolean> {
   const { read, put, remove } = commands[kind];
-  const client = await server.in(database);
+  const client = await server.get(database);
   const all = [...names.values()];
-  for (let start = 0; start < all.length; start += elementsAtOnce) {
-    const asked = all.slice(start, start + elementsAtOnce);
+  for (let start = 0; start < all.length; start += batchSize) {
+    const batch = all.slice(start, start + batchSize);
     // A server without hash field expiry rejects `HPEXPIRETIME` as an unknown command.
     const [found, times] = await Promise.all([
-      client.call(read, key, ...asked),
-      kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldWords(asked)) : undefined,
+      client.call(read, key, ...batch),
+      kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldArgs(batch)) : undefined,
     ]);
     if (!Array.isArray(found) || (times instanceof RedisError && !times.message.startsWith('ERR unknown')))
       return false;
     const values = found as readonly RedisReply[];
     const expiryAt = (index: number): number => (Array.isArray(times) ? Number(times[index]) : noExpiry);
-    const isThere = (index: number): boolean =>
+    const exists = (index: number): boolean =>
       values[index] !== null && values[index] !== 0 && expiryAt(index) !== noField;
-    const here = groupedByExpiry(
-      asked.flatMap((name, index) =>
-        isThere(index) ? [[wordsOf(kind, name, values[index]), expiryAt(index)] as const] : [],
+    const byExpiry = groupByExpiry(
+      batch.flatMap((name, index) =>
+        exists(index) ? [[elementArgs(kind, name, values[index]), expiryAt(index)] as const] : [],
       ),
     );
-    const puts = Array.from(here, ([atMs, elements]): readonly Word[] =>
+    const puts = Array.from(byExpiry, ([atMs, elements]): readonly Arg[] =>
       atMs === noExpiry
         ? [put, key, ...elements.flat()]
         : ['HSETEX', key, 'PXAT', String(atMs), 'FIELDS', String(elements.length), ...elements.flat()],
     );
-    const gone = asked.filter((_, index) => !isThere(index));
+    const removed = batch.filter((_, index) => !exists(index));
     try {
-      const outcomes = await Promise.allSettled(puts.map((words) => sender.repeatable(database, ...words)));
+      const outcomes = await Promise.allSettled(puts.map((args) => sender.runIdempotent(database, ...args)));
       // Throw only after all writes have settled, so that none is still in flight when the caller copies the whole key.
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
-      if (gone.length > 0 && (await mayRemove())) await sender.repeatable(database, remove, key, ...gone);
+      if (removed.length > 0 && (await mayRemove()))
+        await sender.runIdempotent(database, remove, key, ...removed);
     } catch (error) {
       // The key's type has changed, or the elements are too large for one command.
       if (error instanceof KeyRefused) return false;
@@ -149,8 +150,8 @@ export async function copyElements(
 }
 
 /** The arguments for one element in `HSET`, `SADD` or `ZADD`. */
-function wordsOf(kind: Kind, name: Buffer, value: RedisReply | undefined): readonly Word[] {
+function elementArgs(kind: Kind, name: Buffer, value: RedisReply | undefined): readonly Arg[] {
   if (kind === 'set') return [name];
-  const word = Buffer.isBuffer(value) ? value : String(value);
-  return kind === 'hash' ? [name, word] : [word, name];
+  const arg = Buffer.isBuffer(value) ? value : String(value);
+  return kind === 'hash' ? [name, arg] : [arg, name];
 }

@@ -4,12 +4,12 @@
  */
 
 import { databaseCount } from '../../frontends/redis/databases/database.ts';
-import { elementsIn, type ChangedElements } from './changed-elements.ts';
+import { findChangedElements, type ChangedElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { RedisError, type RedisReply } from './resp.ts';
 import type { RedisKey } from './store-keys.ts';
 
-interface Places {
+interface KeyPositions {
   readonly first: number;
   readonly last: number;
   readonly step: number;
@@ -20,7 +20,7 @@ interface Places {
 /** Commands that change no keys, even if `COMMAND` reports key positions for them. */
 const keyless = new Set(['publish', 'spublish', 'ping', 'replconf', 'multi', 'exec', 'script']);
 
-export type Changed =
+export type CommandEffect =
   | {
       readonly keys: readonly RedisKey[];
       /** The changed elements of a single-key command; undefined if the whole key may have changed. */
@@ -32,67 +32,73 @@ export type Changed =
 
 export class ChangedKeys {
   readonly #server: DatabaseClients;
-  readonly #places: ReadonlyMap<string, Places>;
+  readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
   /** The currently selected database, to which the next command applies. */
   database: number;
 
-  private constructor(server: DatabaseClients, places: ReadonlyMap<string, Places>, database: number) {
+  private constructor(
+    server: DatabaseClients,
+    positions: ReadonlyMap<string, KeyPositions>,
+    database: number,
+  ) {
     this.#server = server;
-    this.#places = places;
+    this.#keyPositions = positions;
     this.database = database;
   }
 
-  static async of(server: DatabaseClients, database: number): Promise<ChangedKeys> {
-    const commands = await (await server.in(0)).ask('COMMAND');
+  static async create(server: DatabaseClients, database: number): Promise<ChangedKeys> {
+    const commands = await (await server.get(0)).callOrThrow('COMMAND');
     return new ChangedKeys(
       server,
-      new Map(Array.isArray(commands) ? commands.flatMap(placesOf) : []),
+      new Map(Array.isArray(commands) ? commands.flatMap(parseKeyPositions) : []),
       database,
     );
   }
 
-  async by(words: readonly Buffer[]): Promise<Changed> {
-    const name = String(words[0]).toLowerCase();
-    if (name === 'select') this.database = Number(words[1]);
+  async resolve(args: readonly Buffer[]): Promise<CommandEffect> {
+    const name = String(args[0]).toLowerCase();
+    if (name === 'select') this.database = Number(args[1]);
     if (name === 'flushall') return { databases: Array.from({ length: databaseCount }, (_, index) => index) };
     if (name === 'flushdb') return { databases: [this.database] };
     if (name === 'function') return 'libraries';
-    if (name === 'swapdb') return { databases: [Number(words[1]), Number(words[2])] };
-    const places = this.#places.get(`${name}|${String(words[1]).toLowerCase()}`) ?? this.#places.get(name);
-    if (places === undefined || keyless.has(name)) return { keys: [] };
-    const names = places.isMovable ? await this.#ask(words) : namesAt(places, words);
+    if (name === 'swapdb') return { databases: [Number(args[1]), Number(args[2])] };
+    const positions =
+      this.#keyPositions.get(`${name}|${String(args[1]).toLowerCase()}`) ?? this.#keyPositions.get(name);
+    if (positions === undefined || keyless.has(name)) return { keys: [] };
+    const names = positions.isMovable ? await this.#fetchKeys(args) : extractKeys(positions, args);
     const keys = names.map((key) => ({ database: this.database, key }));
     // `MOVE` and `COPY` can write to another database. The search for the `DB` option of `COPY` skips the two key arguments, because a key
     // could be named "db".
-    const isOption = (word: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(word));
-    const other = name === 'move' ? 2 : name === 'copy' ? words.findIndex(isOption) + 1 : 0;
-    const there = name === 'move' ? names[0] : names[1];
-    if (other > 0 && there !== undefined) keys.push({ database: Number(words[other]), key: there });
-    return { keys, elements: elementsIn(words) };
+    const isOption = (arg: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(arg));
+    const targetDatabaseIndex = name === 'move' ? 2 : name === 'copy' ? args.findIndex(isOption) + 1 : 0;
+    const targetKey = name === 'move' ? names[0] : names[1];
+    if (targetDatabaseIndex > 0 && targetKey !== undefined)
+      keys.push({ database: Number(args[targetDatabaseIndex]), key: targetKey });
+    return { keys, elements: findChangedElements(args) };
   }
 
-  async #ask(words: readonly Buffer[]): Promise<readonly Buffer[]> {
-    const reply = await (await this.#server.in(0)).call('COMMAND', 'GETKEYS', ...words);
+  async #fetchKeys(args: readonly Buffer[]): Promise<readonly Buffer[]> {
+    const reply = await (await this.#server.get(0)).call('COMMAND', 'GETKEYS', ...args);
     // This invocation has no keys, for example a script that declares none.
     if (reply instanceof RedisError || !Array.isArray(reply)) return [];
     return (reply as readonly RedisReply[]).filter((key) => Buffer.isBuffer(key));
   }
 }
 
-function namesAt({ first, last, step }: Places, words: readonly Buffer[]): readonly Buffer[] {
+function extractKeys({ first, last, step }: KeyPositions, args: readonly Buffer[]): readonly Buffer[] {
   if (first === 0) return [];
-  const end = last < 0 ? words.length + last : last;
-  return words.slice(first, end + 1).filter((_, index) => index % step === 0);
+  const end = last < 0 ? args.length + last : last;
+  return args.slice(first, end + 1).filter((_, index) => index % step === 0);
 }
 
 /** Extracts the key positions of a command and its subcommands from one entry of the `COMMAND` reply. */
-function placesOf(command: RedisReply): [string, Places][] {
+function parseKeyPositions(command: RedisReply): [string, KeyPositions][] {
   if (!Array.isArray(command)) return [];
   const [name, , flags, first, last, step, , , , subcommands] = command as readonly RedisReply[];
   const isMovable = Array.isArray(flags) && flags.includes('movablekeys');
-  const places = { first: Number(first), last: Number(last), step: Math.max(1, Number(step)), isMovable };
+  const positions = { first: Number(first), last: Number(last), step: Math.max(1, Number(step)), isMovable };
   return [
-    [String(name).toLowerCase(), places],
-    ...(Array.isArray(subcommands) ? subcommands.flatMap(placesOf) : []),
+    [String(name).toLowerCase(), positions],
+    ...(Array.isArray(subcommands) ? subcommands.flatMap(parseKeyPositions) : []),
   ];
 }

@@ -13,14 +13,14 @@ import { collectionToJson } from '../../frontends/values/json-value.ts';
 import { toStreamContent } from '../../frontends/values/streams/stream-content.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { LongTask } from '../long-task.ts';
-import { forEachAtOnce } from '../retrying-client.ts';
+import { forEachConcurrently } from '../retrying-client.ts';
 import type { KeyVersion } from '../version-writer.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { KeySource } from './key-source.ts';
-import { keysInCluster, keysInServer } from './names.ts';
+import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
-import { ConnectionLost, KeyElsewhere } from './redis-client.ts';
-import { shownKeyOf, type RedisKey } from './store-keys.ts';
+import { ConnectionLost, KeyMoved } from './redis-client.ts';
+import { formatKey, type RedisKey } from './store-keys.ts';
 
 /** The default pauses between repeated comparisons of a key. They add up to 10 s. */
 const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
@@ -30,7 +30,7 @@ const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
  */
 const expiryToleranceMs = 1_000;
 /** Failed reads from the server are retried for 30 s in total, because the server may be busy with its own clients. */
-const retries = { triesMax: 100, pauseMs: 300 } as const;
+const retries = { attemptsMax: 100, pauseMs: 300 } as const;
 
 export interface Comparison {
   readonly equal: number;
@@ -49,113 +49,113 @@ export interface CompareOptions {
 }
 
 /** The state of a key as observed by one read. */
-interface Look {
-  readonly isThere: boolean;
+interface KeyState {
+  readonly exists: boolean;
   readonly contentType: string;
   readonly hash: string;
   readonly expiresAtMs: number;
 }
 
-interface Sides {
-  readonly there: KeySource;
+interface Stores {
+  readonly source: KeySource;
   readonly cluster: NodeClients;
 }
 
 /** A key that has differed in every comparison so far. */
-interface Suspect {
+interface Mismatch {
   readonly key: RedisKey;
   /** The distinct states of the key that were seen on the server. */
-  readonly had: Look[];
+  readonly observed: KeyState[];
   difference: string;
 }
 
 export async function compareStores(options: CompareOptions): Promise<Comparison> {
   const { server, cluster, task, onDifference, pausesMs = pausesMsDefault } = options;
-  const sides = { there: new KeySource(server), cluster };
-  const sizes = await patiently(() => sides.there.sizes());
+  const stores = { source: new KeySource(server), cluster };
+  const sizes = await withRetries(() => stores.source.sizes());
   const total = [...sizes.values()].reduce((sum, keys) => sum + keys, 1);
   let compared = 0;
-  let suspects: Suspect[] = [];
+  let mismatches: Mismatch[] = [];
   const compare = async (key: RedisKey): Promise<void> => {
-    const suspect = { key, had: [], difference: '' };
-    if (!(await isEqual(suspect, sides))) suspects.push(suspect);
+    const mismatch = { key, observed: [], difference: '' };
+    if (!(await isEqual(mismatch, stores))) mismatches.push(mismatch);
     task.progress(Math.min(1, ++compared / total), () => `${compared} keys compared`);
   };
   const checkInterrupted = (): void => {
     if (task.isInterrupted) throw new CommandFailure('Interrupted.');
   };
   for (const database of sizes.keys()) {
-    for await (const keys of keysInServer(server, database)) {
+    for await (const keys of scanServerKeys(server, database)) {
       checkInterrupted();
-      await forEachAtOnce(keys, compare);
+      await forEachConcurrently(keys, compare);
     }
   }
-  for await (const keys of keysInCluster(cluster)) {
+  for await (const keys of scanClusterKeys(cluster)) {
     checkInterrupted();
-    await forEachAtOnce(await patiently(() => sides.there.missing(keys)), compare);
+    await forEachConcurrently(await withRetries(() => stores.source.findMissing(keys)), compare);
   }
   for (const pauseMs of pausesMs) {
-    if (suspects.length === 0) break;
+    if (mismatches.length === 0) break;
     checkInterrupted();
     await sleep(pauseMs);
-    const left = suspects;
-    suspects = [];
-    await forEachAtOnce(left, async (suspect) => {
-      if (!(await isEqual(suspect, sides))) suspects.push(suspect);
+    const remaining = mismatches;
+    mismatches = [];
+    await forEachConcurrently(remaining, async (mismatch) => {
+      if (!(await isEqual(mismatch, stores))) mismatches.push(mismatch);
     });
   }
-  const different = suspects.filter(({ had }) => had.length <= pausesMs.length / 2);
-  for (const { key, difference } of different) onDifference(shownKeyOf(key), difference);
-  const busy = suspects.length - different.length;
-  return { equal: compared - suspects.length, different: different.length, busy };
+  const different = mismatches.filter(({ observed }) => observed.length <= pausesMs.length / 2);
+  for (const { key, difference } of different) onDifference(formatKey(key), difference);
+  const busy = mismatches.length - different.length;
+  return { equal: compared - mismatches.length, different: different.length, busy };
 }
 
 /** Whether the cluster's value matches the server's current value, or any value seen on the server since the first comparison. */
-async function isEqual(suspect: Suspect, { there, cluster }: Sides): Promise<boolean> {
-  const { key, had } = suspect;
+async function isEqual(mismatch: Mismatch, { source, cluster }: Stores): Promise<boolean> {
+  const { key, observed } = mismatch;
   try {
-    const [expected, found] = await Promise.all([
-      patiently(() => lookAt(key, there)),
-      cluster.ask(({ databases }) => lookAt(key, new KeySource(databases))),
+    const [expected, actual] = await Promise.all([
+      withRetries(() => readKeyState(key, source)),
+      cluster.withFailover(({ databases }) => readKeyState(key, new KeySource(databases))),
     ]);
-    if (had.every((look) => differenceBetween(look, expected) !== undefined)) had.push(expected);
-    suspect.difference = differenceBetween(expected, found) ?? '';
-    return had.some((look) => differenceBetween(look, found) === undefined);
+    if (observed.every((state) => differenceBetween(state, expected) !== undefined)) observed.push(expected);
+    mismatch.difference = differenceBetween(expected, actual) ?? '';
+    return observed.some((state) => differenceBetween(state, actual) === undefined);
   } catch (error) {
     // The key has moved to another Redis Cluster shard.
-    if (error instanceof KeyElsewhere) return true;
+    if (error instanceof KeyMoved) return true;
     if (!(error instanceof StoreError)) throw error;
-    suspect.difference = error.message;
+    mismatch.difference = error.message;
     return false;
   }
 }
 
-async function lookAt(key: RedisKey, source: KeySource): Promise<Look> {
+async function readKeyState(key: RedisKey, source: KeySource): Promise<KeyState> {
   const version = await source.read(key);
   const { value, contentType = '', expiresAtMs = 0 } = version;
-  const hash = value === undefined ? '' : createHash('sha256').update(comparable(version)).digest('base64');
-  return { isThere: value !== undefined, contentType, hash, expiresAtMs };
+  const hash = value === undefined ? '' : createHash('sha256').update(canonicalize(version)).digest('base64');
+  return { exists: value !== undefined, contentType, hash, expiresAtMs };
 }
 
 /** Retries a read while the server is busy or restarting. */
-async function patiently<Result>(read: () => Promise<Result>): Promise<Result> {
-  for (let tries = 1; ; tries++) {
+async function withRetries<Result>(read: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
     try {
       return await read();
     } catch (error) {
-      if (!(error instanceof ConnectionLost) || tries === retries.triesMax) throw error;
+      if (!(error instanceof ConnectionLost) || attempt === retries.attemptsMax) throw error;
       await sleep(retries.pauseMs);
     }
   }
 }
 
-function differenceBetween(expected: Look, found: Look): string | undefined {
-  if (!expected.isThere) return found.isThere ? 'exists only in the cluster' : undefined;
-  if (!found.isThere) return 'is missing from the cluster';
-  if (expected.contentType !== found.contentType) return 'has a different type in the cluster';
-  if (expected.hash !== found.hash) return 'has a different value in the cluster';
-  const [one, other] = [expected.expiresAtMs, found.expiresAtMs];
-  const isSameExpiry = (one === 0) === (other === 0) && Math.abs(one - other) <= expiryToleranceMs;
+function differenceBetween(expected: KeyState, actual: KeyState): string | undefined {
+  if (!expected.exists) return actual.exists ? 'exists only in the cluster' : undefined;
+  if (!actual.exists) return 'is missing from the cluster';
+  if (expected.contentType !== actual.contentType) return 'has a different type in the cluster';
+  if (expected.hash !== actual.hash) return 'has a different value in the cluster';
+  const [first, second] = [expected.expiresAtMs, actual.expiresAtMs];
+  const isSameExpiry = (first === 0) === (second === 0) && Math.abs(first - second) <= expiryToleranceMs;
   return isSameExpiry ? undefined : 'has a different expiry time in the cluster';
 }
 
@@ -163,23 +163,25 @@ function differenceBetween(expected: Look, found: Look): string | undefined {
  * Returns a canonical form of a value for comparison. Hashes and sets are sorted. The last-seen times of stream consumers are omitted,
  * because they can change without a write.
  */
-function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
+function canonicalize({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
   const collection = decodeCollection({ value, contentType }, Infinity);
   if (collection === undefined) return Buffer.from(value).toString('latin1');
   switch (collection.kind) {
     case 'hash':
       return JSON.stringify(
-        collection.expiringElements(0, collection.size).toSorted(([one], [other]) => (one < other ? -1 : 1)),
+        collection
+          .expiringElements(0, collection.size)
+          .toSorted(([first], [second]) => (first < second ? -1 : 1)),
       );
     case 'set':
       return JSON.stringify([...collection.keys()].toSorted());
     case 'stream': {
       const { groups, ...content } = toStreamContent(collection);
-      const unseen = groups.map(({ consumers, ...group }) => ({
+      const comparableGroups = groups.map(({ consumers, ...group }) => ({
         ...group,
         consumers: consumers.map(({ name }) => name),
       }));
-      return JSON.stringify({ ...content, unseen }, (_, part: unknown) =>
+      return JSON.stringify({ ...content, comparableGroups }, (_, part: unknown) =>
         typeof part === 'bigint' ? String(part) : part,
       );
     }

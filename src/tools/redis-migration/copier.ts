@@ -10,20 +10,20 @@ import { printDiagnostic } from '../../program/terminal.ts';
 import { KeyRefused, KeyUnavailable } from '../retrying-client.ts';
 import { copyElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
-import { LossUnconfirmed, type ExtraKeys } from './extra-keys.ts';
+import { UnconfirmedLossError, type ExtraKeys } from './extra-keys.ts';
 import { copyKey, type KeySource } from './key-source.ts';
-import { keysInServer } from './names.ts';
+import { scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
-import { PendingKeys, type PendingKey, type StreamPlace } from './pending-keys.ts';
-import { ConnectionLost, KeyElsewhere } from './redis-client.ts';
+import { PendingKeys, type PendingKey, type StreamPosition } from './pending-keys.ts';
+import { ConnectionLost, KeyMoved } from './redis-client.ts';
 import { RedisError } from './resp.ts';
-import { libraries, shownNameOf, type RedisKey } from './store-keys.ts';
+import { librariesKey, formatKeyId, type RedisKey } from './store-keys.ts';
 
-const pauseMs = 20;
+const pollIntervalMs = 20;
 const retryMs = 300;
-const keysAtOnce = 128;
+const concurrencyMax = 128;
 /** A collection of at least this size is copied in full only once. After that, only its changed elements are copied. */
-const longBytes = 64 * 1024;
+const largeBytesMin = 64 * 1024;
 
 export interface CopierOptions {
   readonly server: DatabaseClients;
@@ -31,16 +31,16 @@ export interface CopierOptions {
   readonly node: NodeClients;
   readonly extra: ExtraKeys;
   /** Whether to delete function libraries from the cluster if they do not exist on the source server. */
-  readonly deletes: boolean;
+  readonly deleteExtra: boolean;
   /** Resolves once the replication stream has been read up to the server's position at the time of the call. */
-  readonly caughtUp: () => Promise<void>;
-  readonly onTrouble: (error: Error) => void;
+  readonly waitUntilCaughtUp: () => Promise<void>;
+  readonly onRetryableError: (error: Error) => void;
 }
 
 /** A database that needs a full scan, because any of its keys may have changed or the cluster may have extra keys (extra-keys.ts). */
-interface Unsure {
+interface PendingScan {
   readonly isChanged: boolean;
-  readonly since: StreamPlace;
+  readonly since: StreamPosition;
   readonly sinceMs: number;
 }
 
@@ -52,9 +52,9 @@ export class Copier {
   /** While this is true, no new copy starts. */
   isPaused = true;
   readonly #options: CopierOptions;
-  readonly #unsure = new Map<number, Unsure>();
+  readonly #pendingScans = new Map<number, PendingScan>();
   /** The names of the large collections that have already been copied in full. */
-  #long = new Set<string>();
+  #largeKeys = new Set<string>();
   #copying = 0;
   /** The error that currently blocks new copies. */
   failure: unknown;
@@ -65,23 +65,23 @@ export class Copier {
   }
 
   /** The replication position and time of the oldest change that has not been copied yet. */
-  get oldest(): Pick<Unsure, 'since' | 'sinceMs'> | undefined {
-    return [this.pending.oldest, ...this.#unsure.values()]
-      .filter((each) => each !== undefined)
-      .toSorted((one, other) => one.since.offset - other.since.offset)[0];
+  get oldest(): Pick<PendingScan, 'since' | 'sinceMs'> | undefined {
+    return [this.pending.oldest, ...this.#pendingScans.values()]
+      .filter((scan) => scan !== undefined)
+      .toSorted((left, right) => left.since.offset - right.since.offset)[0];
   }
 
   /**
    * Marks databases for a full scan, which looks for extra keys in the cluster. With `isChanged`, all keys in these databases are also
    * copied again.
    */
-  doubt(indexes: Iterable<number>, { isChanged, since }: Omit<Unsure, 'sinceMs'>): void {
+  scheduleScan(indexes: Iterable<number>, { isChanged, since }: Omit<PendingScan, 'sinceMs'>): void {
     for (const index of indexes) {
-      const held = this.#unsure.get(index);
-      const first = held ?? { since, sinceMs: performance.now() };
-      this.#unsure.set(index, { ...first, isChanged: isChanged || held?.isChanged === true });
+      const existing = this.#pendingScans.get(index);
+      const first = existing ?? { since, sinceMs: performance.now() };
+      this.#pendingScans.set(index, { ...first, isChanged: isChanged || existing?.isChanged === true });
     }
-    if (isChanged) this.#long = new Set();
+    if (isChanged) this.#largeKeys = new Set();
   }
 
   /** Copies keys until `stop` is called. Rejects on an error that is not retryable. */
@@ -91,15 +91,15 @@ export class Copier {
         if (this.failure !== undefined) {
           await this.recover(this.failure);
           this.failure = undefined;
-        } else if (!this.isPaused && this.#unsure.size > 0)
-          await this.#sweep().catch((error: unknown) => void (this.failure = error));
+        } else if (!this.isPaused && this.#pendingScans.size > 0)
+          await this.#runScans().catch((error: unknown) => void (this.failure = error));
       }
-      while (this.#copying < keysAtOnce) {
+      while (this.#copying < concurrencyMax) {
         const next = this.#next();
         if (next === undefined) break;
-        void this.#copyFrom(next);
+        void this.#runWorker(next);
       }
-      await sleep(pauseMs);
+      await sleep(pollIntervalMs);
     }
     await this.pause();
   }
@@ -107,36 +107,37 @@ export class Copier {
   /** Prevents new copies from starting, and waits for the copies in flight. */
   async pause(): Promise<void> {
     this.isPaused = true;
-    while (this.#copying > 0) await sleep(pauseMs);
+    while (this.#copying > 0) await sleep(pollIntervalMs);
   }
 
   /** Discards all pending work. */
   clear(): void {
     this.pending.clear();
-    this.#unsure.clear();
-    this.#long = new Set();
+    this.#pendingScans.clear();
+    this.#largeKeys = new Set();
   }
 
   isPending(key: RedisKey): boolean {
-    return this.pending.has(key) || this.#unsure.has(key.database);
+    return this.pending.has(key) || this.#pendingScans.has(key.database);
   }
 
   stop(): void {
     this.#isStopped = true;
   }
 
-  refuse(name: string, reason: string): void {
-    if (this.refused.get(name) !== reason) printDiagnostic(`${shownNameOf(name)}: ${reason}`);
+  recordRefusal(name: string, reason: string): void {
+    if (this.refused.get(name) !== reason) printDiagnostic(`${formatKeyId(name)}: ${reason}`);
     this.refused.set(name, reason);
   }
 
   #next(): PendingKey | undefined {
-    const isWaiting = this.isPaused || this.#isStopped || this.failure !== undefined || this.#unsure.size > 0;
+    const isWaiting =
+      this.isPaused || this.#isStopped || this.failure !== undefined || this.#pendingScans.size > 0;
     return isWaiting ? undefined : this.pending.take(performance.now());
   }
 
   /** Copies pending keys one at a time, until none is ready. */
-  async #copyFrom(first: PendingKey): Promise<void> {
+  async #runWorker(first: PendingKey): Promise<void> {
     this.#copying++;
     for (let next: PendingKey | undefined = first; next !== undefined; next = this.#next()) {
       const startedMs = performance.now();
@@ -145,7 +146,7 @@ export class Copier {
         const nowMs = performance.now();
         this.pending.done(next, { nowMs, tookMs: nowMs - startedMs });
       } catch (error) {
-        this.pending.putBack(next);
+        this.pending.requeue(next);
         this.failure ??= error;
       }
     }
@@ -155,7 +156,7 @@ export class Copier {
   async #copy(pending: PendingKey): Promise<void> {
     const { name, key } = pending;
     try {
-      if (key === libraries) await this.#copyLibraries();
+      if (key === librariesKey) await this.#copyLibraries();
       else {
         await this.#copyKey(pending, key);
         this.copied++;
@@ -163,11 +164,11 @@ export class Copier {
       this.refused.delete(name);
     } catch (error) {
       // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
-      if (error instanceof KeyElsewhere) return;
+      if (error instanceof KeyMoved) return;
       // Unavailability is temporary, so retry the key instead of recording it as rejected.
       if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
       if (!(error instanceof KeyRefused)) throw error;
-      this.refuse(name, error.message);
+      this.recordRefusal(name, error.message);
     }
   }
 
@@ -175,15 +176,15 @@ export class Copier {
     const { server, source, node } = this.#options;
     const { name, elements } = pending;
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
-    // A database flush replaces `#long`. Capture the current set, so that a copy that started before the flush does not add its key to the
+    // A database flush replaces `#largeKeys`. Capture the current set, so that a copy that started before the flush does not add its key to the
     // new set.
-    const long = this.#long;
-    if (elements !== undefined && long.has(name)) {
+    const largeKeys = this.#largeKeys;
+    if (elements !== undefined && largeKeys.has(name)) {
       const { sender } = node;
       if (await copyElements({ server, sender, mayRemove }, key, elements)) return;
     }
-    long.delete(name);
-    if ((await copyKey({ source, node, mayRemove }, key)) >= longBytes) long.add(name);
+    largeKeys.delete(name);
+    if ((await copyKey({ source, node, mayRemove }, key)) >= largeBytesMin) largeKeys.add(name);
   }
 
   /**
@@ -191,30 +192,30 @@ export class Copier {
    * because the full scan then decides which keys to delete.
    */
   async #mayRemove(database: number): Promise<boolean> {
-    await this.#options.caughtUp();
-    return !this.#unsure.has(database);
+    await this.#options.waitUntilCaughtUp();
+    return !this.#pendingScans.has(database);
   }
 
   async #copyLibraries(): Promise<void> {
-    const { server, node, deletes } = this.#options;
-    const dump = await (await server.in(0)).call('FUNCTION', 'DUMP');
+    const { server, node, deleteExtra } = this.#options;
+    const dump = await (await server.get(0)).call('FUNCTION', 'DUMP');
     if (!Buffer.isBuffer(dump))
       throw new KeyRefused(dump instanceof RedisError ? dump.message : 'unexpected reply to FUNCTION DUMP');
-    await node.sender.repeatable(0, 'FUNCTION', 'RESTORE', dump, deletes ? 'FLUSH' : 'REPLACE');
+    await node.sender.runIdempotent(0, 'FUNCTION', 'RESTORE', dump, deleteExtra ? 'FLUSH' : 'REPLACE');
   }
 
   /** Queues the keys that may have changed in the databases marked for a full scan. */
-  async #sweep(): Promise<void> {
+  async #runScans(): Promise<void> {
     const { server, source, extra } = this.#options;
-    const unsure = new Map(this.#unsure);
+    const scans = new Map(this.#pendingScans);
     const since = this.oldest?.since ?? { offset: 0, database: 0 };
     for (const database of (await source.sizes()).keys())
-      if (unsure.get(database)?.isChanged === true)
-        for await (const keys of keysInServer(server, database))
+      if (scans.get(database)?.isChanged === true)
+        for await (const keys of scanServerKeys(server, database))
           for (const key of keys) this.pending.add(key, since);
-    for (const key of await extra.find(new Set(unsure.keys()))) this.pending.add(key, since);
-    for (const [database, each] of unsure)
-      if (this.#unsure.get(database) === each) this.#unsure.delete(database);
+    for (const key of await extra.find(new Set(scans.keys()))) this.pending.add(key, since);
+    for (const [database, scan] of scans)
+      if (this.#pendingScans.get(database) === scan) this.#pendingScans.delete(database);
   }
 
   /**
@@ -222,9 +223,9 @@ export class Copier {
    * that are not retryable.
    */
   async recover(error: unknown): Promise<void> {
-    if (!(error instanceof CommandFailure) || error instanceof LossUnconfirmed) throw error;
-    this.#options.onTrouble(error);
+    if (!(error instanceof CommandFailure) || error instanceof UnconfirmedLossError) throw error;
+    this.#options.onRetryableError(error);
     await sleep(retryMs);
-    if (!(error instanceof ConnectionLost)) await this.#options.node.move();
+    if (!(error instanceof ConnectionLost)) await this.#options.node.failOver();
   }
 }

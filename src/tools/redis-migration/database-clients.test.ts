@@ -20,12 +20,12 @@ test('an idle connection that was closed is reopened', async (context) => {
     clients[Symbol.dispose]();
     server.close();
   });
-  const first = await clients.in(3);
-  assert.equal(String(await first.ask('PING')), 'OK');
+  const first = await clients.get(3);
+  assert.equal(String(await first.callOrThrow('PING')), 'OK');
   first[Symbol.dispose]();
-  const [one, other] = await Promise.all([clients.in(3), clients.in(3)]);
+  const [one, other] = await Promise.all([clients.get(3), clients.get(3)]);
   assert.equal(one, other);
-  assert.equal(String(await one.ask('PING')), 'OK');
+  assert.equal(String(await one.callOrThrow('PING')), 'OK');
   assert.equal(sockets.length, 2);
 });
 
@@ -43,6 +43,6 @@ test('a server with TLS is reached by its IP and by its name', async (context) =
     ['localhost', 'localhost'],
   ] as const) {
     using clients = new DatabaseClients({ address: { host, port, tls: { ca: join(folder, 'ca.crt') } } });
-    assert.equal(await (await clients.in(0)).ask('PING'), told);
+    assert.equal(await (await clients.get(0)).callOrThrow('PING'), told);
   }
 });

@@ -3,7 +3,7 @@
 import { formatAddress } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { ConnectionLost, RedisClient, type RedisServer } from './redis-client.ts';
-import { stateIn } from './server-state.ts';
+import { parseInfo } from './server-state.ts';
 
 /** The database number is out of range on this server. */
 export class NoSuchDatabase extends Error {}
@@ -12,24 +12,24 @@ export class DatabaseClients implements Disposable {
   readonly #server: RedisServer;
   readonly #clients = new Map<number, Promise<RedisClient>>();
   /** The `run_id` that the server must have; undefined to accept any server process. */
-  run: string | undefined;
+  runId: string | undefined;
 
   constructor(server: RedisServer) {
     this.#server = server;
   }
 
   /** Restricts connections to the server process with this `run_id`, because a restarted or replaced server may have lost its keys. */
-  keepTo(run: string): void {
-    if (run === this.run) return;
+  pinToRunId(runId: string): void {
+    if (runId === this.runId) return;
     this[Symbol.dispose]();
-    this.run = run;
+    this.runId = runId;
   }
 
   /** Returns the client for a database. Rejects with `ConnectionLost` if connecting fails, or with `NoSuchDatabase`. */
-  async in(database: number): Promise<RedisClient> {
-    const held = this.#clients.get(database);
+  async get(database: number): Promise<RedisClient> {
+    const cached = this.#clients.get(database);
     // Discard a connection that has closed, for example after a minute of idleness.
-    if (held !== undefined && (await held).isLost && this.#clients.get(database) === held)
+    if (cached !== undefined && (await cached).isClosed && this.#clients.get(database) === cached)
       this.#clients.delete(database);
     const client = this.#clients.get(database) ?? this.#open(database);
     this.#clients.set(database, client);
@@ -42,12 +42,12 @@ export class DatabaseClients implements Disposable {
   }
 
   /** The server's clock minus the local clock. */
-  async aheadMs(): Promise<number> {
-    const client = await this.in(0);
-    const askedAtMs = Date.now();
-    const time = await client.ask('TIME');
+  async measureClockOffsetMs(): Promise<number> {
+    const client = await this.get(0);
+    const sentAtMs = Date.now();
+    const time = await client.callOrThrow('TIME');
     const [seconds = 0, microseconds = 0] = Array.isArray(time) ? time.map(Number) : [];
-    return Math.round(1000 * seconds + microseconds / 1000 - (askedAtMs + Date.now()) / 2);
+    return Math.round(1000 * seconds + microseconds / 1000 - (sentAtMs + Date.now()) / 2);
   }
 
   [Symbol.dispose](): void {
@@ -60,10 +60,13 @@ export class DatabaseClients implements Disposable {
   }
 
   async #open(database: number): Promise<RedisClient> {
-    const run = this.run;
+    const runId = this.runId;
     const client = await RedisClient.connect(this.#server);
     try {
-      if (run !== undefined && stateIn(String(await client.ask('INFO', 'server'))).run !== run)
+      if (
+        runId !== undefined &&
+        parseInfo(String(await client.callOrThrow('INFO', 'server'))).runId !== runId
+      )
         throw new ConnectionLost(`${formatAddress(this.#server.address)} has restarted.`);
       if (database !== 0) await select(client, database);
       return client;
@@ -76,7 +79,7 @@ export class DatabaseClients implements Disposable {
 
 async function select(client: RedisClient, database: number): Promise<void> {
   try {
-    await client.ask('SELECT', String(database));
+    await client.callOrThrow('SELECT', String(database));
   } catch (error) {
     const isMissing = error instanceof UsageFailure && /out of range|in cluster mode/.test(error.message);
     throw isMissing ? new NoSuchDatabase(error.message) : error;

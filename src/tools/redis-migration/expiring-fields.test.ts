@@ -10,16 +10,16 @@ import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts'
 import { encodeDump } from '../../frontends/redis/keys/dump-codec.ts';
 import { Hash } from '../../frontends/values/collections/hash.ts';
 import { exportKeys } from '../export-keys.ts';
-import type { ExportedPart } from '../unexpired-parts.ts';
-import { entriesOfLines, importKeys } from '../import-keys.ts';
-import { lineOf } from '../json-line.ts';
+import type { ExportedPart } from '../expired-field-filter.ts';
+import { toImportEntries, importKeys } from '../import-keys.ts';
+import { formatLine } from '../json-line.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
-import { writtenLines } from '../written-lines.ts';
-import { CommandWriter } from './commands-of-key.ts';
-import { HeldExpiries } from './held-expiries.ts';
-import { entriesOfRedis, isOfRedis } from './redis-file.ts';
-import { CommandSender } from './sent-commands.ts';
+import { readLines } from '../line-reader.ts';
+import { CommandWriter } from './command-writer.ts';
+import { DeferredExpiries } from './deferred-expiries.ts';
+import { readRedisFile, isRedisFile } from './redis-file.ts';
+import { CommandSender } from './command-sender.ts';
 
 interface Store {
   readonly node: MemoryNode;
@@ -43,12 +43,12 @@ async function start(t: TestContext): Promise<Store> {
     const chunks = (async function* (): AsyncGenerator<Buffer> {
       yield await Promise.resolve(file);
     })();
-    const entries = isOfRedis(file.subarray(0, 9))
-      ? entriesOfRedis(chunks, { sender, expiries: new HeldExpiries() })
-      : entriesOfLines(writtenLines(chunks, Infinity));
+    const entries = isRedisFile(file.subarray(0, 9))
+      ? readRedisFile(chunks, { sender, expiries: new DeferredExpiries() })
+      : toImportEntries(readLines(chunks, Infinity));
     const faults: string[] = [];
-    const onFault = (_: string, reason: string): void => void faults.push(reason);
-    await importKeys({ client, task, from: 1, overwrites: true, entries, share: () => 0, onFault });
+    const onError = (_: string, reason: string): void => void faults.push(reason);
+    await importKeys({ client, task, from: 1, overwrite: true, entries, progress: () => 0, onError });
     return faults;
   };
   const save: Store['save'] = async (format) => {
@@ -93,9 +93,9 @@ for (const size of [3, 5_100]) {
   test(`a hash of ${size} fields keeps all expiries through a snapshot and both kinds of export`, async (t) => {
     const [first, byLines, byCommands] = [await start(t), await start(t), await start(t)];
     assert.deepEqual(await first.load(snapshotWith(size)), []);
-    assert.deepEqual(await byLines.load(await first.save(lineOf)), []);
+    assert.deepEqual(await byLines.load(await first.save(formatLine)), []);
     const writer = new CommandWriter();
-    assert.deepEqual(await byCommands.load(await first.save((part) => writer.commandsOf(part))), []);
+    assert.deepEqual(await byCommands.load(await first.save((part) => writer.encode(part))), []);
     for (const { node, ask, json } of [first, byLines, byCommands]) {
       assert.equal(await ask('HLEN k'), size);
       assert.deepEqual(await ask('HPEXPIRETIME k FIELDS 2 f0 f1'), [early, late]);
@@ -131,7 +131,7 @@ for (const [size, kept] of [
     assert.equal(await first.ask(`HSETEX gone PXAT 2000000 ${fields('secret', size)}`), 1);
     assert.equal(await first.ask(`PEXPIREAT k ${keyMs}`), 1);
     const writer = new CommandWriter();
-    const [lines, commands] = [await first.save(lineOf), await first.save((part) => writer.commandsOf(part))];
+    const [lines, commands] = [await first.save(formatLine), await first.save((part) => writer.encode(part))];
     for (const [store, file] of [
       [byLines, lines],
       [byCommands, commands],

@@ -7,13 +7,13 @@
 import { CommandFailure } from '../../program/command-failure.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
 import type { KeySource } from './key-source.ts';
-import { keysInCluster } from './names.ts';
+import { scanClusterKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
-import { keyCountOf } from './server-state.ts';
-import { shownKeyOf, type RedisKey } from './store-keys.ts';
+import { countKeys } from './server-state.ts';
+import { formatKey, type RedisKey } from './store-keys.ts';
 
 /** Continuing would destroy data that exists only in the cluster, and the user has not passed `--accept-loss`. */
-export class LossUnconfirmed extends CommandFailure {
+export class UnconfirmedLossError extends CommandFailure {
   constructor(reason: string) {
     super(
       `${reason}\nNothing was deleted or replaced. To continue and lose this data in the cluster, add --accept-loss.`,
@@ -26,14 +26,14 @@ export interface ExtraKeysOptions {
   readonly node: NodeClients;
   /** The name of the server in messages. */
   readonly name: string;
-  readonly deletes: boolean;
-  readonly acceptsLoss: boolean;
+  readonly deleteExtra: boolean;
+  readonly acceptLoss: boolean;
 }
 
 /** The maximum number of extra keys that may be deleted without confirmation, as a fraction of the server's key count. */
-const untoldShareMax = 0.1;
-/** The stricter limit that replaces `untoldShareMax` on the first sync. */
-const foreignShareMax = 0.01;
+const unconfirmedFractionMax = 0.1;
+/** The stricter limit that replaces `unconfirmedFractionMax` on the first sync. */
+const firstSyncFractionMax = 0.01;
 
 export class ExtraKeys {
   readonly #options: ExtraKeysOptions;
@@ -50,7 +50,7 @@ export class ExtraKeys {
   }
 
   /**
-   * Finds the extra keys in the given databases, and returns the keys to delete. Throws `LossUnconfirmed` if deleting them needs
+   * Finds the extra keys in the given databases, and returns the keys to delete. Throws `UnconfirmedLossError` if deleting them needs
    * confirmation.
    *
    * `unreadBytes` is the size of the part of the replication stream that was missed. A delete command contains the name of its key. So if
@@ -58,31 +58,34 @@ export class ExtraKeys {
    */
   async find(
     databases: ReadonlySet<number>,
-    { unreadBytes = 0, isFirst = false }: { readonly unreadBytes?: number; readonly isFirst?: boolean } = {},
+    {
+      unreadBytes = 0,
+      isFirstSync = false,
+    }: { readonly unreadBytes?: number; readonly isFirstSync?: boolean } = {},
   ): Promise<readonly RedisKey[]> {
-    const { source, node, name, deletes, acceptsLoss } = this.#options;
+    const { source, node, name, deleteExtra, acceptLoss } = this.#options;
     const found: RedisKey[] = [];
     let bytes = 0;
     for (const database of databases) this.#counts.delete(database);
-    for await (const keys of keysInCluster(node)) {
-      for (const key of await source.missing(keys.filter(({ database }) => databases.has(database)))) {
+    for await (const keys of scanClusterKeys(node)) {
+      for (const key of await source.findMissing(keys.filter(({ database }) => databases.has(database)))) {
         found.push(key);
         bytes += key.key.length;
-        if (!deletes) this.#counts.set(key.database, (this.#counts.get(key.database) ?? 0) + 1);
+        if (!deleteExtra) this.#counts.set(key.database, (this.#counts.get(key.database) ?? 0) + 1);
       }
     }
     const [first] = found;
     if (first === undefined) return [];
-    if (!deletes) {
+    if (!deleteExtra) {
       printDiagnostic(`${found.length} keys exist only in the cluster. Add --delete to remove them.`);
       return [];
     }
-    const left = keyCountOf(await source.sizes());
-    const share = isFirst ? foreignShareMax : untoldShareMax;
-    const expected = left === 0 ? 0 : Math.max(1, left * share);
-    if (acceptsLoss || bytes <= unreadBytes || found.length <= expected) return found;
-    throw new LossUnconfirmed(
-      `${name} has ${left} keys, but is missing ${found.length} that exist in the cluster, such as ${shownKeyOf(first)}.`,
+    const serverKeyCount = countKeys(await source.sizes());
+    const fractionMax = isFirstSync ? firstSyncFractionMax : unconfirmedFractionMax;
+    const expected = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * fractionMax);
+    if (acceptLoss || bytes <= unreadBytes || found.length <= expected) return found;
+    throw new UnconfirmedLossError(
+      `${name} has ${serverKeyCount} keys, but is missing ${found.length} that exist in the cluster, such as ${formatKey(first)}.`,
     );
   }
 }

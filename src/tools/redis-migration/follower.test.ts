@@ -27,8 +27,8 @@ function following(
   t: TestContext,
   { port }: FollowedServer,
   cluster: Harness,
-  deletes = true,
-  acceptsLoss = false,
+  deleteExtra = true,
+  acceptLoss = false,
 ): Following {
   const task = new LongTask();
   let shown = '';
@@ -39,7 +39,7 @@ function following(
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: cluster.port } }),
     task,
     folder: tmpdir(),
-    ...{ deletes, acceptsLoss },
+    ...{ deleteExtra, acceptLoss },
   });
   // A test may have failed before it waits for it.
   result.catch(() => undefined);
@@ -85,8 +85,8 @@ test('the snapshot is copied first, then each change, and after a restart the mi
   server.tell('RENAME', 'old', 'new');
   await until(() => valueIn(cluster, 'n') === '6' && valueIn(cluster, 'new') === 'x');
   await until(() => valueIn(cluster, 'old') === undefined);
-  const { isWhole, refused } = await first.stop();
-  assert.deepEqual([isWhole, refused.size], [true, 0]);
+  const { isSynced, refused } = await first.stop();
+  assert.deepEqual([isSynced, refused.size], [true, 0]);
 
   await server.change('INCR', 'n');
   const second = following(t, server, cluster);
@@ -111,7 +111,7 @@ test('after a lost connection the follower resumes, or runs a full sync that dro
   await server.change('SET', 'a', '3');
   await until(() => valueIn(cluster, 'a') === '3' && valueIn(cluster, 'gone') === undefined);
   assert.equal(server.snapshots, 2);
-  assert.equal((await stop()).isWhole, true);
+  assert.equal((await stop()).isSynced, true);
 });
 
 test('keys that only the cluster has stay, unless they are to be deleted', async (t) => {
@@ -148,7 +148,7 @@ test('a server that restarts empty causes no deletes without --accept-loss', asy
   );
   const second = following(t, server, cluster, true, true);
   await until(() => valueIn(cluster, 'new') === '1' && valueIn(cluster, 'a') === undefined);
-  assert.equal((await second.stop()).isWhole, true);
+  assert.equal((await second.stop()).isSynced, true);
 });
 
 test('a server that restarts empty overwrites no counter, even without --delete', async (t) => {
@@ -325,7 +325,7 @@ test('a value of a newer server version does not block other keys', async (t) =>
   await server.change('RPUSH', 'l', '1');
   const { stop } = following(t, server, cluster);
   await until(() => valueIn(cluster, 'a') === '1' && cluster.node.records.has('l'));
-  assert.equal((await stop()).isWhole, true);
+  assert.equal((await stop()).isSynced, true);
 });
 
 test('a key that is slow to copy does not delay other keys', async (t) => {
@@ -345,7 +345,7 @@ test('a key that is slow to copy does not delay other keys', async (t) => {
     await until(() => valueIn(cluster, 'quick') === value);
   }
   goOn();
-  assert.equal((await stop()).isWhole, true);
+  assert.equal((await stop()).isSynced, true);
 });
 
 /** Asks the cluster by the Redis protocol. */
@@ -362,7 +362,7 @@ function asking(
   const clients = new DatabaseClients({ address: { host: '127.0.0.1', port } });
   t.after(() => clients[Symbol.dispose]());
   const here = async (line: string): Promise<string> =>
-    String(await (await clients.in(0)).ask(...line.split(' ')));
+    String(await (await clients.get(0)).callOrThrow(...line.split(' ')));
   const comes = async (line: string, expected: string): Promise<void> => {
     while ((await here(line)) !== expected) await sleep(5);
   };
@@ -479,7 +479,8 @@ test('both sides are compared key by key, and differences are named', async (t) 
   const address = (port: number): RedisServer => ({ address: { host: '127.0.0.1', port } });
   using there = new DatabaseClients(address(server.port));
   using here = await NodeClients.open({ findNode: () => Promise.resolve(address(cluster.port)) });
-  const setHere = async (...words: string[]): Promise<unknown> => (await here.databases.in(0)).ask(...words);
+  const setHere = async (...words: string[]): Promise<unknown> =>
+    (await here.databases.get(0)).callOrThrow(...words);
   for (const command of [
     'SET same 1',
     'HSET h a 1 b 2',
@@ -529,7 +530,7 @@ test('the copy is incomplete if the server dies before its changed keys are read
   server.tell('SET', 'a', '1');
   await until(() => isAsked);
   server.end();
-  assert.equal((await stop()).isWhole, false);
+  assert.equal((await stop()).isSynced, false);
 });
 
 test('a comparison fails over to another node when its node stops', async (t) => {
@@ -541,7 +542,7 @@ test('a comparison fails over to another node when its node stops', async (t) =>
   using there = new DatabaseClients({ address: { host: '127.0.0.1', port: server.port } });
   using cluster = await NodeClients.open({
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: node.port } }),
-    giveUpAfterMs: 10,
+    retryTimeoutMs: 10,
   });
   node = other;
   await ended.stop();
@@ -561,7 +562,7 @@ test('when a node stops, changes are written through another node', async (t) =>
   const result = follow({
     server: { address: { host: '127.0.0.1', port: server.port } },
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: node.port } }),
-    ...{ task, folder: tmpdir(), deletes: false, giveUpAfterMs: 10 },
+    ...{ task, folder: tmpdir(), deleteExtra: false, retryTimeoutMs: 10 },
   });
   await until(() => valueIn(ended, 'a') === '1');
   node = cluster;
@@ -578,7 +579,7 @@ test('following fails if the server was never reached, or refuses replication', 
   const [server, cluster] = await bothSides(t);
   const options = {
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: cluster.port } }),
-    ...{ task: new LongTask(), folder: tmpdir(), deletes: false },
+    ...{ task: new LongTask(), folder: tmpdir(), deleteExtra: false },
   };
   const address = { host: '127.0.0.1', port: server.port };
   const login = { password: 'x' };

@@ -21,35 +21,42 @@ import { KeyRefused } from '../retrying-client.ts';
 import { ChangedKeys } from './changed-keys.ts';
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
-import { ExtraKeys, LossUnconfirmed } from './extra-keys.ts';
+import { ExtraKeys, UnconfirmedLossError } from './extra-keys.ts';
 import { KeySource } from './key-source.ts';
-import { keysInServer } from './names.ts';
+import { scanServerKeys } from './scan-keys.ts';
 import { NodeClients, type NodeOptions } from './node-clients.ts';
-import { PulledBytes } from './pulled-bytes.ts';
-import { ReceivedSnapshot } from './received-snapshot.ts';
+import { IncrementalReader } from './incremental-reader.ts';
+import { SpooledSnapshot } from './spooled-snapshot.ts';
 import { ConnectionLost, ServerBusy, type RedisServer } from './redis-client.ts';
-import { entryOfImport } from './redis-file.ts';
-import { Replication } from './replication.ts';
-import { SavedPlace, type FollowedPlace } from './saved-place.ts';
-import { keyCountOf, stateIn, type ServerState } from './server-state.ts';
+import { toImportEntry } from './redis-file.ts';
+import { ReplicationClient } from './replication-client.ts';
+import { CheckpointStore, type FollowerCheckpoint } from './checkpoint-store.ts';
+import { countKeys, parseInfo, type ServerState } from './server-state.ts';
 import { SettledChanges } from './settled-changes.ts';
-import { snapshotEntries } from './snapshot.ts';
-import { keyOfName, libraries, nameOfKey, shownKeyOf, shownNameOf, type RedisKey } from './store-keys.ts';
+import { readSnapshot } from './snapshot.ts';
+import {
+  decodeKeyId,
+  librariesKey,
+  encodeKeyId,
+  formatKey,
+  formatKeyId,
+  type RedisKey,
+} from './store-keys.ts';
 
-const pauseMs = 20;
+const pollIntervalMs = 20;
 const retryMsMin = 300;
 /** Maximum reconnect backoff. It is long because each attempt makes the server generate a new snapshot. */
 const retryMsMax = 10_000;
-const saveEveryMs = 1_000;
+const saveIntervalMs = 1_000;
 /**
  * The server is polled every second, and is considered unresponsive after this long without a reply. The time since its last reply is then
  * reported as lag, instead of `0.0 s behind`.
  */
-const silentMsMin = 3_000;
+const unresponsiveAfterMs = 3_000;
 /** If the cluster rejects more keys than this, the replication position is no longer saved, and a restart needs a full sync. */
 const refusedMax = 1_000;
 /** The server is assumed to have lost data if, after a reconnect, its key count is below this fraction of the previous count. */
-const keptShareMin = 0.5;
+const retainedFractionMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
 
 export interface FollowOptions extends NodeOptions {
@@ -58,9 +65,9 @@ export interface FollowOptions extends NodeOptions {
   /** The folder in which the snapshot is kept until it is loaded into the cluster. */
   readonly folder: string;
   /** Whether to delete keys from the cluster if they do not exist on the server. */
-  readonly deletes: boolean;
+  readonly deleteExtra: boolean;
   /** Whether to continue even if that may destroy data that exists only in the cluster (`--accept-loss`). */
-  readonly acceptsLoss?: boolean;
+  readonly acceptLoss?: boolean;
 }
 
 export interface FollowResult {
@@ -72,7 +79,7 @@ export interface FollowResult {
   /** Keys that were copied but are now missing from the cluster. Only a sample of keys is checked. */
   readonly lost: readonly string[];
   /** Whether all changes received from the server have been copied. */
-  readonly isWhole: boolean;
+  readonly isSynced: boolean;
   /** How long the server has been unresponsive; 0 if it is responding. */
   readonly silentMs: number;
 }
@@ -95,8 +102,8 @@ interface Clocks {
  */
 export function expiryInCluster(expiresAtMs: number, clocks: Clocks, nowMs: number): number | undefined {
   if (expiresAtMs === 0) return 0;
-  const hereMs = expiresAtMs - clocks.serverAheadMs;
-  return hereMs <= nowMs ? undefined : hereMs + clocks.clusterAheadMs;
+  const localMs = expiresAtMs - clocks.serverAheadMs;
+  return localMs <= nowMs ? undefined : localMs + clocks.clusterAheadMs;
 }
 
 interface Clients {
@@ -110,85 +117,85 @@ class Follower {
   /** The name of the server in messages. */
   readonly #name: string;
   readonly #source: KeySource;
-  readonly #saved: SavedPlace;
+  readonly #checkpoints: CheckpointStore;
   readonly #extra: ExtraKeys;
   readonly #copier: Copier;
-  readonly #over = new AbortController();
+  readonly #abort = new AbortController();
   /** The position up to which the replication stream has been read. */
-  #place: FollowedPlace = { id: '', offset: 0, database: 0 };
+  #position: FollowerCheckpoint = { id: '', offset: 0, database: 0 };
   /**
    * The position reached by an earlier run or connection. Until the initial sync is complete, each connection tries to resume from here.
    */
-  #former: FollowedPlace | undefined;
+  #resumePosition: FollowerCheckpoint | undefined;
   /** The sampled keys that were missing from the cluster when the saved position was read. Undefined before that read. */
   #missing: readonly RedisKey[] | undefined;
   #settled = new SettledChanges();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
   #isLoaded = false;
   /** The current replication connection. */
-  #replication: Replication | undefined;
+  #replication: ReplicationClient | undefined;
   #reading: Promise<void> = Promise.resolve();
   #loading: Promise<void> = Promise.resolve();
   #catchingUp: Promise<void> | undefined;
   #saving: Promise<void> = Promise.resolve();
   #canSave = true;
-  #wasReached = false;
+  #hasConnected = false;
   /** The last time at which the follower was caught up with the server. */
-  #heardAtMs = 0;
-  /** The server's key count at `#heardAtMs`. */
+  #caughtUpAtMs = 0;
+  /** The server's key count at `#caughtUpAtMs`. */
   #serverKeys = 0;
-  #trouble = '';
+  #lastError = '';
 
   constructor(options: FollowOptions, clients: Clients) {
-    const { deletes, acceptsLoss = false } = options;
+    const { deleteExtra, acceptLoss = false } = options;
     const { server, node } = clients;
     this.#options = options;
     this.#clients = clients;
     this.#name = formatAddress(options.server.address);
     this.#source = new KeySource(server, () => Date.now() + node.clockAheadMs);
-    this.#saved = new SavedPlace(node, options.server.address);
-    const common = { source: this.#source, node, deletes };
-    this.#extra = new ExtraKeys({ ...common, name: this.#name, acceptsLoss });
+    this.#checkpoints = new CheckpointStore(node, options.server.address);
+    const common = { source: this.#source, node, deleteExtra };
+    this.#extra = new ExtraKeys({ ...common, name: this.#name, acceptLoss });
     this.#copier = new Copier({
       ...{ ...common, server, extra: this.#extra },
-      caughtUp: () => this.#caughtUp(),
-      onTrouble: (error) => this.#tellTrouble(error),
+      waitUntilCaughtUp: () => this.#waitUntilCaughtUp(),
+      onRetryableError: (error) => this.#reportError(error),
     });
   }
 
   async run(): Promise<FollowResult> {
     const copier = this.#copier;
     const copying = copier.run();
-    const working = Promise.race([copying, this.#keepPlace(), this.#listenAgain()]);
+    const working = Promise.race([copying, this.#checkpointLoop(), this.#replicateWithReconnect()]);
     working.catch(() => undefined);
     try {
       await Promise.race([working, this.#untilInterrupted()]);
-      const isWhole = (await Promise.race([working, this.#finish()])) === true;
+      const isSynced = (await Promise.race([working, this.#finish()])) === true;
       const silentMs = this.#silentMs;
-      const lost = isWhole && silentMs === 0 ? await Promise.race([working, this.#lostKeys()]) : [];
-      this.#over.abort();
+      const lost = isSynced && silentMs === 0 ? await Promise.race([working, this.#findLostKeys()]) : [];
+      this.#abort.abort();
       copier.stop();
       await Promise.all([copying, this.#saving, this.#loading.catch(() => undefined)]);
-      if (this.#isLoaded) await this.#savePlace(true);
-      const refused = new Map([...copier.refused].map(([name, reason]) => [shownNameOf(name), reason]));
+      if (this.#isLoaded) await this.#saveCheckpoint(true);
+      const refused = new Map([...copier.refused].map(([name, reason]) => [formatKeyId(name), reason]));
       return {
         copied: copier.copied,
         refused,
         extra: this.#extra.count,
-        lost: (lost ?? []).map(shownKeyOf),
-        isWhole,
+        lost: (lost ?? []).map(formatKey),
+        isSynced,
         silentMs,
       };
     } finally {
-      this.#over.abort();
+      this.#abort.abort();
       copier.stop();
     }
   }
 
   async #untilInterrupted(): Promise<void> {
-    while (!this.#options.task.isInterrupted && !this.#over.signal.aborted) {
-      this.#show();
-      await sleep(pauseMs);
+    while (!this.#options.task.isInterrupted && !this.#abort.signal.aborted) {
+      this.#showProgress();
+      await sleep(pollIntervalMs);
     }
   }
 
@@ -198,29 +205,29 @@ class Follower {
   async #finish(): Promise<boolean> {
     if (!this.#isLoaded) return false;
     if (this.#silentMs === 0)
-      await Promise.race([this.#hear(), sleep(silentMsMin, undefined, { ref: false })]);
-    const end = this.#place.offset;
+      await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
+    const end = this.#position.offset;
     const copier = this.#copier;
     while ((copier.oldest?.since.offset ?? end) < end) {
       if (copier.failure instanceof ConnectionLost) return false;
-      await sleep(pauseMs);
+      await sleep(pollIntervalMs);
     }
     return true;
   }
 
   /** Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. */
-  async #lostKeys(): Promise<readonly RedisKey[]> {
+  async #findLostKeys(): Promise<readonly RedisKey[]> {
     const copier = this.#copier;
-    const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
-      await this.#caughtUp();
-      const copied = keys.filter((key) => !copier.isPending(key) && !copier.refused.has(nameOfKey(key)));
-      const { missing } = await this.#saved.changesOf(copied);
-      const gone = new Set(await this.#source.missing(missing));
-      return missing.filter((key) => !gone.has(key));
+    const filterLost = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
+      await this.#waitUntilCaughtUp();
+      const copied = keys.filter((key) => !copier.isPending(key) && !copier.refused.has(encodeKeyId(key)));
+      const { missing } = await this.#checkpoints.findChanges(copied);
+      const deletedOnServer = new Set(await this.#source.findMissing(missing));
+      return missing.filter((key) => !deletedOnServer.has(key));
     };
     try {
       // Check twice, because a key that clients keep creating and deleting may appear lost in a single check.
-      return await lostOf(await lostOf(await this.#someKeys()));
+      return await filterLost(await filterLost(await this.#sampleKeys()));
     } catch (error) {
       // The server may have been shut down after its last change. The check is then skipped.
       if (error instanceof ConnectionLost) return [];
@@ -229,37 +236,38 @@ class Follower {
   }
 
   /** Follows the server, and reconnects whenever the connection is lost. */
-  async #listenAgain(): Promise<void> {
+  async #replicateWithReconnect(): Promise<void> {
     for (
       let retryMs = retryMsMin;
       ;
       retryMs = this.#isLoaded ? retryMsMin : Math.min(2 * retryMs, retryMsMax)
     ) {
       try {
-        await this.#listen();
+        await this.#replicate();
       } catch (error) {
-        if (this.#over.signal.aborted) return await new Promise(() => undefined);
+        if (this.#abort.signal.aborted) return await new Promise(() => undefined);
         // If the server was never reached, the address is probably wrong, so do not retry.
-        const mayPass = error instanceof ServerBusy || (error instanceof ConnectionLost && this.#wasReached);
-        if (!mayPass) throw error;
-        this.#tellTrouble(error);
+        const isTransient =
+          error instanceof ServerBusy || (error instanceof ConnectionLost && this.#hasConnected);
+        if (!isTransient) throw error;
+        this.#reportError(error);
         await sleep(retryMs);
       }
     }
   }
 
   /** Connects to the server, resumes replication or runs a full sync, and then reads changes until the connection is lost. */
-  async #listen(): Promise<void> {
-    if (this.#missing === undefined) await this.#readPlace();
-    const place = this.#isLoaded ? this.#place : this.#former;
-    using replication = await Replication.open(this.#options.server, place, this.#over.signal);
-    this.#wasReached = true;
-    if (place !== undefined && replication.isContinued) {
-      this.#clients.server.keepTo(replication.state.run);
-      this.#beginReading(replication, place.database);
-      if (!this.#isLoaded && !(await this.#goOn(place))) return;
+  async #replicate(): Promise<void> {
+    if (this.#missing === undefined) await this.#readCheckpoint();
+    const position = this.#isLoaded ? this.#position : this.#resumePosition;
+    using replication = await ReplicationClient.open(this.#options.server, position, this.#abort.signal);
+    this.#hasConnected = true;
+    if (position !== undefined && replication.isPartialResync) {
+      this.#clients.server.pinToRunId(replication.state.runId);
+      this.#startReading(replication, position.database);
+      if (!this.#isLoaded && !(await this.#resume(position))) return;
     } else {
-      this.#loading = this.#beginAnew(replication);
+      this.#loading = this.#fullSync(replication);
       await this.#loading;
     }
     await this.#reading;
@@ -268,28 +276,28 @@ class Follower {
   /**
    * Reads the position that a previous run saved. The position is valid only if no other client has written the replicated keys since then.
    */
-  async #readPlace(): Promise<void> {
-    const place = await this.#saved.read();
-    const sample = place === undefined ? [] : await this.#someKeys();
-    const { missing, written } = await this.#saved.changesOf(sample, place);
+  async #readCheckpoint(): Promise<void> {
+    const position = await this.#checkpoints.read();
+    const sample = position === undefined ? [] : await this.#sampleKeys();
+    const { missing, written } = await this.#checkpoints.findChanges(sample, position);
     const [first] = written;
-    if (first !== undefined && this.#options.acceptsLoss !== true) {
-      throw new LossUnconfirmed(
-        `Other clients have written keys such as ${shownKeyOf(first)} since the cluster last replicated from ${this.#name}. ` +
+    if (first !== undefined && this.#options.acceptLoss !== true) {
+      throw new UnconfirmedLossError(
+        `Other clients have written keys such as ${formatKey(first)} since the cluster last replicated from ${this.#name}. ` +
           'A full sync would overwrite those writes.',
       );
     }
-    if (first === undefined) this.#former = place;
-    this.#settled = new SettledChanges(place?.settled);
-    this.#serverKeys = place?.keys ?? 0;
+    if (first === undefined) this.#resumePosition = position;
+    this.#settled = new SettledChanges(position?.settled);
+    this.#serverKeys = position?.keys ?? 0;
     this.#missing = missing;
   }
 
   /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
-  async #someKeys(): Promise<readonly RedisKey[]> {
+  async #sampleKeys(): Promise<readonly RedisKey[]> {
     const found: RedisKey[] = [];
     for (const database of (await this.#source.sizes()).keys())
-      for await (const keys of keysInServer(this.#clients.server, database)) {
+      for await (const keys of scanServerKeys(this.#clients.server, database)) {
         found.push(...keys);
         if (keys.length > 0) break;
       }
@@ -297,106 +305,115 @@ class Follower {
   }
 
   /** Resumes from a saved position. Returns false if the cluster has lost keys that had already been copied. */
-  async #goOn({ refused = [], hasExtra = false }: FollowedPlace): Promise<boolean> {
+  async #resume({ refused = [], hasExtra = false }: FollowerCheckpoint): Promise<boolean> {
     const copier = this.#copier;
-    await this.#caughtUp();
+    await this.#waitUntilCaughtUp();
     // A missing key does not count as lost if it is queued for copying, or if the cluster rejected it.
     const lost = (this.#missing ?? []).filter(
-      (key) => !copier.isPending(key) && !refused.includes(nameOfKey(key)),
+      (key) => !copier.isPending(key) && !refused.includes(encodeKeyId(key)),
     );
-    if ((await this.#source.missing(lost)).length < lost.length) {
+    if ((await this.#source.findMissing(lost)).length < lost.length) {
       printDiagnostic('The cluster is missing keys that were already copied: starting a full sync.');
-      this.#former = undefined;
+      this.#resumePosition = undefined;
       return false;
     }
     printDiagnostic('Resuming from the saved position.');
-    for (const name of refused) copier.pending.add(keyOfName(name), this.#place);
-    if (hasExtra) copier.doubt(allDatabases, { isChanged: false, since: this.#place });
-    this.#beginCopying();
+    for (const name of refused) copier.pending.add(decodeKeyId(name), this.#position);
+    if (hasExtra) copier.scheduleScan(allDatabases, { isChanged: false, since: this.#position });
+    this.#startCopying();
     return true;
   }
 
   /** Runs a full sync: loads the server's snapshot, and meanwhile reads the changes that follow it. */
-  async #beginAnew(replication: Replication): Promise<void> {
+  async #fullSync(replication: ReplicationClient): Promise<void> {
     const copier = this.#copier;
     await copier.pause();
-    if (this.#isLoaded) this.#former = this.#copiedPlace;
-    const former = this.#former;
-    if (former !== undefined) {
+    if (this.#isLoaded) this.#resumePosition = this.#copiedPosition;
+    const resumePosition = this.#resumePosition;
+    if (resumePosition !== undefined) {
       printDiagnostic('The server no longer has all changes since the saved position: starting a full sync.');
-      await this.#checkHistory(former, replication.state);
-      await this.#checkKeyCount(former, replication.state);
+      await this.#checkHistory(resumePosition, replication.state);
+      await this.#checkKeyCount(resumePosition, replication.state);
     }
     this.#isLoaded = false;
-    this.#clients.server.keepTo(replication.state.run);
-    await using snapshot = await ReceivedSnapshot.receive(replication, this.#options);
+    this.#clients.server.pinToRunId(replication.state.runId);
+    await using snapshot = await SpooledSnapshot.receive(replication, this.#options);
     copier.clear();
-    const start = { ...replication.place, database: 0 };
-    this.#beginReading(replication, start.database);
-    const unreadBytes = former?.id === start.id ? start.offset - former.offset : 0;
+    const start = { ...replication.position, database: 0 };
+    this.#startReading(replication, start.database);
+    const unreadBytes = resumePosition?.id === start.id ? start.offset - resumePosition.offset : 0;
     const extra = await this.#extra.find(new Set(allDatabases), {
       unreadBytes,
-      isFirst: former === undefined,
+      isFirstSync: resumePosition === undefined,
     });
     // The full sync is about to modify the cluster, which invalidates the saved position.
-    this.#former = undefined;
-    await this.#saved.delete();
+    this.#resumePosition = undefined;
+    await this.#checkpoints.delete();
     this.#settled = new SettledChanges();
-    this.#serverKeys = keyCountOf(replication.state.keys);
+    this.#serverKeys = countKeys(replication.state.keys);
     for (const key of extra) copier.pending.add(key, start);
     await this.#load(snapshot);
     if (this.#options.task.isInterrupted) return;
     printDiagnostic(`Loaded the snapshot into the cluster (${copier.copied} keys). Now following changes.`);
-    this.#beginCopying();
+    this.#startCopying();
   }
 
-  /** Throws `LossUnconfirmed` if the server was rolled back, since a sync would overwrite newer values in the cluster. */
+  /** Throws `UnconfirmedLossError` if the server was rolled back, since a sync would overwrite newer values in the cluster. */
   async #checkHistory(
-    former: FollowedPlace,
-    { run, histories, hasSnapshotOnly }: ServerState,
+    resumePosition: FollowerCheckpoint,
+    { runId, offsetsByReplicationId, hasSnapshotOnly }: ServerState,
   ): Promise<void> {
-    const { id, wasSetBack = this.#isLoaded && run !== this.#clients.server.run } = former;
+    const { id, wasSetBack = this.#isLoaded && runId !== this.#clients.server.runId } = resumePosition;
     // If the server restarted from a snapshot without this replication id, that snapshot predates the whole stream. Treat it as offset 0.
-    const reached = histories.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
+    const serverOffset = offsetsByReplicationId.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
     const settled = this.#settled.offsetAt(performance.now());
-    if (settled <= reached || this.#options.acceptsLoss === true) return;
+    if (settled <= serverOffset || this.#options.acceptLoss === true) return;
     // Record the rollback, so that the next run detects it too.
-    await this.#saved.write({ ...former, settled, wasSetBack: true });
-    throw new LossUnconfirmed(
-      `${this.#name} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settled - reached)} of changes, which the cluster has.`,
+    await this.#checkpoints.write({ ...resumePosition, settled, wasSetBack: true });
+    throw new UnconfirmedLossError(
+      `${this.#name} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settled - serverOffset)} of changes, which the cluster has.`,
     );
   }
 
   /**
-   * Throws `LossUnconfirmed` if the server's key count has dropped sharply. If the server restarted empty, its counters and lists start
-   * from scratch, and would overwrite the only remaining copies in the cluster. With `deletes`, the search for extra keys (extra-keys.ts)
-   * detects this case instead. Without `deletes`, extra keys prove nothing, because the cluster may have keys of its own.
+   * Throws `UnconfirmedLossError` if the server's key count has dropped sharply. If the server restarted empty, its counters and lists start
+   * from scratch, and would overwrite the only remaining copies in the cluster. With `deleteExtra`, the search for extra keys (extra-keys.ts)
+   * detects this case instead. Without `deleteExtra`, extra keys prove nothing, because the cluster may have keys of its own.
    */
-  async #checkKeyCount(former: FollowedPlace, { keys, histories }: ServerState): Promise<void> {
-    const { deletes, acceptsLoss = false } = this.#options;
-    const [had, has] = [this.#serverKeys, keyCountOf(keys)];
-    if (deletes || acceptsLoss || histories.has(former.id) || has >= had * keptShareMin) return;
+  async #checkKeyCount(
+    resumePosition: FollowerCheckpoint,
+    { keys, offsetsByReplicationId }: ServerState,
+  ): Promise<void> {
+    const { deleteExtra, acceptLoss = false } = this.#options;
+    const [previousCount, currentCount] = [this.#serverKeys, countKeys(keys)];
+    if (
+      deleteExtra ||
+      acceptLoss ||
+      offsetsByReplicationId.has(resumePosition.id) ||
+      currentCount >= previousCount * retainedFractionMin
+    )
+      return;
     // Save the previous key count, so that the next run detects the loss too.
-    await this.#saved.write({ ...former, keys: had });
-    throw new LossUnconfirmed(
-      `${this.#name} may have lost data: it has ${has} keys after reconnecting, but had ${had} before.`,
+    await this.#checkpoints.write({ ...resumePosition, keys: previousCount });
+    throw new UnconfirmedLossError(
+      `${this.#name} may have lost data: it has ${currentCount} keys after reconnecting, but had ${previousCount} before.`,
     );
   }
 
-  async #load(snapshot: ReceivedSnapshot): Promise<void> {
+  async #load(snapshot: SpooledSnapshot): Promise<void> {
     const { task } = this.#options;
     const { server, node } = this.#clients;
-    const clocks = { serverAheadMs: await server.aheadMs(), clusterAheadMs: node.clockAheadMs };
+    const clocks = { serverAheadMs: await server.measureClockOffsetMs(), clusterAheadMs: node.clockAheadMs };
     for (let from: number | undefined = 1; from !== undefined && !task.isInterrupted;) {
       const { counts, next, failure } = await importKeys({
         client: node.client,
         task,
         from,
-        skips: true,
-        overwrites: false,
-        entries: this.#entriesOf(new PulledBytes(snapshot.chunks()), clocks),
-        share: () => snapshot.share,
-        onFault: (name, reason) => this.#copier.refuse(name, reason),
+        skipErrors: true,
+        overwrite: false,
+        entries: this.#snapshotEntries(new IncrementalReader(snapshot.chunks()), clocks),
+        progress: () => snapshot.fractionRead,
+        onError: (name, reason) => this.#copier.recordRefusal(name, reason),
       });
       this.#copier.copied += counts.written;
       from = next;
@@ -408,38 +425,41 @@ class Follower {
    * Yields the snapshot's entries. A key that has expired since the snapshot was taken is not yielded. It is queued to be copied from the
    * server, which deletes any older value in the cluster.
    */
-  async *#entriesOf(bytes: PulledBytes, clocks: Clocks): AsyncGenerator<ImportEntry> {
+  async *#snapshotEntries(bytes: IncrementalReader, clocks: Clocks): AsyncGenerator<ImportEntry> {
     const { pending } = this.#copier;
     let number = 0;
     try {
-      for await (const entry of snapshotEntries(bytes)) {
+      for await (const entry of readSnapshot(bytes)) {
         number++;
         if ('code' in entry) {
-          pending.add(libraries, this.#place);
+          pending.add(librariesKey, this.#position);
           continue;
         }
         const expiresAtMs = expiryInCluster(entry.expiresAtMs, clocks, Date.now());
-        if (expiresAtMs === undefined) pending.add(entry, this.#place);
+        if (expiresAtMs === undefined) pending.add(entry, this.#position);
         else {
-          const timed = { ...entry, expiresAtMs };
-          yield { ...entryOfImport(timed, number, this.#clients.node.sender), name: () => nameOfKey(entry) };
+          const withExpiry = { ...entry, expiresAtMs };
+          yield {
+            ...toImportEntry(withExpiry, number, this.#clients.node.sender),
+            name: () => encodeKeyId(entry),
+          };
         }
       }
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       printDiagnostic(`${error.message} Falling back to copying each key from the server.`);
-      this.#copier.doubt(allDatabases, { isChanged: true, since: this.#place });
+      this.#copier.scheduleScan(allDatabases, { isChanged: true, since: this.#position });
     }
   }
 
-  #beginCopying(): void {
+  #startCopying(): void {
     this.#missing = [];
-    [this.#isLoaded, this.#copier.isPaused, this.#heardAtMs] = [true, false, performance.now()];
+    [this.#isLoaded, this.#copier.isPaused, this.#caughtUpAtMs] = [true, false, performance.now()];
   }
 
-  #beginReading(replication: Replication, database: number): void {
+  #startReading(replication: ReplicationClient, database: number): void {
     this.#replication = replication;
-    this.#place = { ...replication.place, database };
+    this.#position = { ...replication.position, database };
     this.#reading = this.#read(replication).finally(() => {
       if (this.#replication === replication) this.#replication = undefined;
     });
@@ -447,26 +467,26 @@ class Follower {
     this.#reading.catch(() => undefined);
   }
 
-  async #read(replication: Replication): Promise<void> {
+  async #read(replication: ReplicationClient): Promise<void> {
     const copier = this.#copier;
-    const changes = await ChangedKeys.of(this.#clients.server, this.#place.database);
+    const changes = await ChangedKeys.create(this.#clients.server, this.#position.database);
     for (;;) {
-      const { words, place } = await replication.next();
-      const changed = await changes.by(words);
+      const { args, position } = await replication.next();
+      const changed = await changes.resolve(args);
       // A newer connection has replaced this one.
       if (this.#replication !== replication) return;
-      const since = this.#place;
-      if (changed === 'libraries') copier.pending.add(libraries, since);
-      else if ('databases' in changed) copier.doubt(changed.databases, { isChanged: true, since });
+      const since = this.#position;
+      if (changed === 'libraries') copier.pending.add(librariesKey, since);
+      else if ('databases' in changed) copier.scheduleScan(changed.databases, { isChanged: true, since });
       else for (const key of changed.keys) copier.pending.add(key, since, changed.elements);
-      this.#place = { ...place, database: changes.database };
+      this.#position = { ...position, database: changes.database };
       if (changed === 'libraries' || 'databases' in changed || changed.keys.length > 0)
-        this.#settled.note(place.offset, performance.now());
+        this.#settled.record(position.offset, performance.now());
     }
   }
 
   /** Resolves once the follower has read every change that the server made before the call. */
-  #caughtUp(): Promise<void> {
+  #waitUntilCaughtUp(): Promise<void> {
     return (this.#catchingUp ??= this.#catchUp());
   }
 
@@ -474,54 +494,54 @@ class Follower {
     // Wait one tick, so that concurrent callers share a single `INFO` request.
     await nextTurn();
     this.#catchingUp = undefined;
-    const client = await this.#clients.server.in(0);
-    const { offset } = stateIn(String(await client.ask('INFO', 'replication')));
-    while (this.#place.offset < offset) {
+    const client = await this.#clients.server.get(0);
+    const { offset } = parseInfo(String(await client.callOrThrow('INFO', 'replication')));
+    while (this.#position.offset < offset) {
       if (this.#replication === undefined)
         throw new ConnectionLost(`${this.#name} has closed the connection.`);
       await sleep(1);
     }
   }
 
-  async #hear(): Promise<void> {
+  async #pollServer(): Promise<void> {
     const atMs = performance.now();
     try {
-      await this.#caughtUp();
-      this.#heardAtMs = atMs;
-      this.#serverKeys = keyCountOf(await this.#source.sizes());
+      await this.#waitUntilCaughtUp();
+      this.#caughtUpAtMs = atMs;
+      this.#serverKeys = countKeys(await this.#source.sizes());
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
     }
   }
 
   get #silentMs(): number {
-    const silentMs = performance.now() - this.#heardAtMs;
-    return silentMs < silentMsMin ? 0 : silentMs;
+    const silentMs = performance.now() - this.#caughtUpAtMs;
+    return silentMs < unresponsiveAfterMs ? 0 : silentMs;
   }
 
   /** The position up to which all changes have been copied to the cluster. */
-  get #copiedPlace(): FollowedPlace {
-    const { id, offset, database } = this.#place;
+  get #copiedPosition(): FollowerCheckpoint {
+    const { id, offset, database } = this.#position;
     return { id, offset, database, ...this.#copier.oldest?.since };
   }
 
-  async #keepPlace(): Promise<void> {
+  async #checkpointLoop(): Promise<void> {
     for (;;) {
-      await sleep(saveEveryMs, undefined, { ref: false });
-      if (this.#over.signal.aborted) return await new Promise(() => undefined);
+      await sleep(saveIntervalMs, undefined, { ref: false });
+      if (this.#abort.signal.aborted) return await new Promise(() => undefined);
       if (!this.#isLoaded) continue;
-      this.#saving = this.#savePlace(false);
+      this.#saving = this.#saveCheckpoint(false);
       await this.#saving;
-      await this.#hear();
+      await this.#pollServer();
     }
   }
 
-  async #savePlace(isEnd: boolean): Promise<void> {
+  async #saveCheckpoint(isEnd: boolean): Promise<void> {
     if (!this.#canSave) return;
     const refused = [...this.#copier.refused.keys()];
     const settled = this.#settled.offsetAt(performance.now());
-    const place = {
-      ...this.#copiedPlace,
+    const position = {
+      ...this.#copiedPosition,
       settled,
       keys: this.#serverKeys,
       refused,
@@ -530,7 +550,7 @@ class Follower {
     };
     try {
       if (refused.length > refusedMax) throw new KeyRefused(`${refused.length} keys were refused`);
-      await this.#saved.write(place);
+      await this.#checkpoints.write(position);
     } catch (error) {
       if (error instanceof KeyRefused) {
         printDiagnostic(
@@ -542,12 +562,12 @@ class Follower {
   }
 
   /** Prints an error, unless it is the same as the previous error. */
-  #tellTrouble({ message }: Error): void {
-    if (message !== this.#trouble) printDiagnostic(`${message} Trying again.`);
-    this.#trouble = message;
+  #reportError({ message }: Error): void {
+    if (message !== this.#lastError) printDiagnostic(`${message} Trying again.`);
+    this.#lastError = message;
   }
 
-  #show(): void {
+  #showProgress(): void {
     if (!this.#isLoaded) return;
     this.#options.task.show(() => {
       const { oldest, copied } = this.#copier;

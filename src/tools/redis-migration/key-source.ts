@@ -11,14 +11,14 @@ import { storageLimits } from '../../storage/storage-limits.ts';
 import { KeyRefused, type RetryingClient } from '../retrying-client.ts';
 import { writeVersion, type KeyVersion } from '../version-writer.ts';
 import { NoSuchDatabase, type DatabaseClients } from './database-clients.ts';
-import { KeyElsewhere } from './redis-client.ts';
+import { KeyMoved } from './redis-client.ts';
 import type { RedisReply } from './resp.ts';
-import type { CommandSender } from './sent-commands.ts';
-import { stateIn } from './server-state.ts';
-import { storeKeyOf, type RedisKey } from './store-keys.ts';
+import type { CommandSender } from './command-sender.ts';
+import { parseInfo } from './server-state.ts';
+import { toStoreKey, type RedisKey } from './store-keys.ts';
 
 /** The reply to `PTTL` for a missing key. */
-const hasGone = -2;
+const missingKeyTtl = -2;
 
 export class KeySource {
   readonly #server: DatabaseClients;
@@ -31,48 +31,51 @@ export class KeySource {
 
   /** The number of keys in each non-empty database. */
   async sizes(): Promise<ReadonlyMap<number, number>> {
-    return stateIn(String(await (await this.#server.in(0)).ask('INFO', 'keyspace'))).keys;
+    return parseInfo(String(await (await this.#server.get(0)).callOrThrow('INFO', 'keyspace'))).keys;
   }
 
   /**
    * Returns those of the given keys that do not exist on the server. A key that belongs to another Redis Cluster shard does not count as
    * missing.
    */
-  async missing(keys: readonly RedisKey[]): Promise<readonly RedisKey[]> {
+  async findMissing(keys: readonly RedisKey[]): Promise<readonly RedisKey[]> {
     const areMissing = await Promise.all(keys.map((key) => this.#isMissing(key)));
     return keys.filter((_, index) => areMissing[index]);
   }
 
   async #isMissing({ database, key }: RedisKey): Promise<boolean> {
     try {
-      return (await (await this.#server.in(database)).ask('EXISTS', key)) === 0;
+      return (await (await this.#server.get(database)).callOrThrow('EXISTS', key)) === 0;
     } catch (error) {
-      if (error instanceof KeyElsewhere) return false;
+      if (error instanceof KeyMoved) return false;
       if (error instanceof NoSuchDatabase) return true;
       throw error;
     }
   }
 
   /**
-   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyElsewhere` if the key belongs to another Redis Cluster shard,
+   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyMoved` if the key belongs to another Redis Cluster shard,
    * or `StoreError` if mini-dynamo does not support the value.
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
-    const stored = storeKeyOf({ database, key });
-    const client = await this.#server.in(database).catch((error: unknown) => {
+    const stored = toStoreKey({ database, key });
+    const client = await this.#server.get(database).catch((error: unknown) => {
       if (error instanceof NoSuchDatabase) return undefined;
       throw error;
     });
     if (client === undefined) return { key: stored, value: undefined };
     // Use `PTTL`: unlike an absolute expiry time, it is not affected by clock skew, and every Redis version supports it.
-    const [dump, left] = await Promise.all([client.ask('DUMP', key), client.ask('PTTL', key)]);
-    if (dump === null || left === hasGone) return { key: stored, value: undefined };
-    const expiresAtMs = Number(left) < 0 ? 0 : this.#wallNow() + Number(left);
-    return { key: stored, ...storedIn(dump), expiresAtMs };
+    const [dump, ttlMs] = await Promise.all([
+      client.callOrThrow('DUMP', key),
+      client.callOrThrow('PTTL', key),
+    ]);
+    if (dump === null || ttlMs === missingKeyTtl) return { key: stored, value: undefined };
+    const expiresAtMs = Number(ttlMs) < 0 ? 0 : this.#wallNow() + Number(ttlMs);
+    return { key: stored, ...parseStoredValue(dump), expiresAtMs };
   }
 }
 
-export interface KeyCopying {
+export interface CopyKeyOptions {
   readonly source: KeySource;
   readonly node: { readonly client: RetryingClient; readonly sender: CommandSender };
   /** Whether a key that is missing on the source server may be deleted from the cluster. */
@@ -80,24 +83,24 @@ export interface KeyCopying {
 }
 
 /** Copies one key. Returns its size in bytes if it is a collection, and otherwise 0. Throws `KeyRefused` if the cluster rejects the key. */
-export async function copyKey({ source, node, mayRemove }: KeyCopying, from: RedisKey): Promise<number> {
+export async function copyKey({ source, node, mayRemove }: CopyKeyOptions, from: RedisKey): Promise<number> {
   const { client, sender } = node;
-  const version = await refusing(() => source.read(from));
+  const version = await withKeyRefusal(() => source.read(from));
   const { key, value, contentType = '', expiresAtMs = 0 } = version;
   if (value === undefined && !(await mayRemove())) return 0;
   if (value !== undefined && contentType === '') {
     await sender.set(from, value, expiresAtMs);
     return 0;
   }
-  const written = await writeVersion(client, {
+  const outcome = await writeVersion(client, {
     ...version,
     ...(value && withRecordExpiry({ value, contentType, expiresAtMs })),
   });
-  if (written === 'expired') await writeVersion(client, { key, value: undefined });
-  return written === 'expired' ? 0 : (value?.length ?? 0);
+  if (outcome === 'expired') await writeVersion(client, { key, value: undefined });
+  return outcome === 'expired' ? 0 : (value?.length ?? 0);
 }
 
-async function refusing<Result>(work: () => Promise<Result>): Promise<Result> {
+async function withKeyRefusal<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (error) {
@@ -106,7 +109,7 @@ async function refusing<Result>(work: () => Promise<Result>): Promise<Result> {
   }
 }
 
-function storedIn(dump: RedisReply): { readonly value: Uint8Array; readonly contentType: string } {
+function parseStoredValue(dump: RedisReply): { readonly value: Uint8Array; readonly contentType: string } {
   try {
     const value = decodeDump(Buffer.isBuffer(dump) ? dump : Buffer.alloc(0), storageLimits.valueBytesCeiling);
     if (value.kind === 'string') return { value: value.bytes, contentType: '' };

@@ -6,19 +6,19 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { KeyRefused, RetryingClient } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { ServerBusy, type RedisServer } from './redis-client.ts';
-import { CommandSender } from './sent-commands.ts';
+import { CommandSender } from './command-sender.ts';
 
 /** The default time to keep retrying on one node before failing over. */
-const giveUpAfterMsDefault = 5_000;
+const retryTimeoutMsDefault = 5_000;
 const retryMs = 300;
 /** Maximum attempts per request. If no node responds, these attempts take about 30 s in total. */
-const triesMax = 100;
+const attemptsMax = 100;
 
 export interface NodeOptions {
   /** Finds a responsive node. Called again whenever the current node stops responding. */
   readonly findNode: () => Promise<RedisServer>;
   /** How long to keep retrying on one node before failing over. */
-  readonly giveUpAfterMs?: number;
+  readonly retryTimeoutMs?: number;
 }
 
 export class NodeClients implements Disposable {
@@ -28,21 +28,21 @@ export class NodeClients implements Disposable {
   databases: DatabaseClients;
   /** The node's clock minus the local clock. */
   clockAheadMs = 0;
-  #moving: Promise<void> | undefined;
+  #failover: Promise<void> | undefined;
 
   private constructor(options: NodeOptions, node: RedisServer) {
     this.#options = options;
-    [this.client, this.sender, this.databases] = this.#clientsOf(node);
+    [this.client, this.sender, this.databases] = this.#createClients(node);
   }
 
   /** Connects to a node. If the node does not respond, this throws instead of failing over, since the address may be wrong. */
   static async open(options: NodeOptions): Promise<NodeClients> {
     const clients = new NodeClients(options, await options.findNode());
     try {
-      await clients.databases.in(0);
+      await clients.databases.get(0);
       // Fail early if the node requires authentication: this request's error explains how to supply credentials.
       await clients.client.send({ method: 'GET', path: '/keys?limit=1' });
-      clients.clockAheadMs = await clients.databases.aheadMs();
+      clients.clockAheadMs = await clients.databases.measureClockOffsetMs();
       return clients;
     } catch (error) {
       clients[Symbol.dispose]();
@@ -51,27 +51,27 @@ export class NodeClients implements Disposable {
   }
 
   /** Fails over to another node, if any responds. Requests in flight to the previous node fail. */
-  async move(): Promise<void> {
-    await (this.#moving ??= this.#move().finally(() => (this.#moving = undefined)));
+  async failOver(): Promise<void> {
+    await (this.#failover ??= this.#switchNode().finally(() => (this.#failover = undefined)));
   }
 
   /** Retries `work` until it gets a reply, failing over to other nodes if necessary. `work` must be idempotent. */
-  async ask<Result>(work: (node: this) => Promise<Result>): Promise<Result> {
-    for (let tries = 1; ; tries++) {
+  async withFailover<Result>(work: (node: this) => Promise<Result>): Promise<Result> {
+    for (let attempt = 1; ; attempt++) {
       const { client } = this;
       try {
         return await work(this);
       } catch (error) {
-        const mayPass = error instanceof CommandFailure && !(error instanceof KeyRefused);
-        if (!mayPass || tries === triesMax) throw error;
+        const isTransient = error instanceof CommandFailure && !(error instanceof KeyRefused);
+        if (!isTransient || attempt === attemptsMax) throw error;
         await sleep(retryMs);
         // A concurrent request may have failed over already.
-        if (!(error instanceof ServerBusy) && this.client === client) await this.move();
+        if (!(error instanceof ServerBusy) && this.client === client) await this.failOver();
       }
     }
   }
 
-  async #move(): Promise<void> {
+  async #switchNode(): Promise<void> {
     let node: RedisServer;
     try {
       node = await this.#options.findNode();
@@ -80,18 +80,18 @@ export class NodeClients implements Disposable {
       throw error;
     }
     this[Symbol.dispose]();
-    [this.client, this.sender, this.databases] = this.#clientsOf(node);
+    [this.client, this.sender, this.databases] = this.#createClients(node);
   }
 
   [Symbol.dispose](): void {
-    for (const each of [this.client, this.sender, this.databases]) each[Symbol.dispose]();
+    for (const client of [this.client, this.sender, this.databases]) client[Symbol.dispose]();
   }
 
-  #clientsOf(node: RedisServer): [RetryingClient, CommandSender, DatabaseClients] {
-    const { giveUpAfterMs = giveUpAfterMsDefault } = this.#options;
+  #createClients(node: RedisServer): [RetryingClient, CommandSender, DatabaseClients] {
+    const { retryTimeoutMs = retryTimeoutMsDefault } = this.#options;
     return [
-      new RetryingClient(node.address, giveUpAfterMs),
-      new CommandSender(node, giveUpAfterMs),
+      new RetryingClient(node.address, retryTimeoutMs),
+      new CommandSender(node, retryTimeoutMs),
       new DatabaseClients(node),
     ];
   }

@@ -32,7 +32,7 @@ test('the position of the oldest uncopied change is kept', () => {
   assert.ok(copied !== undefined);
   assert.equal(pending.oldest?.since.offset, 1);
   pending.add(keyOf('a'), placeOf(4));
-  pending.putBack(copied);
+  pending.requeue(copied);
   assert.equal(pending.oldest?.since.offset, 1);
   for (let each = pending.take(0); each !== undefined; each = pending.take(0))
     pending.done(each, { nowMs: 0, tookMs: 0 });

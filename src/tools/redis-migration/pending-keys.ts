@@ -4,32 +4,32 @@
  * is copied again. This prevents a large, hot list from starving other keys.
  */
 
-import { joinedElements, type ChangedElements } from './changed-elements.ts';
-import { nameOfKey, type CopiedKey, type RedisKey } from './store-keys.ts';
+import { mergeChangedElements, type ChangedElements } from './changed-elements.ts';
+import { encodeKeyId, type CopyTarget, type RedisKey } from './store-keys.ts';
 
 /** A position in the replication stream, and the database that is selected at that position. */
-export interface StreamPlace {
+export interface StreamPosition {
   readonly offset: number;
   readonly database: number;
 }
 
 export interface PendingKey {
   readonly name: string;
-  readonly key: CopiedKey;
+  readonly key: CopyTarget;
   /** The changed elements of a large collection; undefined if the whole key may have changed. */
   readonly elements: ChangedElements | undefined;
   /** The stream position just before the key's first uncopied change. */
-  readonly since: StreamPlace;
+  readonly since: StreamPosition;
   readonly sinceMs: number;
 }
 
 /** Minimum pause between two copies of a hot key. All changes during the pause are covered by one copy. */
-const restMsMin = 20;
+const cooldownMsMin = 20;
 
 export class PendingKeys {
   readonly #waiting = new Map<string, PendingKey>();
   readonly #copying = new Map<string, PendingKey>();
-  readonly #restsUntilMs = new Map<string, number>();
+  readonly #cooldownUntilMs = new Map<string, number>();
 
   get isEmpty(): boolean {
     return this.#waiting.size + this.#copying.size === 0;
@@ -46,22 +46,22 @@ export class PendingKeys {
 
   /** Whether a key is queued or is being copied. */
   has(key: RedisKey): boolean {
-    const name = nameOfKey(key);
+    const name = encodeKeyId(key);
     return this.#waiting.has(name) || this.#copying.has(name);
   }
 
   /** Queues a changed key. If `elements` is omitted, the whole key will be copied. */
-  add(key: CopiedKey, since: StreamPlace, elements?: ChangedElements): void {
-    this.#join({ name: nameOfKey(key), key, elements, since, sinceMs: performance.now() });
+  add(key: CopyTarget, since: StreamPosition, elements?: ChangedElements): void {
+    this.#merge({ name: encodeKeyId(key), key, elements, since, sinceMs: performance.now() });
   }
 
-  /** Dequeues the next key that is ready to be copied. The caller must then call `done` or `putBack`. */
+  /** Dequeues the next key that is ready to be copied. The caller must then call `done` or `requeue`. */
   take(nowMs: number): PendingKey | undefined {
     for (const pending of this.#waiting.values()) {
       const { name } = pending;
-      if (this.#copying.has(name) || (this.#restsUntilMs.get(name) ?? 0) > nowMs) continue;
+      if (this.#copying.has(name) || (this.#cooldownUntilMs.get(name) ?? 0) > nowMs) continue;
       this.#waiting.delete(name);
-      this.#restsUntilMs.delete(name);
+      this.#cooldownUntilMs.delete(name);
       this.#copying.set(name, pending);
       return pending;
     }
@@ -70,25 +70,26 @@ export class PendingKeys {
 
   done({ name }: PendingKey, { nowMs, tookMs }: { readonly nowMs: number; readonly tookMs: number }): void {
     this.#copying.delete(name);
-    if (this.#waiting.has(name)) this.#restsUntilMs.set(name, nowMs + Math.max(tookMs, restMsMin));
+    if (this.#waiting.has(name)) this.#cooldownUntilMs.set(name, nowMs + Math.max(tookMs, cooldownMsMin));
   }
 
   /** Requeues a key whose copy failed. */
-  putBack(pending: PendingKey): void {
+  requeue(pending: PendingKey): void {
     this.#copying.delete(pending.name);
-    this.#join(pending);
+    this.#merge(pending);
   }
 
   /** Discards the queued keys. */
   clear(): void {
     this.#waiting.clear();
-    this.#restsUntilMs.clear();
+    this.#cooldownUntilMs.clear();
   }
 
-  #join(pending: PendingKey): void {
-    const held = this.#waiting.get(pending.name);
-    const elements = held === undefined ? pending.elements : joinedElements(held.elements, pending.elements);
-    const first = held !== undefined && held.since.offset < pending.since.offset ? held : pending;
+  #merge(pending: PendingKey): void {
+    const existing = this.#waiting.get(pending.name);
+    const elements =
+      existing === undefined ? pending.elements : mergeChangedElements(existing.elements, pending.elements);
+    const first = existing !== undefined && existing.since.offset < pending.since.offset ? existing : pending;
     this.#waiting.set(pending.name, { ...first, elements });
   }
 }

@@ -7,8 +7,8 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { loadTlsOptions } from '../../program/api-client/node-client.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { PulledBytes } from './pulled-bytes.ts';
-import { bytesOfCommand, RedisError, replyIn, type RedisReply, type Word } from './resp.ts';
+import { IncrementalReader } from './incremental-reader.ts';
+import { encodeCommand, RedisError, readReply, type RedisReply, type Arg } from './resp.ts';
 
 interface Login {
   /** The user name. It is optional, because servers before Redis 6 authenticate with only a password. */
@@ -22,7 +22,7 @@ export interface RedisServer {
 }
 
 /** A server that sends nothing for this long is considered dead. A Redis master pings its replicas every ten seconds. */
-const silenceMsMax = 60_000;
+const idleTimeoutMs = 60_000;
 
 /** The connection failed or was lost. Commands that got no reply may still have been executed. */
 export class ConnectionLost extends CommandFailure {}
@@ -31,34 +31,34 @@ export class ConnectionLost extends CommandFailure {}
 export class ServerBusy extends ConnectionLost {}
 
 /** The key belongs to another Redis Cluster shard (`MOVED` or `ASK`). */
-export class KeyElsewhere extends CommandFailure {}
+export class KeyMoved extends CommandFailure {}
 
 export class RedisClient implements Disposable {
   /** The raw incoming bytes, for reading a replication stream. Read them only while no command is waiting for a reply. */
-  readonly bytes: PulledBytes;
+  readonly bytes: IncrementalReader;
   readonly #socket: Socket;
   readonly #name: string;
-  readonly #waiting: { resolve: (reply: RedisReply) => void; reject: (error: unknown) => void }[] = [];
+  readonly #pendingReplies: { resolve: (reply: RedisReply) => void; reject: (error: unknown) => void }[] = [];
   #isReading = false;
 
   private constructor(socket: Socket, name: string) {
     this.#socket = socket;
     this.#name = name;
     // Close the connection when it is idle.
-    socket.setNoDelay(true).setTimeout(silenceMsMax, () => socket.destroy());
+    socket.setNoDelay(true).setTimeout(idleTimeoutMs, () => socket.destroy());
     // Ignore the event: the error is thrown when `bytes` is read.
     socket.on('error', () => undefined);
-    this.bytes = new PulledBytes(this.#chunks(), { isLive: true });
+    this.bytes = new IncrementalReader(this.#chunks(), { isLive: true });
   }
 
   /** Connects and authenticates. Throws `ConnectionLost`, or `UsageFailure` if the credentials are rejected. */
   static async connect({ address, login }: RedisServer): Promise<RedisClient> {
     const name = formatAddress(address);
-    const client = new RedisClient(await socketTo(address, name), name);
+    const client = new RedisClient(await connectSocket(address, name), name);
     if (login === undefined) return client;
     const { name: user, password } = login;
     try {
-      await client.ask('AUTH', ...(user === undefined || user === '' ? [] : [user]), password);
+      await client.callOrThrow('AUTH', ...(user === undefined || user === '' ? [] : [user]), password);
       return client;
     } catch (error) {
       client[Symbol.dispose]();
@@ -67,38 +67,40 @@ export class RedisClient implements Disposable {
   }
 
   /** Closes the connection when the signal is aborted. */
-  endWith(signal: AbortSignal): void {
+  closeOnAbort(signal: AbortSignal): void {
     addAbortSignal(signal, this.#socket);
   }
 
-  get isLost(): boolean {
+  get isClosed(): boolean {
     return this.#socket.destroyed;
   }
 
   /** Sends a command without waiting for a reply. */
-  send(...words: readonly Word[]): void {
-    this.#socket.write(bytesOfCommand(words));
+  send(...args: readonly Arg[]): void {
+    this.#socket.write(encodeCommand(args));
   }
 
   /** Sends a command and returns its reply. An error reply is returned, not thrown. Throws `ConnectionLost` if the connection fails. */
-  async call(...words: readonly Word[]): Promise<RedisReply> {
-    this.send(...words);
-    const reply = new Promise<RedisReply>((resolve, reject) => this.#waiting.push({ resolve, reject }));
+  async call(...args: readonly Arg[]): Promise<RedisReply> {
+    this.send(...args);
+    const reply = new Promise<RedisReply>((resolve, reject) =>
+      this.#pendingReplies.push({ resolve, reject }),
+    );
     if (!this.#isReading) void this.#readReplies();
     return await reply;
   }
 
   /**
-   * Like `call`, but throws on an error reply: `ServerBusy` for a transient error, `KeyElsewhere` for a redirect, and `UsageFailure`
+   * Like `call`, but throws on an error reply: `ServerBusy` for a transient error, `KeyMoved` for a redirect, and `UsageFailure`
    * otherwise.
    */
-  async ask(...words: readonly Word[]): Promise<Exclude<RedisReply, RedisError>> {
-    const reply = await this.call(...words);
+  async callOrThrow(...args: readonly Arg[]): Promise<Exclude<RedisReply, RedisError>> {
+    const reply = await this.call(...args);
     if (!(reply instanceof RedisError)) return reply;
-    const isPassing = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
-    const text = `${this.#name} rejected ${String(words[0])}: ${reply.message}`;
-    if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyElsewhere(text);
-    throw isPassing ? new ServerBusy(text) : new UsageFailure(text);
+    const isTransient = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
+    const text = `${this.#name} rejected ${String(args[0])}: ${reply.message}`;
+    if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyMoved(text);
+    throw isTransient ? new ServerBusy(text) : new UsageFailure(text);
   }
 
   [Symbol.dispose](): void {
@@ -108,18 +110,18 @@ export class RedisClient implements Disposable {
   async #readReplies(): Promise<void> {
     this.#isReading = true;
     try {
-      for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-        const reply = await this.bytes.read(replyIn);
-        this.#waiting.shift();
+      for (let next = this.#pendingReplies[0]; next !== undefined; next = this.#pendingReplies[0]) {
+        const reply = await this.bytes.read(readReply);
+        this.#pendingReplies.shift();
         next.resolve(reply);
       }
     } catch (error) {
       this.#socket.destroy();
-      const isForeign = error instanceof RangeError;
-      const reason = isForeign
+      const isProtocolError = error instanceof RangeError;
+      const reason = isProtocolError
         ? new CommandFailure(`${this.#name} does not speak the Redis protocol.`)
         : error;
-      for (const { reject } of this.#waiting.splice(0)) reject(reason);
+      for (const { reject } of this.#pendingReplies.splice(0)) reject(reason);
     } finally {
       this.#isReading = false;
     }
@@ -133,7 +135,7 @@ export class RedisClient implements Disposable {
         // The socket's idle timeout is not enough, since every write resets it, including a replica's acknowledgements.
         const timer = setTimeout(
           () => socket.destroy(new Error('timed out waiting for data.')),
-          silenceMsMax,
+          idleTimeoutMs,
         );
         const next = await chunks.next().finally(() => clearTimeout(timer));
         if (next.done === true) break;
@@ -146,17 +148,17 @@ export class RedisClient implements Disposable {
   }
 }
 
-function socketTo(address: Address, name: string): Promise<Socket> {
+function connectSocket(address: Address, name: string): Promise<Socket> {
   const { host, port, tls } = address;
   return new Promise((resolve, reject) => {
     // Loaded lazily, because a static `import` would load more built-in modules than needed (see `node-client.ts`).
     const { connect, isIP } = process.getBuiltinModule('node:net');
     // SNI allows only host names, not IP addresses (RFC 6066, §3).
-    const named = isIP(host) === 0 ? { servername: host } : {};
+    const sni = isIP(host) === 0 ? { servername: host } : {};
     const socket =
       tls === undefined
         ? connect({ host, port })
-        : process.getBuiltinModule('node:tls').connect({ host, port, ...named, ...loadTlsOptions(address) });
+        : process.getBuiltinModule('node:tls').connect({ host, port, ...sni, ...loadTlsOptions(address) });
     const fail = (error: Error): void =>
       reject(new ConnectionLost(`${name} cannot be reached: ${error.message}`, { cause: error }));
     socket.once('error', fail).once(tls === undefined ? 'connect' : 'secureConnect', () => {

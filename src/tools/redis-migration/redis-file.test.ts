@@ -7,9 +7,9 @@ import { encodeLength } from '../../frontends/redis/keys/dump-primitives.ts';
 import { importKeys, type ImportResult } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
-import { HeldExpiries } from './held-expiries.ts';
-import { entriesOfRedis } from './redis-file.ts';
-import { CommandSender } from './sent-commands.ts';
+import { DeferredExpiries } from './deferred-expiries.ts';
+import { readRedisFile } from './redis-file.ts';
+import { CommandSender } from './command-sender.ts';
 
 const faults: string[] = [];
 
@@ -25,11 +25,11 @@ async function imported({ port }: RedisHarness, bytes: Buffer, from = 1): Promis
     client,
     task: new LongTask(),
     from,
-    overwrites: false,
-    areForeign: true,
-    entries: entriesOfRedis(chunks(), { sender, expiries: new HeldExpiries() }),
-    share: () => 0,
-    onFault: (name, reason) => void faults.push(`${name}: ${reason}`),
+    overwrite: false,
+    isRedisFormat: true,
+    entries: readRedisFile(chunks(), { sender, expiries: new DeferredExpiries() }),
+    progress: () => 0,
+    onError: (name, reason) => void faults.push(`${name}: ${reason}`),
   });
 }
 
@@ -216,7 +216,7 @@ test('held expiries are released by a resumed import, and before corrupt command
   assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
   // An interruption has left the first command carried out.
   const words = ['SET', 'a', '1', 'PXAT', String(future)].map((word) => Buffer.from(word));
-  await harness.ask(...new HeldExpiries().ofCommand(words, 0).map(String));
+  await harness.ask(...new DeferredExpiries().rewriteCommand(words, 0).map(String));
   await imported(harness, commands, 2);
   assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
 });

@@ -5,53 +5,50 @@
 
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { ImportEntry } from '../import-keys.ts';
-import type { Chunks } from '../written-lines.ts';
-import type { HeldExpiries } from './held-expiries.ts';
-import { PulledBytes } from './pulled-bytes.ts';
-import { endMarkBytes } from './replication.ts';
-import { entryLeftOut, type CommandSender } from './sent-commands.ts';
-import { snapshotEntries, UnknownValue, type SnapshotEntry, type SnapshotLibrary } from './snapshot.ts';
-import { shownKeyOf, versionOfEntry } from './store-keys.ts';
+import type { Chunks } from '../line-reader.ts';
+import type { DeferredExpiries } from './deferred-expiries.ts';
+import { IncrementalReader } from './incremental-reader.ts';
+import { eofMarkerBytes } from './replication-client.ts';
+import { unreadableEntry, type CommandSender } from './command-sender.ts';
+import { readSnapshot, UnknownValueTypeError, type SnapshotEntry, type SnapshotLibrary } from './snapshot.ts';
+import { formatKey, toKeyVersion } from './store-keys.ts';
 
 /** Error messages identify a function library by the first line of its code, truncated to this length. */
 const nameBytesMax = 200;
 
 /** Whether a file that begins with these bytes is an RDB snapshot or a file of commands. */
-export function isOfRedis(start: Uint8Array): boolean {
+export function isRedisFile(start: Uint8Array): boolean {
   return /^(?:RED|VAL|\*\d|#TS)/.test(Buffer.from(start).toString('latin1'));
 }
 
 interface RedisFileOptions {
   readonly sender: CommandSender;
   /** The expiries that are deferred until the end of the import. All passes over a file share this object. */
-  readonly expiries: HeldExpiries;
+  readonly expiries: DeferredExpiries;
 }
 
 /**
  * Yields the import entries of a file. If the end of the file is unreadable, an entry reports that as an error. The last entry applies the
  * expiries that were deferred during the import.
  */
-export async function* entriesOfRedis(
-  chunks: Chunks,
-  options: RedisFileOptions,
-): AsyncGenerator<ImportEntry> {
+export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions): AsyncGenerator<ImportEntry> {
   let number = 0;
-  let damage: CommandFailure | undefined;
+  let corruption: CommandFailure | undefined;
   try {
-    for await (const entry of entriesIn(new PulledBytes(chunks), options)) {
+    for await (const entry of readEntries(new IncrementalReader(chunks), options)) {
       number = Math.max(number, entry.number);
       yield entry;
     }
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;
-    damage = error;
+    corruption = error;
   }
   const { sender, expiries } = options;
   if (!expiries.isEmpty) {
-    const run = (): Promise<void> => expiries.release((...words) => sender.repeatable(...words));
+    const run = (): Promise<void> => expiries.restore((...args) => sender.runIdempotent(...args));
     // If the input is corrupt, reuse the last entry number. With a new number, resuming the import from an intact copy of the file would
     // skip an entry.
-    if (damage === undefined) number++;
+    if (corruption === undefined) number++;
     yield {
       number,
       bytes: 0,
@@ -59,48 +56,48 @@ export async function* entriesOfRedis(
       read: () => ({ key: undefined, run }),
     };
   }
-  if (damage !== undefined) throw damage;
+  if (corruption !== undefined) throw corruption;
 }
 
-async function* entriesIn(
-  bytes: PulledBytes,
+async function* readEntries(
+  bytes: IncrementalReader,
   { sender, expiries }: RedisFileOptions,
 ): AsyncGenerator<ImportEntry> {
   let number = 1;
-  let start = await startOf(bytes);
+  let start = await peekSection(bytes);
   const isSnapshot = start === 'snapshot';
   try {
-    for (; start === 'snapshot'; start = await startOf(bytes)) {
-      for await (const entry of snapshotEntries(bytes, (key, atMs) => expiries.ofSnapshotField(key, atMs)))
+    for (; start === 'snapshot'; start = await peekSection(bytes)) {
+      for await (const entry of readSnapshot(bytes, (key, atMs) => expiries.deferFieldExpiry(key, atMs)))
         yield 'code' in entry
-          ? entryOfLibrary(entry, number++, sender)
-          : entryOfImport(
-              { ...entry, expiresAtMs: expiries.ofSnapshot(entry, entry.expiresAtMs) },
+          ? toLibraryEntry(entry, number++, sender)
+          : toImportEntry(
+              { ...entry, expiresAtMs: expiries.deferKeyExpiry(entry, entry.expiresAtMs) },
               number++,
               sender,
             );
     }
   } catch (error) {
-    if (!(error instanceof UnknownValue)) throw error;
-    yield entryLeftOut(number, error.message);
+    if (!(error instanceof UnknownValueTypeError)) throw error;
+    yield unreadableEntry(number, error.message);
     return;
   }
-  if (start === 'commands' || !isSnapshot) yield* sender.entriesOf(bytes, number, expiries);
+  if (start === 'commands' || !isSnapshot) yield* sender.readEntries(bytes, number, expiries);
   else if (start === 'other') {
     const from = bytes.position;
     while (!(await bytes.isAtEnd()))
       await bytes.read((reader) => reader.take(reader.bytes.length - reader.offset));
-    const left = bytes.position - from;
+    const trailingBytes = bytes.position - from;
     // A snapshot from a diskless sync is followed by an EOF marker, which is not an error.
-    if (left !== endMarkBytes)
-      yield entryLeftOut(
+    if (trailingBytes !== eofMarkerBytes)
+      yield unreadableEntry(
         number,
-        `${left} bytes after the snapshot were skipped because they are not commands`,
+        `${trailingBytes} bytes after the snapshot were skipped because they are not commands`,
       );
   }
 }
 
-async function startOf(bytes: PulledBytes): Promise<'snapshot' | 'commands' | 'other' | 'end'> {
+async function peekSection(bytes: IncrementalReader): Promise<'snapshot' | 'commands' | 'other' | 'end'> {
   if (await bytes.isAtEnd()) return 'end';
   const start = await bytes.read((reader) =>
     String.fromCharCode(reader.bytes[reader.offset] ?? reader.byte()),
@@ -108,25 +105,25 @@ async function startOf(bytes: PulledBytes): Promise<'snapshot' | 'commands' | 'o
   return /[RV]/.test(start) ? 'snapshot' : /[*#]/.test(start) ? 'commands' : 'other';
 }
 
-function entryOfLibrary({ code }: SnapshotLibrary, number: number, sender: CommandSender): ImportEntry {
+function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: CommandSender): ImportEntry {
   return {
     number,
     bytes: code.length,
     name: () => `Function library ${code.toString('latin1', 0, nameBytesMax).replace(/[\r\n][^]*/, '')}`,
     read: () => ({
       key: undefined,
-      run: async () => void (await sender.repeatable(0, 'FUNCTION', 'LOAD', 'REPLACE', code)),
+      run: async () => void (await sender.runIdempotent(0, 'FUNCTION', 'LOAD', 'REPLACE', code)),
     }),
   };
 }
 
-export function entryOfImport(entry: SnapshotEntry, number: number, sender: CommandSender): ImportEntry {
+export function toImportEntry(entry: SnapshotEntry, number: number, sender: CommandSender): ImportEntry {
   return {
     number,
     bytes: 'stored' in entry ? entry.stored.value.length : 0,
-    name: () => shownKeyOf(entry),
+    name: () => formatKey(entry),
     read: () => {
-      const version = versionOfEntry(entry);
+      const version = toKeyVersion(entry);
       const { key, value, contentType, expiresAtMs = 0 } = version;
       const hasExpired = expiresAtMs !== 0 && expiresAtMs <= Date.now();
       if (contentType !== '' || value === undefined || hasExpired) return version;

@@ -1,5 +1,5 @@
 /**
- * Parsers, for use with `PulledBytes.read`, and an encoder for the Redis protocol (RESP 2):
+ * Parsers, for use with `IncrementalReader.read`, and an encoder for the Redis protocol (RESP 2):
  *
  *   command   *<count>, then each argument as $<length> followed by its bytes
  *   reply     +text, -error, :number, $<length> and its bytes, *<count> and its replies; $-1 and *-1 are null
@@ -9,7 +9,7 @@
 
 import { TruncatedDumpError, type DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 
-export type Word = string | Uint8Array;
+export type Arg = string | Uint8Array;
 
 /** An error reply from a server; its first word is the error code. */
 export class RedisError extends Error {}
@@ -18,10 +18,10 @@ export type RedisReply = string | number | Buffer | null | RedisError | readonly
 
 const lineFeed = 0x0a;
 const lineBytesMax = 64 * 1024;
-const wordsMax = 1024 * 1024;
+const argsMax = 1024 * 1024;
 
 /** The next line, without its line terminator. */
-export function lineIn(reader: DumpReader): string {
+export function readLine(reader: DumpReader): string {
   const end = reader.bytes.indexOf(lineFeed, reader.offset);
   if ((end < 0 ? reader.bytes.length : end) - reader.offset > lineBytesMax)
     throw new RangeError(`line exceeds ${lineBytesMax} bytes`);
@@ -31,20 +31,20 @@ export function lineIn(reader: DumpReader): string {
 }
 
 /** Parses the next command. Returns an empty array for an empty line or a `#` annotation, such as a timestamp in an append-only file. */
-export function commandIn(reader: DumpReader): readonly Buffer[] {
-  const line = lineIn(reader);
+export function readCommand(reader: DumpReader): readonly Buffer[] {
+  const line = readLine(reader);
   if (line === '' || line.startsWith('#')) return [];
-  const count = numberOf(line, '*');
-  if (count > wordsMax) throw new RangeError(`command has too many arguments (${count})`);
+  const count = parseLength(line, '*');
+  if (count > argsMax) throw new RangeError(`command has too many arguments (${count})`);
   return Array.from({ length: count }, () => {
-    const word = Buffer.from(reader.take(numberOf(lineIn(reader), '$')));
-    if (lineIn(reader) !== '') throw new RangeError('expected CR LF after an argument');
-    return word;
+    const arg = Buffer.from(reader.take(parseLength(readLine(reader), '$')));
+    if (readLine(reader) !== '') throw new RangeError('expected CR LF after an argument');
+    return arg;
   });
 }
 
-export function replyIn(reader: DumpReader): RedisReply {
-  const line = lineIn(reader);
+export function readReply(reader: DumpReader): RedisReply {
+  const line = readLine(reader);
   const text = line.slice(1);
   switch (line[0]) {
     case '+':
@@ -55,28 +55,28 @@ export function replyIn(reader: DumpReader): RedisReply {
       return Number(text);
     case '$': {
       if (text === '-1') return null;
-      const bytes = Buffer.from(reader.take(numberOf(line, '$')));
-      lineIn(reader);
+      const bytes = Buffer.from(reader.take(parseLength(line, '$')));
+      readLine(reader);
       return bytes;
     }
     case '*':
-      return text === '-1' ? null : Array.from({ length: numberOf(line, '*') }, () => replyIn(reader));
+      return text === '-1' ? null : Array.from({ length: parseLength(line, '*') }, () => readReply(reader));
     default:
       throw new RangeError('invalid RESP reply type');
   }
 }
 
-export function bytesOfCommand(words: readonly Word[]): Buffer {
-  const parts = words.flatMap((word) => {
-    const bytes = typeof word === 'string' ? Buffer.from(word) : word;
+export function encodeCommand(args: readonly Arg[]): Buffer {
+  const parts = args.flatMap((arg) => {
+    const bytes = typeof arg === 'string' ? Buffer.from(arg) : arg;
     return [Buffer.from(`$${bytes.length}\r\n`), bytes, lineEnd];
   });
-  return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
+  return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts]);
 }
 
 const lineEnd = Buffer.from('\r\n');
 
-function numberOf(line: string, kind: '*' | '$'): number {
+function parseLength(line: string, kind: '*' | '$'): number {
   if (line[0] === kind && /^\d{1,15}$/.test(line.slice(1))) return Number(line.slice(1));
   throw new RangeError(
     `expected ${kind === '*' ? 'a command' : 'an argument'}, got ${JSON.stringify(line.slice(0, 40))}`,

@@ -2,7 +2,7 @@
 
 export interface ServerState {
   /** The `run_id`, which changes whenever the server restarts. */
-  readonly run: string;
+  readonly runId: string;
   /** The replication offset (`master_repl_offset`). */
   readonly offset: number;
   /** The number of keys in each non-empty database. */
@@ -11,7 +11,7 @@ export interface ServerState {
    * The offset that the server has reached under its current replication id and under its previous one. The previous id is inherited from a
    * former master or, since Redis 7, from the snapshot loaded at startup.
    */
-  readonly histories: ReadonlyMap<string, number>;
+  readonly offsetsByReplicationId: ReadonlyMap<string, number>;
   /**
    * Whether the server is Redis 7 or later without AOF, so that a restart restores only the snapshot. The snapshot contains the replication
    * id if a replica was attached at the time of the snapshot.
@@ -20,26 +20,26 @@ export interface ServerState {
 }
 
 /** The number of keys in all databases. */
-export function keyCountOf(keys: ServerState['keys']): number {
+export function countKeys(keys: ServerState['keys']): number {
   return [...keys.values()].reduce((sum, count) => sum + count, 0);
 }
 
-export function stateIn(info: string): ServerState {
+export function parseInfo(info: string): ServerState {
   const fields = new Map(
     [...info.matchAll(/^(\w+):(.*?)\r?$/gm)].map(([, name = '', value = '']) => [name, value]),
   );
-  const numberIn = (name: string): number => Number(fields.get(name) ?? -1);
-  const histories = new Map<string, number>();
+  const numberField = (name: string): number => Number(fields.get(name) ?? -1);
+  const offsetsByReplicationId = new Map<string, number>();
   // `second_repl_offset` is the first offset that the server lacks under the inherited id.
-  histories.set(fields.get('master_replid2') ?? '', numberIn('second_repl_offset') - 1);
-  const offset = numberIn('master_repl_offset');
-  histories.set(fields.get('master_replid') ?? '', offset);
+  offsetsByReplicationId.set(fields.get('master_replid2') ?? '', numberField('second_repl_offset') - 1);
+  const offset = numberField('master_repl_offset');
+  offsetsByReplicationId.set(fields.get('master_replid') ?? '', offset);
   const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
   return {
-    run: fields.get('run_id') ?? '',
+    runId: fields.get('run_id') ?? '',
     offset,
     keys: new Map(databases.map(([, database, keys]) => [Number(database), Number(keys)])),
-    histories,
+    offsetsByReplicationId,
     hasSnapshotOnly:
       Number.parseInt(fields.get('redis_version') ?? '', 10) >= 7 && fields.get('aof_enabled') === '0',
   };

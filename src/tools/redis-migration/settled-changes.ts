@@ -8,21 +8,21 @@ const settledMs = 5_000;
 
 export class SettledChanges {
   /** Samples of the offset over time, starting with the latest settled sample. */
-  readonly #seen: { readonly atMs: number; readonly offset: number }[];
+  readonly #samples: { readonly atMs: number; readonly offset: number }[];
 
   constructor(offset = -1) {
-    this.#seen = [{ atMs: -Infinity, offset }];
+    this.#samples = [{ atMs: -Infinity, offset }];
   }
 
-  note(offset: number, nowMs: number): void {
-    const last = this.#seen.at(-1);
+  record(offset: number, nowMs: number): void {
+    const last = this.#samples.at(-1);
     if (last !== undefined && (last.offset === offset || nowMs - last.atMs < settledMs / 5)) return;
-    this.#seen.push({ atMs: nowMs, offset });
+    this.#samples.push({ atMs: nowMs, offset });
   }
 
   /** The settled offset; -1 if no change has settled. */
   offsetAt(nowMs: number): number {
-    while ((this.#seen[1]?.atMs ?? Infinity) <= nowMs - settledMs) this.#seen.shift();
-    return this.#seen[0]?.offset ?? -1;
+    while ((this.#samples[1]?.atMs ?? Infinity) <= nowMs - settledMs) this.#samples.shift();
+    return this.#samples[0]?.offset ?? -1;
   }
 }

@@ -17,8 +17,8 @@ import { createStreamId } from '../../frontends/values/streams/stream-id.ts';
 import { Stream } from '../../frontends/values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { PulledBytes } from './pulled-bytes.ts';
-import { snapshotEntries, UnknownValue, type SnapshotEntry } from './snapshot.ts';
+import { IncrementalReader } from './incremental-reader.ts';
+import { readSnapshot, UnknownValueTypeError, type SnapshotEntry } from './snapshot.ts';
 
 /** Snapshots of equal keys by several servers. */
 const saved = [
@@ -51,18 +51,18 @@ const saved = [
   ],
 ] as const;
 
-function pulled(bytes: Buffer, chunkBytes: number): PulledBytes {
+function pulled(bytes: Buffer, chunkBytes: number): IncrementalReader {
   const chunks = async function* (): AsyncGenerator<Buffer> {
     for (let at = 0; at < bytes.length; at += chunkBytes)
       yield await Promise.resolve(bytes.subarray(at, at + chunkBytes));
   };
-  return new PulledBytes(chunks());
+  return new IncrementalReader(chunks());
 }
 
 /** The content of a snapshot by `database/key`, in a form that can be compared. */
 async function contentOf(bytes: Buffer, chunkBytes = 1_000): Promise<Record<string, unknown>> {
   const found: Record<string, unknown> = {};
-  for await (const entry of snapshotEntries(pulled(bytes, chunkBytes)))
+  for await (const entry of readSnapshot(pulled(bytes, chunkBytes)))
     if ('key' in entry) found[`${entry.database}/${entry.key.toString('latin1')}`] = shownOf(entry);
   return found;
 }
@@ -149,7 +149,7 @@ test('all values are read from a snapshot, and a large collection in parts', asy
   const items = Array.from({ length: 12_000 }, (_, index) => `item ${index}`);
   const firsts: number[] = [];
   const read: string[] = [];
-  for await (const entry of snapshotEntries(pulled(snapshotOf([['l', new List(items)]]), 1_000))) {
+  for await (const entry of readSnapshot(pulled(snapshotOf([['l', new List(items)]]), 1_000))) {
     assert.ok('stored' in entry);
     const part = decodeCollection(entry.stored);
     assert.ok(part?.kind === 'list');
@@ -254,12 +254,12 @@ test('a value of a newer server version is reported, and the values before it ar
   ]);
   const found: unknown[] = [];
   const read = async (): Promise<void> => {
-    for await (const entry of snapshotEntries(pulled(bytes, 100)))
+    for await (const entry of readSnapshot(pulled(bytes, 100)))
       if ('key' in entry) found.push(shownOf(entry));
   };
   await assert.rejects(
     read,
-    (error) => error instanceof UnknownValue && error.message.startsWith('"b" has value type 99'),
+    (error) => error instanceof UnknownValueTypeError && error.message.startsWith('"b" has value type 99'),
   );
   assert.deepEqual(found, ['x']);
 });
@@ -272,7 +272,7 @@ test('a large stream is read in parts, with its consumer groups in the last part
   stream.addGroup('g', { lastId: createStreamId(7n, 0n), entriesRead: 7 }).touchConsumer('ada', 5);
   let joined: Collection | undefined;
   let parts = 0;
-  for await (const entry of snapshotEntries(pulled(snapshotOf([['s', stream]]), 10_000))) {
+  for await (const entry of readSnapshot(pulled(snapshotOf([['s', stream]]), 10_000))) {
     assert.ok('stored' in entry);
     const part = decodeCollection(entry.stored);
     assert.ok(part !== undefined);
@@ -297,7 +297,7 @@ test('oversized values are skipped without being buffered, and the other values 
     yield Buffer.concat([Buffer.of(1, 0x79, 0, 1, 0x62, 1, 0x78, 0xff), Buffer.alloc(8)]);
   };
   const found: unknown[] = [];
-  for await (const entry of snapshotEntries(new PulledBytes(chunks())))
+  for await (const entry of readSnapshot(new IncrementalReader(chunks())))
     if ('key' in entry) found.push([String(entry.key), shownOf(entry)]);
   assert.deepEqual(found, [
     ['a', 'the value exceeds the maximum size of 64 MiB'],

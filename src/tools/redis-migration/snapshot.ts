@@ -29,9 +29,9 @@ import { minStreamId } from '../../frontends/values/streams/stream-id.ts';
 import type { StreamEntry } from '../../frontends/values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { ElementsMissing } from '../version-writer.ts';
-import { isKnownType, pass, passPiece, passValue } from './passed-values.ts';
-import { PieceTooLong, type PulledBytes } from './pulled-bytes.ts';
+import { ElementsSkipped } from '../version-writer.ts';
+import { isKnownType, skipLayout, skipElement, skipValue } from './skip-values.ts';
+import { ItemTooLargeError, type IncrementalReader } from './incremental-reader.ts';
 
 interface SnapshotKey {
   readonly database: number;
@@ -49,11 +49,11 @@ interface SnapshotPart extends SnapshotKey {
 }
 
 /** Reports that mini-dynamo cannot store a value, or some of its elements. Any elements that it can store are in earlier entries. */
-interface SnapshotLack extends SnapshotKey {
+interface UnsupportedEntry extends SnapshotKey {
   readonly reason: string;
 }
 
-export type SnapshotEntry = SnapshotPart | SnapshotLack;
+export type SnapshotEntry = SnapshotPart | UnsupportedEntry;
 
 /** Maps the expiry of a hash field in the snapshot to the expiry to store. */
 export type FieldExpiry = (key: SnapshotKey, expiresAtMs: number) => number;
@@ -67,16 +67,16 @@ export interface SnapshotLibrary {
  * A value has a type that was introduced by a newer server version. The value's length is unknown, so the rest of the snapshot is
  * unreadable.
  */
-export class UnknownValue extends CommandFailure {
+export class UnknownValueTypeError extends CommandFailure {
   constructor({ key }: SnapshotKey, type: number) {
-    const name = JSON.stringify(toPropertyName(key.subarray(0, shownBytesMax)));
+    const name = JSON.stringify(toPropertyName(key.subarray(0, displayBytesMax)));
     super(
       `${name} has value type ${type}, which comes from a newer server version. The rest of the snapshot cannot be read.`,
     );
   }
 }
 
-const shownBytesMax = 200;
+const displayBytesMax = 200;
 
 const magic = /^(?:REDIS(?!0000)\d{4}|VALKEY\d{3})$/;
 const magicBytes = 9;
@@ -85,7 +85,7 @@ const versionWithChecksum = 5;
 const knownVersions = { redis: 14, valkey: 80 } as const;
 
 /** Opcodes, which appear where the type of a value would. */
-const codes = {
+const opcodes = {
   functions: 0xf5,
   expiryMs: 0xfc,
   expirySeconds: 0xfd,
@@ -94,8 +94,8 @@ const codes = {
 } as const;
 const typesMax = 0x7f;
 
-/** Opcodes to skip, each with the layout of its payload (see passed-values.ts for the notation). */
-const passedCodes = {
+/** Opcodes to skip, each with the layout of its payload (see skip-values.ts for the notation). */
+const skippedOpcodes = {
   // The sizes of a Redis Cluster hash slot.
   0xf4: 'nnn',
   // Auxiliary module data, which belongs to no key.
@@ -108,9 +108,9 @@ const passedCodes = {
   0xfb: 'nn',
 } as const;
 /** Opcode 0xf3 differs by server: per-key module data in Redis, and slots that are being imported in Valkey. */
-const passedCodesOf = {
-  redis: new Map(Object.entries({ ...passedCodes, 0xf3: '*4v' })),
-  valkey: new Map(Object.entries({ ...passedCodes, 0xf3: 's*nn' })),
+const skippedOpcodesByFlavor = {
+  redis: new Map(Object.entries({ ...skippedOpcodes, 0xf3: '*4v' })),
+  valkey: new Map(Object.entries({ ...skippedOpcodes, 0xf3: 's*nn' })),
 } as const;
 
 /** Limits on one part of a large collection. Each part is written in one atomic update. */
@@ -122,34 +122,36 @@ const limits = { bytesMax: storageLimits.valueBytesCeiling };
  * Reads all entries of a snapshot. Throws `CommandFailure` if the snapshot is truncated or corrupt. Entries that were already yielded may
  * still be valid.
  */
-export async function* snapshotEntries(
-  bytes: PulledBytes,
+export async function* readSnapshot(
+  bytes: IncrementalReader,
   fieldExpiry: FieldExpiry = (_, atMs) => atMs,
 ): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
   bytes.beginChecksum();
   const start = await bytes.read((reader) => reader.text(magicBytes));
   if (!magic.test(start))
     throw new CommandFailure('This is not a Redis snapshot: it does not begin with REDIS.');
-  const maker = start.startsWith('VALKEY') ? 'valkey' : 'redis';
+  const flavor = start.startsWith('VALKEY') ? 'valkey' : 'redis';
   const version = Number(start.replace(/\D/g, ''));
   let [database, expiresAtMs] = [0, 0];
   for (;;) {
     const from = bytes.position;
     try {
       const code = await bytes.read((reader) => reader.byte());
-      if (code === codes.end) break;
-      const layout = passedCodesOf[maker].get(String(code));
-      if (layout !== undefined) await pass(bytes, layout);
-      else if (code === codes.database) database = await bytes.read(readLength);
-      else if (code === codes.expiryMs) expiresAtMs = Math.max(1, Number(await bytes.read(integerOf(8))));
-      else if (code === codes.expirySeconds)
-        expiresAtMs = Math.max(1, 1000 * Number(await bytes.read(integerOf(4))));
-      else if (code === codes.functions) yield { code: await bytes.read(textIn) };
+      if (code === opcodes.end) break;
+      const layout = skippedOpcodesByFlavor[flavor].get(String(code));
+      if (layout !== undefined) await skipLayout(bytes, layout);
+      else if (code === opcodes.database) database = await bytes.read(readLength);
+      else if (code === opcodes.expiryMs)
+        expiresAtMs = Math.max(1, Number(await bytes.read(integerReader(8))));
+      else if (code === opcodes.expirySeconds)
+        expiresAtMs = Math.max(1, 1000 * Number(await bytes.read(integerReader(4))));
+      else if (code === opcodes.functions) yield { code: await bytes.read(readText) };
       else if (code > typesMax) throw new RangeError(`unknown opcode ${code}`);
       else {
-        const about = { database, key: await bytes.read(textIn), expiresAtMs };
-        if (!isKnownType(code) && version > knownVersions[maker]) throw new UnknownValue(about, code);
-        yield* entriesOf(bytes, code, about, fieldExpiry);
+        const snapshotKey = { database, key: await bytes.read(readText), expiresAtMs };
+        if (!isKnownType(code) && version > knownVersions[flavor])
+          throw new UnknownValueTypeError(snapshotKey, code);
+        yield* readValueEntries(bytes, code, snapshotKey, fieldExpiry);
         expiresAtMs = 0;
       }
     } catch (error) {
@@ -162,64 +164,69 @@ export async function* snapshotEntries(
   }
   if (version < versionWithChecksum) return;
   const checksum = bytes.endChecksum();
-  const written = await bytes.read((reader) => Buffer.from(reader.take(checksum.length)));
+  const storedChecksum = await bytes.read((reader) => Buffer.from(reader.take(checksum.length)));
   // A server with `rdbchecksum no` writes zeros instead.
-  if (written.equals(checksum) || written.every((byte) => byte === 0)) return;
+  if (storedChecksum.equals(checksum) || storedChecksum.every((byte) => byte === 0)) return;
   throw new CommandFailure('The input is corrupt: its checksum is wrong.');
 }
 
-function integerOf(length: number): (reader: DumpReader) => bigint {
+function integerReader(length: number): (reader: DumpReader) => bigint {
   return (reader) => reader.integer(length);
 }
 
-function textIn(reader: DumpReader): Buffer {
+function readText(reader: DumpReader): Buffer {
   return Buffer.from(readString(reader, limits));
 }
 
 /** Yields the value of a key in parts. If mini-dynamo cannot store some or all of the value, a final entry reports the reason. */
-async function* entriesOf(
-  bytes: PulledBytes,
+async function* readValueEntries(
+  bytes: IncrementalReader,
   type: number,
-  about: SnapshotKey,
+  snapshotKey: SnapshotKey,
   fieldExpiry: FieldExpiry,
 ): AsyncGenerator<SnapshotEntry> {
-  const lack = await bytes.read((reader) => {
+  const unsupportedReason = await bytes.read((reader) => {
     const { offset } = reader;
     const reason = findUnsupportedReason(reader, type);
     reader.offset = offset;
     return reason;
   });
-  if (lack !== undefined) {
-    await passValue(bytes, type);
-    yield { ...about, reason: lack };
+  if (unsupportedReason !== undefined) {
+    await skipValue(bytes, type);
+    yield { ...snapshotKey, reason: unsupportedReason };
     return;
   }
-  const missing: string[] = [];
-  const form =
+  const skipReasons: string[] = [];
+  const encoding =
     type === stringType || isStreamType(type)
       ? undefined
       : await bytes.read((reader) => readCollectionEncoding(reader, type));
-  const isCounted = form?.hasChunkCount ?? isStreamType(type);
-  const pieces = <Piece>(read: (reader: DumpReader) => Piece): AsyncGenerator<Piece> =>
-    piecesOf(bytes, { type, isCounted, read, missing });
-  if (form !== undefined) {
-    const elements = pieces((reader) => [...form.readChunk(reader, limits)]);
+  const isCounted = encoding?.hasChunkCount ?? isStreamType(type);
+  const chunks = <Chunk>(read: (reader: DumpReader) => Chunk): AsyncGenerator<Chunk> =>
+    readChunks(bytes, { type, isCounted, read, skipReasons });
+  if (encoding !== undefined) {
+    const elements = chunks((reader) => [...encoding.readChunk(reader, limits)]);
     let lastMs = 0;
-    for await (const { items, first, isLast } of inParts(elements, lengthOfElement)) {
+    for await (const { items, first, isLast } of groupIntoParts(elements, elementBytes)) {
       // Redis does not store empty collections, but some Redis versions have written them to snapshots.
       if (items.length === 0) continue;
-      const timed = items.map(([name, value, atMs = 0]): Element => [
+      const withExpiries = items.map(([name, value, atMs = 0]): Element => [
         name,
         value,
-        atMs && fieldExpiry(about, atMs),
+        atMs && fieldExpiry(snapshotKey, atMs),
       ]);
-      for (const [, , atMs = 0] of timed) lastMs = Math.max(lastMs, atMs === 0 ? Infinity : atMs);
-      const stored = encodeCollection(createCollection(form.kind, timed), Infinity);
-      yield { ...about, stored, first, ...(isLast && lastMs < Infinity ? { lastFieldMs: lastMs } : {}) };
+      for (const [, , atMs = 0] of withExpiries) lastMs = Math.max(lastMs, atMs === 0 ? Infinity : atMs);
+      const stored = encodeCollection(createCollection(encoding.kind, withExpiries), Infinity);
+      yield {
+        ...snapshotKey,
+        stored,
+        first,
+        ...(isLast && lastMs < Infinity ? { lastFieldMs: lastMs } : {}),
+      };
     }
   } else if (isStreamType(type)) {
-    const nodes = pieces((reader) => readStreamNode(reader, limits));
-    for await (const { items, first, isLast } of inParts(nodes, lengthOfEntry)) {
+    const nodes = chunks((reader) => readStreamNode(reader, limits));
+    for await (const { items, first, isLast } of groupIntoParts(nodes, entryBytes)) {
       const end = isLast
         ? await bytes.read(
             (reader) => readStreamMetadata(reader, type, { ...limits, entries: first + items.length }),
@@ -227,64 +234,67 @@ async function* entriesOf(
               isLong: true,
             },
           )
-        : endBehind(items, first);
+        : provisionalMetadata(items, first);
       const stream = buildStream({ entries: items, ...end });
       if (stream === undefined) throw new RangeError('inconsistent stream data');
-      yield { ...about, stored: encodeCollection(stream, Infinity), first };
+      yield { ...snapshotKey, stored: encodeCollection(stream, Infinity), first };
     }
   } else {
-    for await (const value of pieces(textIn))
-      yield { ...about, stored: { value, contentType: '' }, first: 0 };
+    for await (const value of chunks(readText))
+      yield { ...snapshotKey, stored: { value, contentType: '' }, first: 0 };
   }
-  const [reason] = missing;
+  const [reason] = skipReasons;
   if (reason === undefined) return;
-  yield { ...about, reason: isCounted ? new ElementsMissing(missing.length, reason).message : reason };
+  yield {
+    ...snapshotKey,
+    reason: isCounted ? new ElementsSkipped(skipReasons.length, reason).message : reason,
+  };
 }
 
 const stringType = 0;
 
 /**
  * Reads a value piece by piece (a piece is one element or one packed node). Skips pieces that mini-dynamo cannot store, and adds the reason
- * to `missing`.
+ * to `skipReasons`.
  */
-async function* piecesOf<Piece>(
-  bytes: PulledBytes,
+async function* readChunks<Chunk>(
+  bytes: IncrementalReader,
   {
     type,
     isCounted,
     read,
-    missing,
+    skipReasons,
   }: {
     readonly type: number;
     readonly isCounted: boolean;
-    readonly read: (reader: DumpReader) => Piece;
-    readonly missing: string[];
+    readonly read: (reader: DumpReader) => Chunk;
+    readonly skipReasons: string[];
   },
-): AsyncGenerator<Piece> {
-  for (let left = isCounted ? await bytes.read(readLength) : 1; left > 0; left--) {
-    let piece: Piece;
+): AsyncGenerator<Chunk> {
+  for (let remaining = isCounted ? await bytes.read(readLength) : 1; remaining > 0; remaining--) {
+    let chunk: Chunk;
     try {
-      piece = await bytes.read(read);
+      chunk = await bytes.read(read);
     } catch (error) {
-      if (error instanceof PieceTooLong)
-        missing.push(`the value exceeds the maximum size of ${formatExactSize(limits.bytesMax)}`);
-      else if (error instanceof CommandError) missing.push(error.message.replace(/^\w+ /, ''));
+      if (error instanceof ItemTooLargeError)
+        skipReasons.push(`the value exceeds the maximum size of ${formatExactSize(limits.bytesMax)}`);
+      else if (error instanceof CommandError) skipReasons.push(error.message.replace(/^\w+ /, ''));
       else throw error;
-      await passPiece(bytes, type);
+      await skipElement(bytes, type);
       continue;
     }
-    yield piece;
+    yield chunk;
   }
 }
 
 /** Groups the items of all pieces into parts, each for one atomic update. A large item gets its own part. */
-async function* inParts<Item>(
-  pieces: AsyncIterable<readonly Item[]>,
+async function* groupIntoParts<Item>(
+  chunks: AsyncIterable<readonly Item[]>,
   lengthOf: (item: Item) => number,
 ): AsyncGenerator<{ readonly items: readonly Item[]; readonly first: number; readonly isLast: boolean }> {
   let [items, size, first]: [Item[], number, number] = [[], 0, 0];
-  for await (const piece of pieces) {
-    for (const item of piece) {
+  for await (const chunk of chunks) {
+    for (const item of chunk) {
       const length = lengthOf(item);
       if (items.length >= partElementsMax || (items.length > 0 && size + length > partBytesMax)) {
         yield { items, first, isLast: false };
@@ -298,16 +308,16 @@ async function* inParts<Item>(
   yield { items, first, isLast: true };
 }
 
-function lengthOfElement([name, value]: Element): number {
+function elementBytes([name, value]: Element): number {
   return name.length + (typeof value === 'string' ? value.length : 0);
 }
 
-function lengthOfEntry({ fields }: StreamEntry): number {
+function entryBytes({ fields }: StreamEntry): number {
   return fields.reduce((sum, field) => sum + field.length, 0);
 }
 
 /** Provisional metadata for a partially read stream. The real metadata follows the last entry in the snapshot. */
-function endBehind(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
+function provisionalMetadata(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
   const lastId = entries.at(-1)?.id ?? minStreamId;
   return { lastId, maxDeletedId: minStreamId, entriesAdded: first + entries.length, groups: [] };
 }

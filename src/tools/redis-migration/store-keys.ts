@@ -18,32 +18,33 @@ export interface RedisKey {
   readonly key: Uint8Array;
 }
 
-const shownBytesMax = 200;
+const displayBytesMax = 200;
 
 /** The name of a key in messages. */
-export function shownKeyOf({ database, key }: RedisKey): string {
+export function formatKey({ database, key }: RedisKey): string {
   const name =
-    JSON.stringify(toPropertyName(key.subarray(0, shownBytesMax))) + (key.length > shownBytesMax ? '…' : '');
+    JSON.stringify(toPropertyName(key.subarray(0, displayBytesMax))) +
+    (key.length > displayBytesMax ? '…' : '');
   return database === 0 ? name : `${name} in database ${database}`;
 }
 
 /** Returns the key under which a Redis key is stored. Throws `StoreError` if the key is invalid in mini-dynamo. */
-export function storeKeyOf({ database, key }: RedisKey): Buffer {
-  const found = databases[database];
-  if (found === undefined) throw refused(`only databases 0 to ${databases.length - 1} are supported`);
-  const stored = toStoredKey(found, key);
+export function toStoreKey({ database, key }: RedisKey): Buffer {
+  const target = databases[database];
+  if (target === undefined) throw invalidKey(`only databases 0 to ${databases.length - 1} are supported`);
+  const stored = toStoredKey(target, key);
   if (stored.length > limits.keyBytesMax)
-    throw refused(`the key has ${stored.length} bytes; the maximum is ${limits.keyBytesMax}`);
-  if (key.length === 0) throw refused('the key is empty');
-  if (found === defaultDatabase && toKeyName(found, key) === undefined)
-    throw refused('the key has a reserved prefix, which cannot be used in database 0');
+    throw invalidKey(`the key has ${stored.length} bytes; the maximum is ${limits.keyBytesMax}`);
+  if (key.length === 0) throw invalidKey('the key is empty');
+  if (target === defaultDatabase && toKeyName(target, key) === undefined)
+    throw invalidKey('the key has a reserved prefix, which cannot be used in database 0');
   return stored;
 }
 
 /** Whether a Redis key is valid in mini-dynamo. */
 export function isStorable(key: RedisKey): boolean {
   try {
-    return storeKeyOf(key).length > 0;
+    return toStoreKey(key).length > 0;
   } catch (error) {
     if (error instanceof StoreError) return false;
     throw error;
@@ -51,37 +52,37 @@ export function isStorable(key: RedisKey): boolean {
 }
 
 /** Converts a snapshot entry to a write. Throws `StoreError` if mini-dynamo cannot store the entry. */
-export function versionOfEntry(entry: SnapshotEntry): KeyVersion {
-  const key = storeKeyOf(entry);
-  if ('reason' in entry) throw refused(entry.reason);
+export function toKeyVersion(entry: SnapshotEntry): KeyVersion {
+  const key = toStoreKey(entry);
+  if ('reason' in entry) throw invalidKey(entry.reason);
   const { stored, first, expiresAtMs, lastFieldMs } = entry;
-  const whole = { ...stored, expiresAtMs };
-  return { key, first, ...(lastFieldMs === undefined ? whole : withRecordExpiry(whole, lastFieldMs)) };
+  const content = { ...stored, expiresAtMs };
+  return { key, first, ...(lastFieldMs === undefined ? content : withRecordExpiry(content, lastFieldMs)) };
 }
 
-function refused(reason: string): StoreError {
+function invalidKey(reason: string): StoreError {
   return new StoreError('BAD_REQUEST', reason);
 }
 
 /** A pseudo-key for all Redis function libraries, so that they can be queued and copied like a key. */
-export const libraries = 'The libraries of functions';
-export type CopiedKey = RedisKey | typeof libraries;
+export const librariesKey = 'The libraries of functions';
+export type CopyTarget = RedisKey | typeof librariesKey;
 
 /** Returns a string that uniquely identifies a key, including binary keys. */
-export function nameOfKey(copied: CopiedKey): string {
-  return copied === libraries
-    ? libraries
-    : `${copied.database}/${Buffer.from(copied.key).toString('latin1')}`;
+export function encodeKeyId(target: CopyTarget): string {
+  return target === librariesKey
+    ? librariesKey
+    : `${target.database}/${Buffer.from(target.key).toString('latin1')}`;
 }
 
-export function keyOfName(name: string): CopiedKey {
-  if (name === libraries) return libraries;
+export function decodeKeyId(name: string): CopyTarget {
+  if (name === librariesKey) return librariesKey;
   const slash = name.indexOf('/');
   return { database: Number(name.slice(0, slash)), key: Buffer.from(name.slice(slash + 1), 'latin1') };
 }
 
-/** Formats a result of `nameOfKey` for messages. */
-export function shownNameOf(name: string): string {
-  const key = keyOfName(name);
-  return key === libraries ? 'Function libraries' : shownKeyOf(key);
+/** Formats a result of `encodeKeyId` for messages. */
+export function formatKeyId(name: string): string {
+  const key = decodeKeyId(name);
+  return key === librariesKey ? 'Function libraries' : formatKey(key);
 }

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface, type Interface } from 'node:readline';
-import type { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
 import { answerPrefix } from './allocation-probe.ts';
 
@@ -23,7 +23,7 @@ export class CountedNode {
   readonly #command: RunningCommand;
   readonly #lines: Interface;
 
-  constructor(cluster: ThrowawayCluster, id: string) {
+  constructor(cluster: TemporaryCluster, id: string) {
     const serve = ['serve', '--id', id, '--config', cluster.local.configPath];
     this.#command = startCommand([...serve, '--data-dir', cluster.dataDirectory(id)], {
       nodeOptions: ['--import', probePath],

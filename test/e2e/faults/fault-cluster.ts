@@ -16,7 +16,7 @@ import { childEnvironment } from '../../../src/program/compile-cache.ts';
 import { openLocalCluster, type LocalCluster } from '../../../src/server/local-cluster/local-cluster.ts';
 import { callRouteOrUndefined } from '../../../src/program/api-client/typed-request.ts';
 import { checkHealth } from '../../../src/program/api-client/health-check.ts';
-import { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
+import { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { NodeConfig } from '../../../src/core/config.ts';
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
@@ -62,7 +62,7 @@ export interface FaultClusterOptions {
   readonly formerMain?: string | undefined;
 }
 
-export class FaultCluster extends ThrowawayCluster {
+export class FaultCluster extends TemporaryCluster {
   readonly network: FaultNetwork;
   readonly #processes = new Map<string, ChildProcess>();
   readonly #clocks = new Map<string, FakeClock>();
@@ -102,7 +102,7 @@ export class FaultCluster extends ThrowawayCluster {
     const local = await openLocalCluster({ config, dataDir: join(folder, 'data') });
     const cluster = new FaultCluster(network, local, options);
     await cluster.start();
-    await cluster.connected();
+    await cluster.waitForPeers();
     if (
       options.formerMain === undefined &&
       !(await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: boundMs }))
@@ -224,10 +224,10 @@ export class FaultCluster extends ThrowawayCluster {
     for (const id of this.ids) this.limitDisk(id, undefined);
     for (const id of this.ids) this.resume(id);
     await this.start();
-    await this.connected();
+    await this.waitForPeers();
   }
 
-  override async connected(): Promise<void> {
+  override async waitForPeers(): Promise<void> {
     const amiss = await waitUntilConnected(this.nodes, boundMs);
     if (amiss.length > 0) throw new Error(`${amiss.join('\n')}\n${this.allLogs()}`);
   }

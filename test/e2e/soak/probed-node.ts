@@ -4,7 +4,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { heapFlags } from '../../../src/program/process-flags.ts';
-import type { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
+import type { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
 import { answerPrefix, type ProcessUsage } from './usage-probe.ts';
 
@@ -21,7 +21,7 @@ export class ProbedNode {
   readonly #command: RunningCommand;
   #onAnswer: (usage: ProcessUsage) => void = () => {};
 
-  constructor(cluster: ThrowawayCluster, id: string) {
+  constructor(cluster: TemporaryCluster, id: string) {
     this.#id = id;
     this.#folder = cluster.dataDirectory(id);
     const serve = ['serve', '--id', id, '--config', cluster.local.configPath, '--data-dir', this.#folder];

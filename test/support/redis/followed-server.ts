@@ -12,8 +12,8 @@ import type { TestContext } from 'node:test';
 import { computeCrc64 } from '../../../src/frontends/redis/keys/crc64.ts';
 import { encodeLength } from '../../../src/frontends/redis/keys/dump-primitives.ts';
 import type { DumpReader } from '../../../src/frontends/redis/keys/compact-encodings.ts';
-import { PulledBytes } from '../../../src/tools/redis-migration/pulled-bytes.ts';
-import { bytesOfCommand, commandIn, replyIn } from '../../../src/tools/redis-migration/resp.ts';
+import { IncrementalReader } from '../../../src/tools/redis-migration/incremental-reader.ts';
+import { encodeCommand, readCommand, readReply } from '../../../src/tools/redis-migration/resp.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from './test-harness.ts';
 
 interface Saved {
@@ -126,10 +126,10 @@ export class FollowedServer {
   }
 
   async #answer(socket: Socket, behind: Socket): Promise<void> {
-    const [requests, replies] = [socket, behind].map((each) => new PulledBytes(each, { isLive: true }));
+    const [requests, replies] = [socket, behind].map((each) => new IncrementalReader(each, { isLive: true }));
     assert.ok(requests !== undefined && replies !== undefined);
     for (;;) {
-      const words = await requests.read(commandIn);
+      const words = await requests.read(readCommand);
       const texts = words.map(String);
       const [name, first, second] = texts;
       const reply = await this.answer?.(texts);
@@ -137,7 +137,7 @@ export class FollowedServer {
       else if (name === 'INFO') socket.write(this.#about());
       else if (name === 'PSYNC') await this.#begin(socket, String(first), Number(second));
       else if (name !== 'REPLCONF') {
-        behind.write(bytesOfCommand(words));
+        behind.write(encodeCommand(words));
         socket.write(await replies.read(wholeReplyIn));
       } else if (first !== 'ACK') socket.write('+OK\r\n');
     }
@@ -200,7 +200,7 @@ export class FollowedServer {
 /** Reads one complete reply and returns its raw bytes. */
 function wholeReplyIn(reader: DumpReader): Buffer {
   const start = reader.offset;
-  replyIn(reader);
+  readReply(reader);
   return Buffer.from(reader.bytes.subarray(start, reader.offset));
 }
 

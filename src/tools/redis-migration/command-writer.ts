@@ -19,12 +19,12 @@ import {
 } from '../../frontends/values/streams/stream-content.ts';
 import { minStreamId, formatStreamId } from '../../frontends/values/streams/stream-id.ts';
 import type { BinaryText } from '../../frontends/values/text-codec.ts';
-import type { ExportedPart } from '../unexpired-parts.ts';
-import { fieldWords, groupedByExpiry } from './field-words.ts';
-import { bytesOfCommand, type Word } from './resp.ts';
+import type { ExportedPart } from '../expired-field-filter.ts';
+import { fieldArgs, groupByExpiry } from './field-args.ts';
+import { encodeCommand, type Arg } from './resp.ts';
 
 /** Maximum collection elements per command. */
-const entriesAtOnce = 500;
+const entriesPerCommand = 500;
 
 export class CommandWriter {
   /** The database of the last key that was written. */
@@ -39,10 +39,10 @@ export class CommandWriter {
    * Returns the commands that create a key, or a part of it. Keys that belong to no Redis database produce no commands, except for the key
    * that stores the function libraries. Throws `StoreError` if Redis cannot represent the key.
    */
-  commandsOf(part: ExportedPart): Buffer {
+  encode(part: ExportedPart): Buffer {
     const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
-    if (equalBytes(stored, storedLibrariesKey)) return librariesIn(part);
-    const database = databases.find((each) => toKeyName(each, stored) !== undefined);
+    if (equalBytes(stored, storedLibrariesKey)) return encodeLibraries(part);
+    const database = databases.find((candidate) => toKeyName(candidate, stored) !== undefined);
     const key = database && toKeyName(database, stored);
     if (database === undefined || key === undefined) return Buffer.alloc(0);
     if (contentType === siblingsContentType) {
@@ -52,7 +52,7 @@ export class CommandWriter {
       );
     }
     const collection = decodeCollection({ value, contentType });
-    const commands: (readonly Word[])[] = [];
+    const commands: (readonly Arg[])[] = [];
     if (database.index !== this.#database) commands.push(['SELECT', String(database.index)]);
     if (collection === undefined) commands.push(['SET', key, value]);
     else {
@@ -64,59 +64,60 @@ export class CommandWriter {
         if (isLast) this.#streams.delete(name);
         else this.#streams.set(name, { ...start, entries: [] });
         for (const { id, fields } of content.entries)
-          commands.push(['XADD', key, formatStreamId(id), ...fields.map(wordOf)]);
-        if (isLast) commands.push(...endOfStream(key, start, first + content.entries.length === 0));
-      } else commands.push(...elementsOf(key, collection));
+          commands.push(['XADD', key, formatStreamId(id), ...fields.map(toArg)]);
+        if (isLast)
+          commands.push(...streamMetadataCommands(key, start, first + content.entries.length === 0));
+      } else commands.push(...elementCommands(key, collection));
     }
-    const keyMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
-    if (keyMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyMs)]);
+    const keyExpiryMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
+    if (keyExpiryMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyExpiryMs)]);
     this.#database = database.index;
-    return Buffer.concat(commands.map(bytesOfCommand));
+    return Buffer.concat(commands.map(encodeCommand));
   }
 }
 
-function librariesIn({ value, contentType = '' }: ExportedPart): Buffer {
+function encodeLibraries({ value, contentType = '' }: ExportedPart): Buffer {
   const codes = extractLibrarySources(decodeCollection({ value, contentType }));
-  return Buffer.concat(codes.map((code) => bytesOfCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
+  return Buffer.concat(codes.map((code) => encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
 }
 
 /** The latest expiry that Redis accepts for a hash field. */
 const fieldExpiryMsMax = 2 ** 46 - 1;
 
-function elementsOf(
+function elementCommands(
   key: Uint8Array,
   collection: Exclude<Collection, { readonly kind: 'stream' }>,
-): readonly Word[][] {
-  const { command, entries } = entriesOf(collection);
-  const commands: Word[][] = [];
-  for (let start = 0; start < entries.length; start += entriesAtOnce)
-    commands.push([command, key, ...entries.slice(start, start + entriesAtOnce).flat()]);
-  for (const [atMs, names] of groupedByExpiry(collection.kind === 'hash' ? collection.expiries : []))
+): readonly Arg[][] {
+  const { command, entries } = collectionEntries(collection);
+  const commands: Arg[][] = [];
+  for (let start = 0; start < entries.length; start += entriesPerCommand)
+    commands.push([command, key, ...entries.slice(start, start + entriesPerCommand).flat()]);
+  for (const [atMs, names] of groupByExpiry(collection.kind === 'hash' ? collection.expiries : []))
     commands.push([
       'HPEXPIREAT',
       key,
       String(Math.min(atMs, fieldExpiryMsMax)),
-      ...fieldWords(names.map(wordOf)),
+      ...fieldArgs(names.map(toArg)),
     ]);
   return commands;
 }
 
-function entriesOf(collection: Exclude<Collection, { readonly kind: 'stream' }>): {
+function collectionEntries(collection: Exclude<Collection, { readonly kind: 'stream' }>): {
   readonly command: string;
-  readonly entries: readonly (readonly Word[])[];
+  readonly entries: readonly (readonly Arg[])[];
 } {
   switch (collection.kind) {
     case 'hash':
-      return { command: 'HSET', entries: Array.from(collection, (entry) => entry.map(wordOf)) };
+      return { command: 'HSET', entries: Array.from(collection, (entry) => entry.map(toArg)) };
     case 'set':
-      return { command: 'SADD', entries: Array.from(collection.keys(), (member) => [wordOf(member)]) };
+      return { command: 'SADD', entries: Array.from(collection.keys(), (member) => [toArg(member)]) };
     case 'list':
-      return { command: 'RPUSH', entries: Array.from(collection, (item) => [wordOf(item)]) };
+      return { command: 'RPUSH', entries: Array.from(collection, (item) => [toArg(item)]) };
     case 'zset': {
-      const scoreOf = (score: number): string => String(score).replace('Infinity', 'inf');
+      const formatScore = (score: number): string => String(score).replace('Infinity', 'inf');
       return {
         command: 'ZADD',
-        entries: Array.from(collection, ([member, score]) => [scoreOf(score), wordOf(member)]),
+        entries: Array.from(collection, ([member, score]) => [formatScore(score), toArg(member)]),
       };
     }
   }
@@ -125,41 +126,41 @@ function entriesOf(collection: Exclude<Collection, { readonly kind: 'stream' }>)
 /**
  * The commands that restore a stream's counters and consumer groups. These commands come last, because they refer to the stream's entries.
  */
-function endOfStream(
+function streamMetadataCommands(
   key: Uint8Array,
   content: StreamContent,
   isEmpty: boolean,
-): readonly (readonly Word[])[] {
+): readonly (readonly Arg[])[] {
   const { lastId, maxDeletedId, entriesAdded, groups } = content;
   // An empty stream is created by adding a consumer group and destroying it again.
-  const made: Word[][] = [
+  const createEmpty: Arg[][] = [
     ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
     ['XGROUP', 'DESTROY', key, 'none'],
   ];
-  const marks = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
+  const counterArgs = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
   return [
-    ...(isEmpty ? made : []),
-    ...(lastId === minStreamId ? [] : [['XSETID', key, formatStreamId(lastId), ...marks]]),
-    ...groups.flatMap((group) => commandsOfGroup(key, group)),
+    ...(isEmpty ? createEmpty : []),
+    ...(lastId === minStreamId ? [] : [['XSETID', key, formatStreamId(lastId), ...counterArgs]]),
+    ...groups.flatMap((group) => consumerGroupCommands(key, group)),
   ];
 }
 
-function commandsOfGroup(
+function consumerGroupCommands(
   key: Uint8Array,
   { name, lastId, entriesRead, consumers, pending }: GroupContent,
-): readonly (readonly Word[])[] {
-  const group = wordOf(name);
+): readonly (readonly Arg[])[] {
+  const group = toArg(name);
   const read = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
   return [
     ['XGROUP', 'CREATE', key, group, formatStreamId(lastId), ...read],
-    ...consumers.map((consumer) => ['XGROUP', 'CREATECONSUMER', key, group, wordOf(consumer.name)]),
+    ...consumers.map((consumer) => ['XGROUP', 'CREATECONSUMER', key, group, toArg(consumer.name)]),
     ...pending.map(({ id, consumer, deliveredMs, deliveries }) => [
-      ...['XCLAIM', key, group, wordOf(consumer), '0', formatStreamId(id), 'TIME', String(deliveredMs)],
+      ...['XCLAIM', key, group, toArg(consumer), '0', formatStreamId(id), 'TIME', String(deliveredMs)],
       ...['RETRYCOUNT', String(deliveries), 'FORCE', 'JUSTID'],
     ]),
   ];
 }
 
-function wordOf(text: BinaryText): Buffer {
+function toArg(text: BinaryText): Buffer {
   return Buffer.from(text, 'latin1');
 }

@@ -1,22 +1,22 @@
 /** Scans the key names of a Redis server or of a cluster, in batches. */
 
 import { databases, toKeyName } from '../../frontends/redis/databases/database.ts';
-import { firstCursor, namesFrom, type NamesPage } from '../export-keys.ts';
+import { firstCursor, fetchKeyNames, type KeyNamesPage } from '../export-keys.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import type { NodeClients } from './node-clients.ts';
 import type { RedisReply } from './resp.ts';
 import type { RedisKey } from './store-keys.ts';
 
-const namesAtOnce = '1000';
+const scanCount = '1000';
 
-export async function* keysInServer(
+export async function* scanServerKeys(
   server: DatabaseClients,
   database: number,
 ): AsyncGenerator<readonly RedisKey[]> {
   let cursor = '0';
   do {
-    const client = await server.in(database);
-    const reply = await client.ask('SCAN', cursor, 'COUNT', namesAtOnce);
+    const client = await server.get(database);
+    const reply = await client.callOrThrow('SCAN', cursor, 'COUNT', scanCount);
     const [next, names] = Array.isArray(reply) ? (reply as readonly RedisReply[]) : [];
     const found = Array.isArray(names) ? (names as readonly RedisReply[]) : [];
     yield found.filter((name) => Buffer.isBuffer(name)).map((key) => ({ database, key }));
@@ -25,17 +25,19 @@ export async function* keysInServer(
 }
 
 /** Lists the keys of all databases in a single scan, because a scan for one database would read the whole cluster anyway. */
-export async function* keysInCluster(node: NodeClients): AsyncGenerator<readonly RedisKey[]> {
+export async function* scanClusterKeys(node: NodeClients): AsyncGenerator<readonly RedisKey[]> {
   for (let cursor: string | null = firstCursor; cursor !== null;) {
     const from: string = cursor;
-    const { names, next }: NamesPage = await node.ask(({ client }) => namesFrom(client, from));
-    yield names.flatMap(redisKeysOf);
+    const { names, next }: KeyNamesPage = await node.withFailover(({ client }) =>
+      fetchKeyNames(client, from),
+    );
+    yield names.flatMap(toRedisKeys);
     cursor = next;
   }
 }
 
 /** The names of a stored key in Redis databases; empty if the key is not visible in any database. */
-function redisKeysOf(stored: Uint8Array): readonly RedisKey[] {
+function toRedisKeys(stored: Uint8Array): readonly RedisKey[] {
   return databases.flatMap((database) => {
     const key = toKeyName(database, stored);
     return key === undefined ? [] : [{ database: database.index, key }];

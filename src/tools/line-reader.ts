@@ -10,7 +10,7 @@ import { errorMessageOf, isError } from '../core/errors.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { formatBytes } from '../program/terminal.ts';
 
-export interface WrittenLine {
+export interface InputLine {
   /** The line number, starting at 1. */
   readonly number: number;
   /** The line in UTF-8, without the line terminator. */
@@ -18,7 +18,7 @@ export interface WrittenLine {
 }
 
 /** The gzip data are truncated or corrupt. */
-class CompressionBroken extends CommandFailure {}
+class CorruptGzipError extends CommandFailure {}
 
 export type Chunks = AsyncIterable<Buffer>;
 
@@ -26,11 +26,11 @@ const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
 
 /** Yields the non-empty lines. Throws `CommandFailure` as soon as a line exceeds `lineBytesMax`, or if the input is corrupt. */
-export async function* writtenLines(source: Chunks, lineBytesMax: number): AsyncGenerator<WrittenLine> {
+export async function* readLines(source: Chunks, lineBytesMax: number): AsyncGenerator<InputLine> {
   let number = 1;
   let parts: Buffer[] = [];
   let length = 0;
-  const line = (): WrittenLine[] => {
+  const flushLine = (): InputLine[] => {
     const bytes = parts.length === 1 ? (parts[0] ?? Buffer.alloc(0)) : Buffer.concat(parts);
     const isEmpty = bytes.every((byte) => byte === 0x20 || byte === 0x09);
     [parts, length] = [[], 0];
@@ -43,42 +43,42 @@ export async function* writtenLines(source: Chunks, lineBytesMax: number): Async
     throw new CommandFailure(`Line ${number} exceeds the maximum length of ${formatBytes(lineBytesMax)}.`);
   };
   try {
-    let isAfterReturn = false;
-    for await (const chunk of asUtf8(await unzipped(source))) {
+    let isAfterCarriageReturn = false;
+    for await (const chunk of toUtf8(await gunzipIfNeeded(source))) {
       if (chunk.length === 0) continue;
       // A CR LF that spans two chunks is a single line terminator.
-      let from = isAfterReturn && chunk[0] === lineFeed ? 1 : 0;
-      isAfterReturn = chunk.at(-1) === carriageReturn;
+      let from = isAfterCarriageReturn && chunk[0] === lineFeed ? 1 : 0;
+      isAfterCarriageReturn = chunk.at(-1) === carriageReturn;
       for (const end of lineEnds(chunk, from)) {
         if (end < from) continue;
         add(chunk.subarray(from, end));
-        yield* line();
+        yield* flushLine();
         number++;
         from = end + (chunk[end] === carriageReturn && chunk[end + 1] === lineFeed ? 2 : 1);
       }
       if (from < chunk.length) add(chunk.subarray(from));
     }
   } catch (error) {
-    if (error instanceof CommandFailure && !(error instanceof CompressionBroken)) throw error;
+    if (error instanceof CommandFailure && !(error instanceof CorruptGzipError)) throw error;
     const { cause = error } = error as Error;
     throw new CommandFailure(`The input cannot be read after line ${number - 1}: ${errorMessageOf(cause)}`, {
       cause,
     });
   }
-  yield* line();
+  yield* flushLine();
 }
 
 /** The positions of all CR and LF bytes in a chunk, in order. */
 function* lineEnds(chunk: Buffer, from: number): Generator<number> {
-  let feed = chunk.indexOf(lineFeed, from);
-  let carriage = chunk.indexOf(carriageReturn, from);
-  while (feed >= 0 || carriage >= 0) {
-    if (carriage < 0 || (feed >= 0 && feed < carriage)) {
-      yield feed;
-      feed = chunk.indexOf(lineFeed, feed + 1);
+  let lineFeedIndex = chunk.indexOf(lineFeed, from);
+  let carriageReturnIndex = chunk.indexOf(carriageReturn, from);
+  while (lineFeedIndex >= 0 || carriageReturnIndex >= 0) {
+    if (carriageReturnIndex < 0 || (lineFeedIndex >= 0 && lineFeedIndex < carriageReturnIndex)) {
+      yield lineFeedIndex;
+      lineFeedIndex = chunk.indexOf(lineFeed, lineFeedIndex + 1);
     } else {
-      yield carriage;
-      carriage = chunk.indexOf(carriageReturn, carriage + 1);
+      yield carriageReturnIndex;
+      carriageReturnIndex = chunk.indexOf(carriageReturn, carriageReturnIndex + 1);
     }
   }
 }
@@ -87,32 +87,32 @@ function* lineEnds(chunk: Buffer, from: number): Generator<number> {
  * Decompresses the input if it is in gzip format. Iterating over the result throws `CommandFailure` if the gzip data are truncated or
  * corrupt.
  */
-export async function unzipped(source: Chunks): Promise<Chunks> {
-  const { start, all } = await peeked(source);
+export async function gunzipIfNeeded(source: Chunks): Promise<Chunks> {
+  const { start, all } = await peek(source);
   if (start[0] !== 0x1f || start[1] !== 0x8b) return all;
   // Errors reach the caller when it iterates over the result.
-  return decompressed(pipeline(Readable.from(all), createGunzip(), () => undefined));
+  return mapZlibErrors(pipeline(Readable.from(all), createGunzip(), () => undefined));
 }
 
-/** Passes the chunks through, and converts zlib errors to `CompressionBroken`. */
-async function* decompressed(chunks: Chunks): AsyncGenerator<Buffer> {
+/** Passes the chunks through, and converts zlib errors to `CorruptGzipError`. */
+async function* mapZlibErrors(chunks: Chunks): AsyncGenerator<Buffer> {
   try {
     yield* chunks;
   } catch (error) {
     if (!isError(error) || !('errno' in error) || 'syscall' in error) throw error;
-    throw new CompressionBroken(`The compressed input is truncated or corrupt: ${error.message}.`, {
+    throw new CorruptGzipError(`The compressed input is truncated or corrupt: ${error.message}.`, {
       cause: error,
     });
   }
 }
 
-async function* asUtf8(source: Chunks): AsyncGenerator<Buffer> {
-  const { start, all } = await peeked(source);
+async function* toUtf8(source: Chunks): AsyncGenerator<Buffer> {
+  const { start, all } = await peek(source);
   const [first, second] = start;
-  const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
-  const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0);
-  if (isLittle || isBig) {
-    const decoder = new TextDecoder(isLittle ? 'utf-16le' : 'utf-16be', { fatal: true });
+  const isLittleEndian = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
+  const isBigEndian = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0);
+  if (isLittleEndian || isBigEndian) {
+    const decoder = new TextDecoder(isLittleEndian ? 'utf-16le' : 'utf-16be', { fatal: true });
     for await (const chunk of all) yield Buffer.from(decoder.decode(chunk, { stream: true }));
     yield Buffer.from(decoder.decode());
     return;
@@ -126,7 +126,7 @@ async function* asUtf8(source: Chunks): AsyncGenerator<Buffer> {
 }
 
 /** Peeks at the input: `start` is its first three bytes (fewer if it is shorter), and `all` still yields every byte. */
-export async function peeked(source: Chunks): Promise<{ readonly start: Buffer; readonly all: Chunks }> {
+export async function peek(source: Chunks): Promise<{ readonly start: Buffer; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
   const read: Buffer[] = [];
   let length = 0;

@@ -1,14 +1,14 @@
 /** Helpers for building commands that set hash field expiries. Each command can set only one expiry time. */
 
-import type { Word } from './resp.ts';
+import type { Arg } from './resp.ts';
 
 /** The trailing `FIELDS <count> <name>…` arguments of a command. */
-export function fieldWords(names: readonly Word[]): readonly Word[] {
+export function fieldArgs(names: readonly Arg[]): readonly Arg[] {
   return ['FIELDS', String(names.length), ...names];
 }
 
 /** Groups fields by expiry time. */
-export function groupedByExpiry<Field>(
+export function groupByExpiry<Field>(
   fields: Iterable<readonly [Field, expiresAtMs: number]>,
 ): ReadonlyMap<number, readonly Field[]> {
   const groups = new Map<number, Field[]>();

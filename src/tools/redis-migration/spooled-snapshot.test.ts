@@ -6,15 +6,15 @@ import { test } from 'node:test';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { FollowedServer } from '../../../test/support/redis/followed-server.ts';
 import { LongTask } from '../long-task.ts';
-import { ReceivedSnapshot } from './received-snapshot.ts';
-import { Replication } from './replication.ts';
+import { SpooledSnapshot } from './spooled-snapshot.ts';
+import { ReplicationClient } from './replication-client.ts';
 
 test('the snapshot file is unlinked, so a killed follower leaves no values there', async (t) => {
   const [server, folder] = [await FollowedServer.start(t), await temporaryFolder(t)];
   await server.change('SET', 'a', 'secret');
   const address = { host: '127.0.0.1', port: server.port };
-  using replication = await Replication.open({ address }, undefined, new AbortController().signal);
-  await using snapshot = await ReceivedSnapshot.receive(replication, { folder, task: new LongTask() });
+  using replication = await ReplicationClient.open({ address }, undefined, new AbortController().signal);
+  await using snapshot = await SpooledSnapshot.receive(replication, { folder, task: new LongTask() });
   assert.deepEqual(await readdir(folder), []);
   assert.ok((await buffer(snapshot.chunks())).includes('secret'));
 });

@@ -1,26 +1,26 @@
 /**
  * A client of the replication stream of a Redis or Valkey server. The server replies to `PSYNC` in one of two ways. In a full resync, it
  * sends a snapshot and then every later command. In a partial resync, it sends only the commands after the replica's last position. A
- * position (`Place`) is a byte offset in the replication stream.
+ * position (`ReplicationPosition`) is a byte offset in the replication stream.
  *
  * See https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
 import { RedisClient, ServerBusy, type RedisServer } from './redis-client.ts';
-import { commandIn, lineIn } from './resp.ts';
-import { stateIn, type ServerState } from './server-state.ts';
+import { readCommand, readLine } from './resp.ts';
+import { parseInfo, type ServerState } from './server-state.ts';
 
-export interface Place {
+export interface ReplicationPosition {
   /** The replication id. After a failover, the promoted replica still accepts it. */
   readonly id: string;
   readonly offset: number;
 }
 
-export interface Change {
-  readonly words: readonly Buffer[];
+export interface ReplicatedCommand {
+  readonly args: readonly Buffer[];
   /** The position after the command. */
-  readonly place: Place;
+  readonly position: ReplicationPosition;
 }
 
 /**
@@ -28,51 +28,59 @@ export interface Change {
  * whose version is too old for the data types in it. Unsupported values are detected later, when the snapshot is parsed.
  */
 const latestVersion = '255.255.255';
-const acknowledgeEveryMs = 1_000;
+const ackIntervalMs = 1_000;
 /** The length of the EOF marker that follows a snapshot whose size is not known in advance (diskless sync). */
-export const endMarkBytes = 40;
+export const eofMarkerBytes = 40;
 /** Transient errors: the server is loading its data, has lost its own master, or can't fork. A retry may succeed. */
-const passing = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)\b|BGSAVE|failing over/;
+const transientError = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)\b|BGSAVE|failing over/;
 
-export class Replication implements Disposable {
+export class ReplicationClient implements Disposable {
   readonly id: string;
   /** Whether this is a partial resync from the replica's last position. Otherwise the snapshot comes first. */
-  readonly isContinued: boolean;
+  readonly isPartialResync: boolean;
   /** The state of the server just before `PSYNC`. */
   readonly state: ServerState;
   readonly #client: RedisClient;
   readonly #offset: number;
   /** The number of bytes that had been read from this connection when the stream was at the replication offset `#offset`. */
-  #position = 0;
+  #bytesAtOffset = 0;
   #timer: NodeJS.Timeout | undefined;
 
   private constructor(
     client: RedisClient,
-    { id, offset }: Place,
-    { isContinued, state }: Pick<Replication, 'isContinued' | 'state'>,
+    { id, offset }: ReplicationPosition,
+    { isPartialResync, state }: Pick<ReplicationClient, 'isPartialResync' | 'state'>,
   ) {
     [this.#client, this.id, this.#offset] = [client, id, offset];
-    [this.isContinued, this.state] = [isContinued, state];
-    if (isContinued) this.#begin();
+    [this.isPartialResync, this.state] = [isPartialResync, state];
+    if (isPartialResync) this.#startAcknowledging();
   }
 
   /**
    * Connects and sends `PSYNC`. Throws `ConnectionLost`, or `CommandFailure` if the server refuses replication. Aborting the signal closes
    * the connection.
    */
-  static async open(server: RedisServer, from: Place | undefined, signal: AbortSignal): Promise<Replication> {
+  static async open(
+    server: RedisServer,
+    from: ReplicationPosition | undefined,
+    signal: AbortSignal,
+  ): Promise<ReplicationClient> {
     const client = await RedisClient.connect(server);
-    client.endWith(signal);
+    client.closeOnAbort(signal);
     try {
-      const state = stateIn(String(await client.ask('INFO')));
+      const state = parseInfo(String(await client.callOrThrow('INFO')));
       // Ignore the reply: Redis rejects the `version` option, but only after it has applied the other options.
       await client.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', latestVersion);
       client.send('PSYNC', from?.id ?? '?', String(from === undefined ? -1 : from.offset + 1));
-      const [kind, id = from?.id ?? '', offset] = (await answerOf(client)).split(' ');
+      const [kind, id = from?.id ?? '', offset] = (await readReplyLine(client)).split(' ');
       if (kind === '+FULLRESYNC')
-        return new Replication(client, { id, offset: Number(offset) }, { isContinued: false, state });
+        return new ReplicationClient(
+          client,
+          { id, offset: Number(offset) },
+          { isPartialResync: false, state },
+        );
       if (kind === '+CONTINUE' && from !== undefined)
-        return new Replication(client, { id, offset: from.offset }, { isContinued: true, state });
+        return new ReplicationClient(client, { id, offset: from.offset }, { isPartialResync: true, state });
       throw new CommandFailure('The server sent an unexpected reply to PSYNC, so replication cannot start.');
     } catch (error) {
       client[Symbol.dispose]();
@@ -80,8 +88,8 @@ export class Replication implements Disposable {
     }
   }
 
-  get place(): Place {
-    return { id: this.id, offset: this.#offset + this.#client.bytes.position - this.#position };
+  get position(): ReplicationPosition {
+    return { id: this.id, offset: this.#offset + this.#client.bytes.position - this.#bytesAtOffset };
   }
 
   /**
@@ -89,21 +97,24 @@ export class Replication implements Disposable {
    * advance.
    */
   async snapshot(): Promise<{ readonly bytes: number | undefined; readonly chunks: AsyncIterable<Buffer> }> {
-    const head = await answerOf(this.#client);
+    const head = await readReplyLine(this.#client);
     if (/^\$\d+$/.test(head)) {
       const bytes = Number(head.slice(1));
-      return { bytes, chunks: this.#before(this.#client.bytes.take(bytes)) };
+      return { bytes, chunks: this.#streamThenAcknowledge(this.#client.bytes.take(bytes)) };
     }
     if (!head.startsWith('$EOF:'))
       throw new CommandFailure('The server sent something other than a snapshot.');
-    return { bytes: undefined, chunks: this.#before(untilMark(this.#client, Buffer.from(head.slice(5)))) };
+    return {
+      bytes: undefined,
+      chunks: this.#streamThenAcknowledge(readUntilMarker(this.#client, Buffer.from(head.slice(5)))),
+    };
   }
 
   /** Reads the next command. Throws `ConnectionLost` if the connection fails. */
-  async next(): Promise<Change> {
-    const words = await this.#client.bytes.read(commandIn);
-    if (String(words[0]).toLowerCase() === 'replconf') this.#acknowledge();
-    return { words, place: this.place };
+  async next(): Promise<ReplicatedCommand> {
+    const args = await this.#client.bytes.read(readCommand);
+    if (String(args[0]).toLowerCase() === 'replconf') this.#acknowledge();
+    return { args, position: this.position };
   }
 
   [Symbol.dispose](): void {
@@ -111,28 +122,28 @@ export class Replication implements Disposable {
     this.#client[Symbol.dispose]();
   }
 
-  async *#before(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  async *#streamThenAcknowledge(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     yield* chunks;
-    this.#begin();
+    this.#startAcknowledging();
   }
 
-  #begin(): void {
-    this.#position = this.#client.bytes.position;
+  #startAcknowledging(): void {
+    this.#bytesAtOffset = this.#client.bytes.position;
     this.#acknowledge();
-    this.#timer = setInterval(() => this.#acknowledge(), acknowledgeEveryMs);
+    this.#timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
   }
 
   /** Acknowledges the current offset. A server disconnects replicas that send no acknowledgements. */
   #acknowledge(): void {
-    this.#client.send('REPLCONF', 'ACK', String(this.place.offset));
+    this.#client.send('REPLCONF', 'ACK', String(this.position.offset));
   }
 }
 
 /** The next non-empty line. Empty lines are keepalives while the server prepares its reply. */
-async function answerOf(client: RedisClient): Promise<string> {
+async function readReplyLine(client: RedisClient): Promise<string> {
   for (;;) {
-    const line = await client.bytes.read(lineIn);
-    if (passing.test(line))
+    const line = await client.bytes.read(readLine);
+    if (transientError.test(line))
       throw new ServerBusy(`The server is not ready for replication: ${line.slice(1)}.`);
     if (line.startsWith('-')) throw new CommandFailure(`The server refuses replication: ${line.slice(1)}`);
     if (line !== '') return line;
@@ -140,16 +151,16 @@ async function answerOf(client: RedisClient): Promise<string> {
 }
 
 /** Yields the bytes before the EOF marker. The server sends nothing after the marker until the replica sends an acknowledgement. */
-async function* untilMark(client: RedisClient, mark: Buffer): AsyncGenerator<Buffer> {
-  let held: Buffer = Buffer.alloc(0);
+async function* readUntilMarker(client: RedisClient, marker: Buffer): AsyncGenerator<Buffer> {
+  let tail: Buffer = Buffer.alloc(0);
   for (;;) {
     const chunk = await client.bytes.read((reader) => {
       if (reader.isAtEnd) reader.take(1);
       return reader.take(reader.bytes.length - reader.offset);
     });
-    held = Buffer.concat([held, chunk]);
-    yield held.subarray(0, -endMarkBytes);
-    held = held.subarray(-endMarkBytes);
-    if (held.equals(mark)) return;
+    tail = Buffer.concat([tail, chunk]);
+    yield tail.subarray(0, -eofMarkerBytes);
+    tail = tail.subarray(-eofMarkerBytes);
+    if (tail.equals(marker)) return;
   }
 }

@@ -9,7 +9,7 @@
 
 import { isStreamType } from '../../frontends/redis/keys/dump-stream-codec.ts';
 import { readLength, readStringHeader } from '../../frontends/redis/keys/dump-primitives.ts';
-import type { PulledBytes } from './pulled-bytes.ts';
+import type { IncrementalReader } from './incremental-reader.ts';
 
 /** The layout of each value type, by RDB type code. */
 const layouts: ReadonlyMap<number, string> = new Map([
@@ -29,48 +29,48 @@ const layouts: ReadonlyMap<number, string> = new Map([
   [25, '8s'],
 ]);
 
-type Pass = (bytes: PulledBytes) => Promise<void>;
+type Skipper = (bytes: IncrementalReader) => Promise<void>;
 
-const passers: Readonly<Record<string, Pass>> = {
-  s: async (bytes) => bytes.pass(await bytes.read(readStringHeader)),
+const skippers: Readonly<Record<string, Skipper>> = {
+  s: async (bytes) => bytes.skip(await bytes.read(readStringHeader)),
   n: async (bytes) => void (await bytes.read(readLength)),
   f: async (bytes) => {
     const length = await bytes.read((reader) => reader.byte());
     // The length bytes 253 to 255 encode NaN and the infinities, and no text follows them.
-    if (length < 0xfd) await bytes.pass(length);
+    if (length < 0xfd) await bytes.skip(length);
   },
   v: async (bytes) => {
     for (let kind = await bytes.read(readLength); kind !== 0; kind = await bytes.read(readLength)) {
       const layout = ['', 'n', 'n', '4', '8', 's'][kind];
       if (layout === undefined) throw new RangeError('unknown opcode in module data');
-      await pass(bytes, layout);
+      await skipLayout(bytes, layout);
     }
   },
   a: async (bytes) => {
-    await pass(bytes, 'n');
+    await skipLayout(bytes, 'n');
     const layout = ['s', '8', '8', 's'][await bytes.read(readLength)];
     if (layout === undefined) throw new RangeError('unknown array element type');
-    await pass(bytes, layout);
+    await skipLayout(bytes, layout);
   },
 };
 
 const arrayType = 28;
 
 /** Skips a value. Throws `RangeError` for an unknown type. */
-export async function passValue(bytes: PulledBytes, type: number): Promise<void> {
+export async function skipValue(bytes: IncrementalReader, type: number): Promise<void> {
   if (type === arrayType) {
     const count = await bytes.read(readLength);
     const hasNextIndex = (await bytes.read(readLength)) === 1;
-    await pass(bytes, hasNextIndex ? 'n' : '');
-    for (let left = count; left > 0; left--) await pass(bytes, 'a');
+    await skipLayout(bytes, hasNextIndex ? 'n' : '');
+    for (let remaining = count; remaining > 0; remaining--) await skipLayout(bytes, 'a');
     return;
   }
-  await pass(bytes, layoutOf(type));
+  await skipLayout(bytes, layoutOf(type));
 }
 
 /** Skips the next element or packed node of a length-prefixed collection. */
-export async function passPiece(bytes: PulledBytes, type: number): Promise<void> {
-  await pass(bytes, layoutOf(type).replace(/^.*\*/, ''));
+export async function skipElement(bytes: IncrementalReader, type: number): Promise<void> {
+  await skipLayout(bytes, layoutOf(type).replace(/^.*\*/, ''));
 }
 
 /** Whether the layout of this type is known, so that its values can be skipped. */
@@ -85,14 +85,14 @@ function layoutOf(type: number): string {
 }
 
 /** Skips the bytes that a layout describes. */
-export async function pass(bytes: PulledBytes, layout: string): Promise<void> {
+export async function skipLayout(bytes: IncrementalReader, layout: string): Promise<void> {
   for (let index = 0; index < layout.length; index++) {
     const part = layout.charAt(index);
     if (part === '*') {
-      for (let left = await bytes.read(readLength); left > 0; left--)
-        await pass(bytes, layout.slice(index + 1));
+      for (let remaining = await bytes.read(readLength); remaining > 0; remaining--)
+        await skipLayout(bytes, layout.slice(index + 1));
       return;
     }
-    await (passers[part]?.(bytes) ?? bytes.pass(Number(part)));
+    await (skippers[part]?.(bytes) ?? bytes.skip(Number(part)));
   }
 }

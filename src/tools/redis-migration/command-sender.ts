@@ -11,43 +11,43 @@ import { extractKeys } from '../../frontends/redis/command/command.ts';
 import { toKeyword } from '../../frontends/redis/command/command-args.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import type { Call, ImportEntry } from '../import-keys.ts';
+import type { ExecutableEntry, ImportEntry } from '../import-keys.ts';
 import { KeyRefused } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
-import type { HeldExpiries } from './held-expiries.ts';
-import { InputEnds, type PulledBytes } from './pulled-bytes.ts';
-import { replayedWords } from './replayed-words.ts';
+import type { DeferredExpiries } from './deferred-expiries.ts';
+import { TruncatedInputError, type IncrementalReader } from './incremental-reader.ts';
+import { rewriteForReplay } from './rewrite-for-replay.ts';
 import { ConnectionLost, type RedisClient, type RedisServer } from './redis-client.ts';
-import { commandIn, RedisError, type RedisReply, type Word } from './resp.ts';
-import { shownKeyOf, storeKeyOf, type RedisKey } from './store-keys.ts';
+import { readCommand, RedisError, type RedisReply, type Arg } from './resp.ts';
+import { formatKey, toStoreKey, type RedisKey } from './store-keys.ts';
 
-const giveUpAfterMsDefault = 60_000;
-const pauseMs = 500;
+const retryTimeoutMsDefault = 60_000;
+const retryDelayMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
-const passing = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
+const transientError = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
 /**
  * Commands that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
  * deduplication of stream entries.
  */
-const passedOver = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
+const skippedCommands = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
 
 /** The key to show in error messages about a command. */
-function keyIn(words: readonly Buffer[]): Buffer {
+function findDisplayKey(args: readonly Buffer[]): Buffer {
   try {
-    const [key] = extractKeys(lookupCommand(words), words);
+    const [key] = extractKeys(lookupCommand(args), args);
     if (key !== undefined) return key;
   } catch {
     // mini-dynamo does not know the command, so fall back to its first argument.
   }
-  return words[1] ?? Buffer.alloc(0);
+  return args[1] ?? Buffer.alloc(0);
 }
 
 /** Reads the next command; undefined if it is truncated. */
-async function nextCommand(bytes: PulledBytes): Promise<readonly Buffer[] | undefined> {
+async function nextCommand(bytes: IncrementalReader): Promise<readonly Buffer[] | undefined> {
   try {
-    return await bytes.read(commandIn);
+    return await bytes.read(readCommand);
   } catch (error) {
-    if (error instanceof InputEnds) return undefined;
+    if (error instanceof TruncatedInputError) return undefined;
     if (!(error instanceof RangeError)) throw error;
     throw new CommandFailure(`The input is corrupt after byte ${bytes.position}: ${error.message}.`, {
       cause: error,
@@ -56,7 +56,7 @@ async function nextCommand(bytes: PulledBytes): Promise<readonly Buffer[] | unde
 }
 
 /** An import entry that fails with `reason`, to report that the end of the input is unreadable. */
-export function entryLeftOut(number: number, reason: string): ImportEntry {
+export function unreadableEntry(number: number, reason: string): ImportEntry {
   return {
     number,
     bytes: 0,
@@ -70,11 +70,11 @@ export function entryLeftOut(number: number, reason: string): ImportEntry {
 export class CommandSender implements Disposable {
   readonly #clients: DatabaseClients;
 
-  readonly #giveUpAfterMs: number;
+  readonly #retryTimeoutMs: number;
 
-  constructor(node: RedisServer, giveUpAfterMs = giveUpAfterMsDefault) {
+  constructor(node: RedisServer, retryTimeoutMs = retryTimeoutMsDefault) {
     this.#clients = new DatabaseClients(node);
-    this.#giveUpAfterMs = giveUpAfterMs;
+    this.#retryTimeoutMs = retryTimeoutMs;
   }
 
   [Symbol.dispose](): void {
@@ -86,72 +86,77 @@ export class CommandSender implements Disposable {
    */
   async set({ database, key }: RedisKey, value: Uint8Array, expiresAtMs: number): Promise<void> {
     const expiry = expiresAtMs === 0 ? [] : ['PXAT', String(expiresAtMs)];
-    await this.repeatable(database, 'SET', key, value, ...expiry);
+    await this.runIdempotent(database, 'SET', key, value, ...expiry);
   }
 
   /** Runs an idempotent command, and retries it if the outcome is unknown. Throws `KeyRefused` on an error reply that is not transient. */
-  async repeatable(database: number, ...words: readonly Word[]): Promise<RedisReply> {
-    return await this.#run(words, { database, isRepeatable: true });
+  async runIdempotent(database: number, ...args: readonly Arg[]): Promise<RedisReply> {
+    return await this.#run(args, { database, isRepeatable: true });
   }
 
   /**
    * Yields the commands as import entries, numbered starting at `from`. As in Redis, a truncated final command or a transaction without
    * `EXEC` is dropped. A final entry then reports the truncation.
    */
-  async *entriesOf(bytes: PulledBytes, from: number, expiries: HeldExpiries): AsyncGenerator<ImportEntry> {
+  async *readEntries(
+    bytes: IncrementalReader,
+    from: number,
+    expiries: DeferredExpiries,
+  ): AsyncGenerator<ImportEntry> {
     let [database, number] = [0, from];
     /** The entries of the current transaction, buffered until its `EXEC`. */
-    let held: ImportEntry[] | undefined;
+    let transactionEntries: ImportEntry[] | undefined;
     while (!(await bytes.isAtEnd())) {
-      const words = await nextCommand(bytes);
-      if (words === undefined) {
-        yield entryLeftOut(
+      const args = await nextCommand(bytes);
+      if (args === undefined) {
+        yield unreadableEntry(
           number,
-          `truncated in the middle of a command${held === undefined ? '' : ' of a transaction'}`,
+          `truncated in the middle of a command${transactionEntries === undefined ? '' : ' of a transaction'}`,
         );
         return;
       }
-      const name = toKeyword(words[0]);
-      if (name === 'select') database = Number(words[1]);
-      if (name === 'multi') held = [];
-      if (name === 'exec' && held !== undefined) {
-        yield* held;
-        held = undefined;
+      const name = toKeyword(args[0]);
+      if (name === 'select') database = Number(args[1]);
+      if (name === 'multi') transactionEntries = [];
+      if (name === 'exec' && transactionEntries !== undefined) {
+        yield* transactionEntries;
+        transactionEntries = undefined;
       }
-      if (name === '' || name === 'select' || passedOver.has(name)) continue;
-      for (const known of replayedWords(words)) {
-        const entry = this.#entryOf(expiries.ofCommand(known, database), {
-          name: toKeyword(known[0]),
+      if (name === '' || name === 'select' || skippedCommands.has(name)) continue;
+      for (const rewritten of rewriteForReplay(args)) {
+        const entry = this.#toEntry(expiries.rewriteCommand(rewritten, database), {
+          name: toKeyword(rewritten[0]),
           database,
           number: number++,
         });
-        if (held === undefined) yield entry;
-        else held.push(entry);
+        if (transactionEntries === undefined) yield entry;
+        else transactionEntries.push(entry);
       }
     }
-    if (held !== undefined) yield entryLeftOut(number, 'truncated in the middle of a transaction');
+    if (transactionEntries !== undefined)
+      yield unreadableEntry(number, 'truncated in the middle of a transaction');
   }
 
-  #entryOf(
-    words: readonly Buffer[],
+  #toEntry(
+    args: readonly Buffer[],
     { name, database, number }: { readonly name: string; readonly database: number; readonly number: number },
   ): ImportEntry {
     return {
       number,
-      bytes: words.reduce((sum, word) => sum + word.length, 0),
-      name: () => `${name.toUpperCase()} ${shownKeyOf({ database, key: keyIn(words) })}`,
-      read: () => this.#callOf(words, database),
+      bytes: args.reduce((sum, arg) => sum + arg.length, 0),
+      name: () => `${name.toUpperCase()} ${formatKey({ database, key: findDisplayKey(args) })}`,
+      read: () => this.#toExecutable(args, database),
     };
   }
 
-  #callOf(words: readonly Buffer[], database: number): Call {
+  #toExecutable(args: readonly Buffer[], database: number): ExecutableEntry {
     try {
-      const command = lookupCommand(words);
-      const [first, ...others] = extractKeys(command, words).map((key) => storeKeyOf({ database, key }));
-      const isRepeatable = command.isIdempotent?.(words) === true;
+      const command = lookupCommand(args);
+      const [first, ...others] = extractKeys(command, args).map((key) => toStoreKey({ database, key }));
+      const isRepeatable = command.isIdempotent?.(args) === true;
       return {
         key: others.length === 0 ? first : undefined,
-        run: async () => void (await this.#run(words, { database, isRepeatable })),
+        run: async () => void (await this.#run(args, { database, isRepeatable })),
       };
     } catch (error) {
       if (error instanceof CommandError) throw new StoreError('BAD_REQUEST', error.message);
@@ -160,27 +165,27 @@ export class CommandSender implements Disposable {
   }
 
   async #run(
-    words: readonly Word[],
+    args: readonly Arg[],
     { database, isRepeatable }: { readonly database: number; readonly isRepeatable: boolean },
   ): Promise<RedisReply> {
-    for (const endMs = performance.now() + this.#giveUpAfterMs; ;) {
-      const reply = await this.#call(words, database);
+    for (const deadlineMs = performance.now() + this.#retryTimeoutMs; ;) {
+      const reply = await this.#call(args, database);
       if (!(reply instanceof Error)) return reply;
       const isUnknown = reply instanceof ConnectionLost || reply.message.startsWith('UNKNOWN');
       if (isUnknown && !isRepeatable)
         throw new KeyRefused(`the command may or may not have been executed: ${reply.message}`);
-      if (!isUnknown && !passing.test(reply.message)) throw new KeyRefused(reply.message);
+      if (!isUnknown && !transientError.test(reply.message)) throw new KeyRefused(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
-      if (performance.now() > endMs) throw new CommandFailure(reply.message);
-      await sleep(pauseMs);
+      if (performance.now() > deadlineMs) throw new CommandFailure(reply.message);
+      await sleep(retryDelayMs);
     }
   }
 
-  async #call(words: readonly Word[], database: number): Promise<RedisReply | ConnectionLost> {
+  async #call(args: readonly Arg[], database: number): Promise<RedisReply | ConnectionLost> {
     let client: RedisClient | undefined;
     try {
-      client = await this.#clients.in(database);
-      return await client.call(...words);
+      client = await this.#clients.get(database);
+      return await client.call(...args);
     } catch (error) {
       if (!(error instanceof ConnectionLost)) throw error;
       return client === undefined ? new RedisError(`NOT_READY ${error.message}`) : error;

@@ -16,22 +16,25 @@ export interface ExportedPart extends KeyVersion {
 }
 
 /** Filters the parts of one version of a key, which must be passed in order. Values other than hashes pass through unchanged. */
-export class UnexpiredParts {
+export class ExpiredFieldFilter {
   /** Whether any part has been returned. False after the last part means that all fields have expired. */
   hasContent = false;
   /** The number of fields removed from earlier parts. */
   #removed = 0;
   /** The latest part that has fields. It is held back because it becomes the last part if all later fields have expired. */
-  #held: ExportedPart | undefined;
+  #buffered: ExportedPart | undefined;
 
   /** Takes the next part, and returns the parts that are ready to be written. Fields that expired by `nowMs` are left out. */
-  take(part: ExportedPart, nowMs: number): readonly ExportedPart[] {
+  push(part: ExportedPart, nowMs: number): readonly ExportedPart[] {
     const isHash = kindByContentType.get(part.contentType ?? '') === 'hash';
-    const shown = isHash ? this.#withoutExpired(part, nowMs) : part;
-    const ready = [this.#held, shown].filter((each) => each !== undefined);
-    this.#held = isHash && !part.isLast ? ready.pop() : undefined;
+    const filtered = isHash ? this.#withoutExpired(part, nowMs) : part;
+    const ready = [this.#buffered, filtered].filter((readyPart) => readyPart !== undefined);
+    this.#buffered = isHash && !part.isLast ? ready.pop() : undefined;
     this.hasContent ||= ready.length > 0;
-    return ready.map((each, at) => ({ ...each, isLast: part.isLast && at === ready.length - 1 }));
+    return ready.map((readyPart, index) => ({
+      ...readyPart,
+      isLast: part.isLast && index === ready.length - 1,
+    }));
   }
 
   #withoutExpired(part: ExportedPart, nowMs: number): ExportedPart | undefined {

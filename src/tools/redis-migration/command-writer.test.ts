@@ -17,10 +17,10 @@ import { createStreamId } from '../../frontends/values/streams/stream-id.ts';
 import { importKeys } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
-import { CommandWriter } from './commands-of-key.ts';
-import { HeldExpiries } from './held-expiries.ts';
-import { entriesOfRedis } from './redis-file.ts';
-import { CommandSender } from './sent-commands.ts';
+import { CommandWriter } from './command-writer.ts';
+import { DeferredExpiries } from './deferred-expiries.ts';
+import { readRedisFile } from './redis-file.ts';
+import { CommandSender } from './command-sender.ts';
 
 const id = (ms: number): bigint => createStreamId(BigInt(ms), 1n);
 const stream = buildStream({
@@ -73,7 +73,7 @@ test('all types come back from the commands that make them, in their databases a
     stored: { value: Uint8Array; contentType: string },
     first = 0,
     isLast = true,
-  ): Buffer => writer.commandsOf({ key: Buffer.from(key), ...stored, expiresAtMs, first, isLast });
+  ): Buffer => writer.encode({ key: Buffer.from(key), ...stored, expiresAtMs, first, isLast });
   const commands = [write('@db0/scripts', { value: Buffer.from('x'), contentType: '' })];
   assert.equal(commands[0]?.length, 0);
   for (const [key, collection] of Object.entries(collections)) {
@@ -93,10 +93,10 @@ test('all types come back from the commands that make them, in their databases a
     client,
     task: new LongTask(),
     from: 1,
-    overwrites: false,
-    entries: entriesOfRedis(chunks(), { sender, expiries: new HeldExpiries() }),
-    share: () => 0,
-    onFault: (name, reason) => assert.fail(`${name}: ${reason}`),
+    overwrite: false,
+    entries: readRedisFile(chunks(), { sender, expiries: new DeferredExpiries() }),
+    progress: () => 0,
+    onError: (name, reason) => assert.fail(`${name}: ${reason}`),
   });
   assert.ok(counts.written > 0);
   for (const [key, collection] of Object.entries(collections)) {
@@ -118,7 +118,7 @@ test('function libraries become the commands that load them', async (t) => {
   const held = harness.node.records.get('@db0/functions')?.version;
   assert.ok(held !== undefined);
   const { value, contentType } = held;
-  const commands = new CommandWriter().commandsOf({
+  const commands = new CommandWriter().encode({
     key: storedLibrariesKey,
     value,
     contentType,
@@ -134,5 +134,5 @@ test('a key with siblings is refused, because a Redis key has one value', () => 
     contentType: siblingsContentType,
     isLast: true,
   };
-  assert.throws(() => new CommandWriter().commandsOf(part), StoreError);
+  assert.throws(() => new CommandWriter().encode(part), StoreError);
 });

@@ -3,15 +3,14 @@ import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 
 import { CommandFailure } from '../program/command-failure.ts';
-import { unzipped, writtenLines } from './written-lines.ts';
+import { gunzipIfNeeded, readLines } from './line-reader.ts';
 
 async function linesOf(file: Buffer, { chunk = file.length, max = 100 } = {}): Promise<readonly string[]> {
   const chunks = async function* (): AsyncGenerator<Buffer> {
     for (let at = 0; at < file.length; at += chunk) yield file.subarray(at, at + chunk);
   };
   const lines: string[] = [];
-  for await (const { number, bytes } of writtenLines(chunks(), max))
-    lines.push(`${number} ${bytes.toString()}`);
+  for await (const { number, bytes } of readLines(chunks(), max)) lines.push(`${number} ${bytes.toString()}`);
   return lines;
 }
 
@@ -44,7 +43,7 @@ test('a line over the limit is refused before all of it is read, and a file that
     for (; ; read++) yield await Promise.resolve(Buffer.from(read === 0 ? 'a\nbbbb' : 'bbbb'));
   };
   const readAll = async (): Promise<void> => {
-    for await (const _ of writtenLines(endless(), 100));
+    for await (const _ of readLines(endless(), 100));
   };
   await assert.rejects(readAll, { message: 'Line 2 exceeds the maximum length of 100 B.' });
   assert.ok(read < 30);
@@ -56,7 +55,7 @@ test('a line over the limit is refused before all of it is read, and a file that
     yield await Promise.resolve(gzipSync('REDIS').subarray(0, -5));
   };
   const readCut = async (): Promise<void> => {
-    for await (const _ of await unzipped(cut()));
+    for await (const _ of await gunzipIfNeeded(cut()));
   };
   await assert.rejects(
     readCut,

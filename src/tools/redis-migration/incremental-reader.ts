@@ -10,23 +10,23 @@ import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
 /** Maximum size of a piece that is read from a file. mini-dynamo could not store a larger value anyway. */
-const pieceBytesMax = storageLimits.valueBytesCeiling + 1024;
+const itemBytesMax = storageLimits.valueBytesCeiling + 1024;
 /** Maximum size of a reply from a server. A Redis string, and therefore its `DUMP`, can be up to 512 MiB. */
-const answerBytesMax = 513 * 1024 * 1024;
+const replyBytesMax = 513 * 1024 * 1024;
 
 /** A piece is too large to hold in memory. The read position remains at the start of the piece. */
-export class PieceTooLong extends CommandFailure {}
+export class ItemTooLargeError extends CommandFailure {}
 
 /** The input ended in the middle of a piece. */
-export class InputEnds extends CommandFailure {}
+export class TruncatedInputError extends CommandFailure {}
 
-export class PulledBytes {
+export class IncrementalReader {
   readonly #source: AsyncIterator<Buffer>;
   readonly #isLive: boolean;
   #checksum: Crc64 | undefined;
   #reader = new DumpReader(Buffer.alloc(0));
   /** The offset in the input at which the buffer of `#reader` starts. */
-  #bytesBefore = 0;
+  #bufferOffset = 0;
 
   /** `isLive` disables read-ahead. Set it for a connection, whose peer may send nothing more until it gets a reply. */
   constructor(source: AsyncIterable<Buffer>, { isLive = false } = {}) {
@@ -35,39 +35,42 @@ export class PulledBytes {
   }
 
   get position(): number {
-    return this.#bytesBefore + this.#reader.offset;
+    return this.#bufferOffset + this.#reader.offset;
   }
 
-  /** Reads a piece. Throws `PieceTooLong`, or `InputEnds` if the input ends before the piece is complete. */
-  async read<Piece>(piece: (reader: DumpReader) => Piece, { isLong = this.#isLive } = {}): Promise<Piece> {
+  /** Reads a piece. Throws `ItemTooLargeError`, or `TruncatedInputError` if the input ends before the piece is complete. */
+  async read<Item>(
+    parse: (reader: DumpReader) => Item,
+    { isLong: isLarge = this.#isLive } = {},
+  ): Promise<Item> {
     for (;;) {
       const reader = this.#reader;
       const start = reader.offset;
       try {
-        return piece(reader);
+        return parse(reader);
       } catch (error) {
         reader.offset = start;
         if (!(error instanceof TruncatedDumpError)) throw error;
-        await this.#fetch(error.missingBytes, isLong ? answerBytesMax : pieceBytesMax);
+        await this.#fetch(error.missingBytes, isLarge ? replyBytesMax : itemBytesMax);
       }
     }
   }
 
   /** Yields the next `bytes` bytes as they arrive. */
   async *take(bytes: number): AsyncGenerator<Buffer> {
-    for (let left = bytes; left > 0;) {
-      const there = this.#reader.bytes.length - this.#reader.offset;
-      if (there === 0) await this.#fetch(1);
+    for (let remaining = bytes; remaining > 0;) {
+      const available = this.#reader.bytes.length - this.#reader.offset;
+      if (available === 0) await this.#fetch(1);
       else {
-        const part = this.#reader.take(Math.min(left, there));
-        left -= part.length;
+        const part = this.#reader.take(Math.min(remaining, available));
+        remaining -= part.length;
         yield part;
       }
     }
   }
 
   /** Skips the next `bytes` bytes. */
-  async pass(bytes: number): Promise<void> {
+  async skip(bytes: number): Promise<void> {
     for await (const _ of this.take(bytes));
   }
 
@@ -76,55 +79,55 @@ export class PulledBytes {
     if (this.#reader.offset < this.#reader.bytes.length) return false;
     const next = await this.#source.next();
     if (next.done === true) return true;
-    this.#forget();
+    this.#discardConsumed();
     this.#reader = new DumpReader(next.value);
     return false;
   }
 
   /** Starts a checksum over the bytes that are read from now on. */
   beginChecksum(): void {
-    this.#forget();
+    this.#discardConsumed();
     this.#checksum = new Crc64();
   }
 
   /** The CRC-64 of all bytes read since `beginChecksum`. */
   endChecksum(): Buffer {
-    this.#forget();
+    this.#discardConsumed();
     const checksum = this.#checksum?.digest() ?? Buffer.alloc(0);
     this.#checksum = undefined;
     return checksum;
   }
 
   /** Drops the consumed bytes from the buffer, and returns the rest. */
-  #forget(): Buffer {
+  #discardConsumed(): Buffer {
     const { bytes, offset } = this.#reader;
     this.#checksum?.add(bytes.subarray(0, offset));
-    this.#bytesBefore += offset;
-    const kept = bytes.subarray(offset);
-    this.#reader = new DumpReader(kept);
-    return kept;
+    this.#bufferOffset += offset;
+    const unread = bytes.subarray(offset);
+    this.#reader = new DumpReader(unread);
+    return unread;
   }
 
-  async #fetch(missingBytes: number, bytesMax = pieceBytesMax): Promise<void> {
-    const kept = this.#forget();
-    if (!(kept.length + missingBytes <= bytesMax)) {
-      throw new PieceTooLong(
+  async #fetch(missingBytes: number, bytesMax = itemBytesMax): Promise<void> {
+    const unread = this.#discardConsumed();
+    if (!(unread.length + missingBytes <= bytesMax)) {
+      throw new ItemTooLargeError(
         `The input is corrupt after byte ${this.position}, or the next item is larger than ${bytesMax} bytes.`,
       );
     }
-    const parts = [kept];
+    const parts = [unread];
     // At least double the buffer, to limit how often a large piece is parsed again.
-    const wanted = this.#isLive ? missingBytes : Math.max(missingBytes, kept.length);
+    const targetBytes = this.#isLive ? missingBytes : Math.max(missingBytes, unread.length);
     let fetched = 0;
-    while (fetched < wanted) {
+    while (fetched < targetBytes) {
       const next = await this.#source.next();
       if (next.done === true) break;
       parts.push(next.value);
       fetched += next.value.length;
     }
     if (fetched < missingBytes) {
-      const end = this.position + kept.length + fetched;
-      throw new InputEnds(
+      const end = this.position + unread.length + fetched;
+      throw new TruncatedInputError(
         this.#isLive ? 'The connection was closed.' : `The input is truncated: it ends after ${end} bytes.`,
       );
     }

@@ -9,26 +9,26 @@ import { join } from 'node:path';
 
 import { formatBytes } from '../../program/terminal.ts';
 import type { LongTask } from '../long-task.ts';
-import type { Replication } from './replication.ts';
+import type { ReplicationClient } from './replication-client.ts';
 
 const readBytes = 256 * 1024;
 
-export class ReceivedSnapshot implements AsyncDisposable {
+export class SpooledSnapshot implements AsyncDisposable {
   readonly #file: FileHandle;
   readonly #path: string;
   #bytes = 0;
-  #read = 0;
+  #bytesRead = 0;
 
   private constructor(file: FileHandle, path: string) {
     [this.#file, this.#path] = [file, path];
   }
 
   static async receive(
-    replication: Replication,
+    replication: ReplicationClient,
     { folder, task }: { readonly folder: string; readonly task: LongTask },
-  ): Promise<ReceivedSnapshot> {
+  ): Promise<SpooledSnapshot> {
     const path = join(folder, `mini-dynamo-follow-${randomUUID()}.rdb`);
-    const snapshot = new ReceivedSnapshot(await open(path, 'wx+', 0o600), path);
+    const snapshot = new SpooledSnapshot(await open(path, 'wx+', 0o600), path);
     try {
       // If the system can't unlink an open file, the file is removed on disposal instead.
       await rm(path).catch(() => undefined);
@@ -41,17 +41,22 @@ export class ReceivedSnapshot implements AsyncDisposable {
   }
 
   /** The fraction of the snapshot that has been read, from 0 to 1. */
-  get share(): number {
-    return this.#bytes === 0 ? 1 : this.#read / this.#bytes;
+  get fractionRead(): number {
+    return this.#bytes === 0 ? 1 : this.#bytesRead / this.#bytes;
   }
 
   /** Yields the whole snapshot from the start. */
   async *chunks(): AsyncGenerator<Buffer> {
-    this.#read = 0;
-    while (this.#read < this.#bytes) {
-      const { buffer, bytesRead } = await this.#file.read(Buffer.alloc(readBytes), 0, readBytes, this.#read);
+    this.#bytesRead = 0;
+    while (this.#bytesRead < this.#bytes) {
+      const { buffer, bytesRead } = await this.#file.read(
+        Buffer.alloc(readBytes),
+        0,
+        readBytes,
+        this.#bytesRead,
+      );
       if (bytesRead === 0) return;
-      this.#read += bytesRead;
+      this.#bytesRead += bytesRead;
       yield buffer.subarray(0, bytesRead);
     }
   }
@@ -61,13 +66,13 @@ export class ReceivedSnapshot implements AsyncDisposable {
     await rm(this.#path, { force: true });
   }
 
-  async #receive(replication: Replication, task: LongTask): Promise<void> {
+  async #receive(replication: ReplicationClient, task: LongTask): Promise<void> {
     const { bytes, chunks } = await replication.snapshot();
     for await (const chunk of chunks) {
       await this.#file.appendFile(chunk);
       this.#bytes += chunk.length;
-      const share = bytes === undefined ? 0 : this.#bytes / bytes;
-      task.progress(share, () => `${formatBytes(this.#bytes)} received`);
+      const fractionRead = bytes === undefined ? 0 : this.#bytes / bytes;
+      task.progress(fractionRead, () => `${formatBytes(this.#bytes)} received`);
     }
   }
 }

@@ -6,17 +6,17 @@
 import { toKeyword, type Args } from '../../frontends/redis/command/command-args.ts';
 
 /** The commands to send for one command of the file. */
-export function replayedWords(words: Args): readonly Args[] {
-  switch (toKeyword(words[0])) {
+export function rewriteForReplay(args: Args): readonly Args[] {
+  switch (toKeyword(args[0])) {
     case 'xadd':
     case 'xtrim':
-      return [withoutStreamOptions(words)];
+      return [withoutStreamOptions(args)];
     case 'set':
-      return [withoutDigest(words)];
+      return [withoutDigest(args)];
     case 'msetex':
-      return setsOf(words);
+      return splitIntoSets(args);
     default:
-      return [words];
+      return [args];
   }
 }
 
@@ -34,34 +34,35 @@ const streamOptions = new Map([
  * Removes the unsupported options `IDMP` and `IDMPAUTO`, which deduplicate a producer's entries. Also removes `LIMIT` if the threshold is
  * exact (`=`). Redis logs an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
  */
-function withoutStreamOptions(words: Args): Args {
+function withoutStreamOptions(args: Args): Args {
   const options: Args[] = [];
-  let at = 2;
-  for (let count; (count = streamOptions.get(toKeyword(words[at]))) !== undefined; at += count) {
-    if (/^m(?:axlen|inid)$/.test(toKeyword(words[at])) && /^[=~]$/.test(toKeyword(words[at + 1]))) count++;
-    options.push(words.slice(at, at + count));
+  let position = 2;
+  for (let count; (count = streamOptions.get(toKeyword(args[position]))) !== undefined; position += count) {
+    if (/^m(?:axlen|inid)$/.test(toKeyword(args[position])) && /^[=~]$/.test(toKeyword(args[position + 1])))
+      count++;
+    options.push(args.slice(position, position + count));
   }
   const isRewritten = options.some(([, sign]) => toKeyword(sign) === '=');
-  const kept = options.filter(
+  const supported = options.filter(
     ([name]) => !toKeyword(name).startsWith('idmp') && !(isRewritten && toKeyword(name) === 'limit'),
   );
-  return [...words.slice(0, 2), ...kept.flat(), ...words.slice(at)];
+  return [...args.slice(0, 2), ...supported.flat(), ...args.slice(position)];
 }
 
 /** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that mini-dynamo does not compute. */
-function withoutDigest(words: Args): Args {
-  const at = words.findIndex((word, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(toKeyword(word)));
-  return toKeyword(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
+function withoutDigest(args: Args): Args {
+  const position = args.findIndex((arg, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(toKeyword(arg)));
+  return toKeyword(args[position]).startsWith('ifd') ? args.toSpliced(position, 2) : args;
 }
 
-/** Splits `MSETEX` into one `SET` per key, so that each key's expiry can be deferred separately (held-expiries.ts). */
-function setsOf(words: Args): readonly Args[] {
-  const count = Number(words[1]);
-  if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > words.length) return [words];
-  const options = words.slice(2 + 2 * count).filter((word) => !/^[nx]x$/.test(toKeyword(word)));
+/** Splits `MSETEX` into one `SET` per key, so that each key's expiry can be deferred separately (deferred-expiries.ts). */
+function splitIntoSets(args: Args): readonly Args[] {
+  const count = Number(args[1]);
+  if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > args.length) return [args];
+  const options = args.slice(2 + 2 * count).filter((arg) => !/^[nx]x$/.test(toKeyword(arg)));
   return Array.from({ length: count }, (_, index) => [
     Buffer.from('SET'),
-    ...words.slice(2 + 2 * index, 4 + 2 * index),
+    ...args.slice(2 + 2 * index, 4 + 2 * index),
     ...options,
   ]);
 }

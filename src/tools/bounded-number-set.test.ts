@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { LastNumbers } from './last-numbers.ts';
+import { BoundedNumberSet } from './bounded-number-set.ts';
 
 test('the numbers that were added last are kept, and no others', () => {
-  const last = new LastNumbers(3);
+  const last = new BoundedNumberSet(3);
   for (const number of [1, 2, 3, 1, 4]) last.add(number);
   assert.deepEqual(
     [1, 2, 3, 4].filter((number) => last.has(number)),

@@ -1,5 +1,5 @@
 /** A set of at most `max` numbers. When it is full, it evicts the least recently added number. */
-export class LastNumbers {
+export class BoundedNumberSet {
   readonly #max: number;
   readonly #numbers = new Set<number>();
 

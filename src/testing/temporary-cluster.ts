@@ -27,7 +27,7 @@ import {
 
 const stopWaitMs = 20_000;
 
-export interface ThrowawayOptions {
+export interface TemporaryClusterOptions {
   readonly nodes: number;
   /** Additional settings for nodes.json. */
   readonly settings?: Readonly<Record<string, unknown>>;
@@ -35,7 +35,7 @@ export interface ThrowawayOptions {
   readonly dataRoot?: string;
 }
 
-export class ThrowawayCluster {
+export class TemporaryCluster {
   #local: LocalCluster;
   /** The folder with nodes.json and, by default, the data. */
   readonly folder: string;
@@ -46,7 +46,7 @@ export class ThrowawayCluster {
   }
 
   /** Writes nodes.json but starts no node. The nodes are named n1, n2, … */
-  static async create(options: ThrowawayOptions): Promise<ThrowawayCluster> {
+  static async create(options: TemporaryClusterOptions): Promise<TemporaryCluster> {
     const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-'));
     const ports = await freePorts(options.nodes);
     const config = join(folder, 'nodes.json');
@@ -60,7 +60,7 @@ export class ThrowawayCluster {
     };
     await writeFile(config, `${JSON.stringify(file, undefined, 2)}\n`);
     const local = await openLocalCluster({ config, dataDir: options.dataRoot ?? join(folder, 'data') });
-    return new ThrowawayCluster(local, folder);
+    return new TemporaryCluster(local, folder);
   }
 
   get local(): LocalCluster {
@@ -68,7 +68,7 @@ export class ThrowawayCluster {
   }
 
   /** Reloads the membership, since nodes may have joined or left. */
-  async lookAgain(): Promise<void> {
+  async reloadMembers(): Promise<void> {
     const { configPath, dataRoot } = this.#local;
     this.#local = await openLocalCluster({ config: configPath, dataDir: dataRoot });
   }
@@ -100,9 +100,9 @@ export class ThrowawayCluster {
   }
 
   /** Waits until every node sees all others as up. Throws on timeout. */
-  async connected(): Promise<void> {
-    const amiss = await waitUntilConnected(this.nodes, defaultStartWaitMs);
-    if (amiss.length > 0) throw new CommandFailure(amiss.join('\n'));
+  async waitForPeers(): Promise<void> {
+    const problems = await waitUntilConnected(this.nodes, defaultStartWaitMs);
+    if (problems.length > 0) throw new CommandFailure(problems.join('\n'));
   }
 
   /** Sends SIGKILL to these nodes at the same time. */
@@ -119,7 +119,7 @@ export class ThrowawayCluster {
   /** Kills all nodes and deletes their files. */
   async remove(): Promise<void> {
     await this.kill(...this.ids);
-    await this.lookAgain();
+    await this.reloadMembers();
     await this.kill(...this.ids);
     await rm(this.local.dataRoot, { recursive: true, force: true });
     await rm(this.folder, { recursive: true, force: true });

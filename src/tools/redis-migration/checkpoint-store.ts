@@ -12,12 +12,12 @@ import { parseLatestEntityTag } from '../../frontends/http/kv/entity-tag.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { parseReply } from '../../program/api-client/reply-fields.ts';
-import { forEachAtOnce, KeyRefused } from '../retrying-client.ts';
+import { forEachConcurrently, KeyRefused } from '../retrying-client.ts';
 import { writeVersion } from '../version-writer.ts';
 import type { NodeClients } from './node-clients.ts';
-import { isStorable, storeKeyOf, type RedisKey } from './store-keys.ts';
+import { isStorable, toStoreKey, type RedisKey } from './store-keys.ts';
 
-const placeSchema = z.object({
+const checkpointSchema = z.object({
   /** The replication id to which the offset belongs. */
   id: z.string(),
   offset: z.number(),
@@ -39,7 +39,7 @@ const placeSchema = z.object({
   /** Whether the follower stopped cleanly, so that it wrote nothing after saving this position. */
   isEnd: z.boolean().optional(),
 });
-export type FollowedPlace = z.infer<typeof placeSchema>;
+export type FollowerCheckpoint = z.infer<typeof checkpointSchema>;
 
 /**
  * A follower that was killed may have kept copying for this long after it last saved its position. Writes in that period are attributed to
@@ -47,7 +47,7 @@ export type FollowedPlace = z.infer<typeof placeSchema>;
  */
 const unsavedMsMax = 10_000;
 
-export class SavedPlace {
+export class CheckpointStore {
   readonly #key: Buffer;
   readonly #node: NodeClients;
   #version: Dot | undefined;
@@ -57,22 +57,24 @@ export class SavedPlace {
     this.#key = Buffer.concat([internalPrefix, Buffer.from(`follow/${formatAddress(server)}`)]);
   }
 
-  async read(): Promise<FollowedPlace | undefined> {
+  async read(): Promise<FollowerCheckpoint | undefined> {
     const request = { method: 'GET', path: keyPath(this.#key) };
-    const { status, headers, body } = await this.#node.ask(({ client }) => client.send(request));
+    const { status, headers, body } = await this.#node.withFailover(({ client }) => client.send(request));
     if (status !== 200) return undefined;
     this.#version = parseLatestEntityTag(headers.etag ?? '');
-    return parseReply(body, placeSchema);
+    return parseReply(body, checkpointSchema);
   }
 
   /** Saves the position. Throws `KeyRefused` if the cluster rejects the write. */
-  async write(place: FollowedPlace): Promise<void> {
-    await writeVersion(this.#node.client, { key: this.#key, value: Buffer.from(JSON.stringify(place)) });
+  async write(checkpoint: FollowerCheckpoint): Promise<void> {
+    await writeVersion(this.#node.client, { key: this.#key, value: Buffer.from(JSON.stringify(checkpoint)) });
   }
 
   async delete(): Promise<void> {
     try {
-      await this.#node.ask(({ client }) => writeVersion(client, { key: this.#key, value: undefined }));
+      await this.#node.withFailover(({ client }) =>
+        writeVersion(client, { key: this.#key, value: undefined }),
+      );
     } catch (error) {
       // A cluster that rejects the delete would also have rejected the write, so there is no position to delete.
       if (!(error instanceof KeyRefused)) throw error;
@@ -83,18 +85,18 @@ export class SavedPlace {
    * Checks the given keys in the cluster. Returns the keys that are missing, and the keys that other clients have written since the
    * position was saved.
    */
-  async changesOf(
+  async findChanges(
     keys: readonly RedisKey[],
-    { isEnd = false }: Pick<FollowedPlace, 'isEnd'> = {},
+    { isEnd = false }: Pick<FollowerCheckpoint, 'isEnd'> = {},
   ): Promise<{ readonly missing: readonly RedisKey[]; readonly written: readonly RedisKey[] }> {
     const missing: RedisKey[] = [];
     const written: RedisKey[] = [];
     const { actor = '', counter = 0, wallMs = 0 } = this.#version ?? {};
     const last = { actor, counter, wallMs: wallMs + (isEnd ? 0 : unsavedMsMax) };
     const storable = keys.filter((key) => isStorable(key));
-    await forEachAtOnce(storable, async (key) => {
-      const request = { method: 'HEAD', path: keyPath(storeKeyOf(key)) };
-      const { status, headers } = await this.#node.ask(({ client }) => client.send(request));
+    await forEachConcurrently(storable, async (key) => {
+      const request = { method: 'HEAD', path: keyPath(toStoreKey(key)) };
+      const { status, headers } = await this.#node.withFailover(({ client }) => client.send(request));
       const version = parseLatestEntityTag(headers.etag ?? '');
       if (status === 404) missing.push(key);
       else if (version !== undefined && compareDots(version, last) > 0) written.push(key);

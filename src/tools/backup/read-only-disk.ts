@@ -2,36 +2,36 @@
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 
-const done = (): Promise<void> => Promise.resolve();
+const noop = (): Promise<void> => Promise.resolve();
 
 /** Wraps `disk` so that reads pass through and writes are discarded. */
-export function frozen(disk: Disk): Disk {
+export function readOnlyDisk(disk: Disk): Disk {
   return {
-    lock: () => Promise.resolve(done),
-    makeDirectory: done,
+    lock: () => Promise.resolve(noop),
+    makeDirectory: noop,
     list: (path) => disk.list(path),
     open: async (path, mode) => {
-      if (mode === 'create') return frozenFile(path, undefined);
-      return frozenFile(path, await disk.open(path, 'read'));
+      if (mode === 'create') return readOnlyFile(path, undefined);
+      return readOnlyFile(path, await disk.open(path, 'read'));
     },
-    rename: done,
-    link: done,
-    remove: done,
-    syncDirectory: done,
+    rename: noop,
+    link: noop,
+    remove: noop,
+    syncDirectory: noop,
   };
 }
 
 /** Behaves as an empty file if `file` is undefined. */
-function frozenFile(path: string, file: DiskFile | undefined): DiskFile {
+function readOnlyFile(path: string, file: DiskFile | undefined): DiskFile {
   return {
     path,
     size: () => file?.size() ?? Promise.resolve(0),
     isShared: () => Promise.resolve(false),
     read: (target, position) => file?.read(target, position) ?? Promise.resolve(0),
     readSync: (target, position) => file?.readSync(target, position) ?? 0,
-    write: done,
-    sync: done,
-    truncate: done,
-    close: () => file?.close() ?? done(),
+    write: noop,
+    sync: noop,
+    truncate: noop,
+    close: () => file?.close() ?? noop(),
   };
 }

@@ -1,0 +1,174 @@
+/**
+ * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. A key's expiry time in the file may have long passed, but
+ * later commands may still depend on the key, for example to extend a session or increment a counter.
+ *
+ * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. A held expiry is still an
+ * ordinary expiry, so `RENAME`, `PERSIST` and other commands handle it correctly. It also survives an interrupted import. All expiries of
+ * hash fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
+ */
+
+import { toKeyword } from '../../frontends/redis/command/command-args.ts';
+import { forEachConcurrently } from '../retrying-client.ts';
+import { fieldArgs, groupByExpiry } from './field-args.ts';
+import type { RedisReply, Arg } from './resp.ts';
+import { isStorable, encodeKeyId, type RedisKey } from './store-keys.ts';
+
+/** How far a held expiry is moved: a thousand years, which is beyond any expiry that an application sets. */
+const deferralMs = 1_000 * 365 * 24 * 3_600_000;
+/**
+ * A key's expiry is held only if it is less than this far in the future. Most imports finish before a more distant expiry, so holding it
+ * would only cost extra commands.
+ */
+const deferWithinMs = 3_600_000;
+
+const fieldsPerScan = 1_000;
+
+type Send = (database: number, ...args: readonly Arg[]) => Promise<RedisReply>;
+
+export class DeferredExpiries {
+  /** Keys that may have a held expiry, indexed by `encodeKeyId`. */
+  readonly #keys = new Map<string, RedisKey>();
+  /** Keys that may have fields with a held expiry. */
+  readonly #hashes = new Map<string, RedisKey>();
+  #hasCommands = false;
+
+  get isEmpty(): boolean {
+    return this.#keys.size + this.#hashes.size === 0;
+  }
+
+  /** The expiry to store for a key from an RDB snapshot. The expiry is held only if an earlier pass over the file found AOF commands. */
+  deferKeyExpiry(key: RedisKey, expiresAtMs: number): number {
+    return this.#hasCommands ? this.#defer(key, expiresAtMs) : expiresAtMs;
+  }
+
+  /** Like `deferKeyExpiry`, for a hash field. */
+  deferFieldExpiry(key: RedisKey, expiresAtMs: number): number {
+    return this.#hasCommands ? this.#deferField(key, expiresAtMs) : expiresAtMs;
+  }
+
+  /** Returns the command to send, with its expiry time moved if that expiry must be held. */
+  rewriteCommand(args: readonly Buffer[], database: number): readonly Buffer[] {
+    this.#hasCommands = true;
+    const [, key] = args;
+    if (key === undefined) return args;
+    const source = { database, key };
+    const target = findDestination(args, source);
+    for (const tracked of [this.#keys, this.#hashes])
+      if (target !== undefined && tracked.has(encodeKeyId(source))) track(tracked, target);
+    const expiryArg = findExpiryArg(args);
+    if (expiryArg === undefined) return args;
+    const originalMs = Number(args[expiryArg.at]) * expiryArg.unitMs;
+    const deferredMs =
+      expiryArg.isFieldExpiry === true
+        ? this.#deferField(source, originalMs)
+        : this.#defer(source, originalMs);
+    return deferredMs === originalMs
+      ? args
+      : args.with(expiryArg.at, Buffer.from(String(deferredMs / expiryArg.unitMs)));
+  }
+
+  /** Restores the original expiries of all keys, which deletes the keys that have expired. This is idempotent. */
+  async restore(send: Send): Promise<void> {
+    await forEachConcurrently([...this.#hashes.values()], (key) => restoreFields(send, key));
+    await forEachConcurrently([...this.#keys.values()], async ({ database, key }) => {
+      const originalMs = Number(await send(database, 'PEXPIRETIME', key)) - deferralMs;
+      if (isDeferrable(originalMs)) await send(database, 'PEXPIREAT', key, String(originalMs));
+    });
+  }
+
+  /**
+   * Returns the expiry time to store. Once a key's expiry has been held, all expiries set on it afterwards are held too, so that `GT` and
+   * `LT` compare two moved times.
+   */
+  #defer(key: RedisKey, expiresAtMs: number): number {
+    if (!isDeferrable(expiresAtMs)) return expiresAtMs;
+    if (expiresAtMs < Date.now() + deferWithinMs) track(this.#keys, key);
+    return this.#keys.has(encodeKeyId(key)) ? expiresAtMs + deferralMs : expiresAtMs;
+  }
+
+  #deferField(key: RedisKey, expiresAtMs: number): number {
+    if (!isDeferrable(expiresAtMs)) return expiresAtMs;
+    track(this.#hashes, key);
+    return expiresAtMs + deferralMs;
+  }
+}
+
+function track(tracked: Map<string, RedisKey>, { database, key }: RedisKey): void {
+  if (tracked.has(encodeKeyId({ database, key }))) return;
+  // Copy the key, because a slice would keep its whole chunk of the file in memory.
+  const copy = { database, key: Buffer.from(key) };
+  if (isStorable(copy)) tracked.set(encodeKeyId(copy), copy);
+}
+
+async function restoreFields(send: Send, { database, key }: RedisKey): Promise<void> {
+  // A later command may have replaced the hash.
+  if (String(await send(database, 'TYPE', key)) !== 'hash') return;
+  let cursor = '0';
+  do {
+    const page = await send(database, 'HSCAN', key, cursor, 'COUNT', String(fieldsPerScan), 'NOVALUES');
+    const [next, names] = page as readonly [Buffer, readonly Buffer[]];
+    cursor = String(next);
+    if (names.length === 0) continue;
+    const deferredMs = (await send(database, 'HPEXPIRETIME', key, ...fieldArgs(names))) as readonly number[];
+    const byTime = groupByExpiry(names.map((name, at) => [name, Number(deferredMs[at]) - deferralMs]));
+    // The commands are sent concurrently, so that the node can batch them.
+    await Promise.all(
+      [...byTime]
+        .filter(([originalMs]) => isDeferrable(originalMs))
+        .map(([originalMs, fields]) =>
+          send(database, 'HPEXPIREAT', key, String(originalMs), ...fieldArgs(fields)),
+        ),
+    );
+  } while (cursor !== '0');
+}
+
+function isDeferrable(expiresAtMs: number): boolean {
+  return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs < deferralMs;
+}
+
+/** Locates the absolute expiry time among a command's arguments. Append-only files contain no relative expiries. */
+function findExpiryArg(
+  args: readonly Buffer[],
+): { readonly at: number; readonly unitMs: number; readonly isFieldExpiry?: boolean } | undefined {
+  const name = toKeyword(args[0]);
+  if (name === 'hexpireat' || name === 'hpexpireat')
+    return { at: 2, unitMs: name === 'hexpireat' ? 1_000 : 1, isFieldExpiry: true };
+  if (name === 'hsetex' || name === 'hgetex') return findFieldExpiryArg(args, name === 'hsetex' ? 2 : 1);
+  if (name === 'expireat') return { at: 2, unitMs: 1_000 };
+  if (name === 'pexpireat') return { at: 2, unitMs: 1 };
+  if (name === 'restore')
+    return args.slice(4).some((arg) => toKeyword(arg) === 'absttl') ? { at: 2, unitMs: 1 } : undefined;
+  if (name !== 'set') return undefined;
+  const option = args.findIndex((arg, index) => index > 2 && /^[ep]xat$/.test(toKeyword(arg)));
+  return option < 0 ? undefined : { at: option + 1, unitMs: toKeyword(args[option]) === 'exat' ? 1_000 : 1 };
+}
+
+/** Locates the expiry time in `HSETEX` or `HGETEX`. EXAT or PXAT may come after the fields; each field takes `step` arguments. */
+function findFieldExpiryArg(args: readonly Buffer[], step: number): ReturnType<typeof findExpiryArg> {
+  for (let at = 2; at < args.length; at++) {
+    const option = toKeyword(args[at]);
+    if (/^[ep]xat$/.test(option))
+      return { at: at + 1, unitMs: option === 'exat' ? 1_000 : 1, isFieldExpiry: true };
+    if (option === 'fields') at += 1 + step * Math.max(0, Number(args[at + 1]));
+  }
+  return undefined;
+}
+
+/** The destination of `RENAME`, `MOVE` or `COPY`, which inherits the expiry of the source key. */
+function findDestination(args: readonly Buffer[], source: RedisKey): RedisKey | undefined {
+  const [name, , second] = args;
+  if (second === undefined) return undefined;
+  switch (toKeyword(name)) {
+    case 'rename':
+    case 'renamenx':
+      return { ...source, key: second };
+    case 'move':
+      return { ...source, database: Number(second) };
+    case 'copy': {
+      const option = args.findIndex((arg, index) => index > 2 && toKeyword(arg) === 'db');
+      return { database: option < 0 ? source.database : Number(args[option + 1]), key: second };
+    }
+    default:
+      return undefined;
+  }
+}
