@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process';
 
-import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
 import { startServer, textOf, type RunningServer } from './server-process.ts';
 
 /** The storage quota. With the default of 2 GiB, etcd would start rejecting writes during a long run. */
@@ -16,7 +16,7 @@ export function etcdVersion(): string | undefined {
 
 /** Starts an etcd cluster with default settings apart from the quota, and waits until it has a leader. */
 export async function startEtcd(members: number): Promise<RunningServer> {
-  const addresses = (await freePorts(members * 2)).map((port) => `http://127.0.0.1:${port}`);
+  const addresses = (await findFreePorts(members * 2)).map((port) => `http://127.0.0.1:${port}`);
   const [clients, peers] = [addresses.slice(0, members), addresses.slice(members)];
   const cluster = peers.map((peer, index) => `m${index}=${peer}`).join(',');
   const urls = clients.map((client) => new URL(client));

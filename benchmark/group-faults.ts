@@ -14,8 +14,8 @@ import { parseArgs } from 'node:util';
 import type { Redis } from 'ioredis';
 
 import { ClusterAdminClient } from '../src/cli/options/cluster-admin-client.ts';
-import { joinHere } from '../src/server/local-cluster/join-here.ts';
-import { processesOf } from '../src/server/local-cluster/local-cluster.ts';
+import { joinLocalNode } from '../src/server/local-cluster/join-local-node.ts';
+import { findProcesses } from '../src/server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { errorMessageOf } from '../src/core/errors.ts';
 import { statsSchema } from '../src/frontends/http/monitoring/cluster-routes.ts';
@@ -184,7 +184,7 @@ async function during(id: string, fault: () => Promise<void>): Promise<string> {
 }
 
 async function signal(id: string, name: 'SIGSTOP' | 'SIGCONT'): Promise<void> {
-  for (const { pid } of await processesOf(cluster.local, cluster.node(id))) process.kill(pid, name);
+  for (const { pid } of await findProcesses(cluster.local, cluster.node(id))) process.kill(pid, name);
 }
 
 function say(what: string, noticed: string): void {
@@ -213,7 +213,7 @@ try {
   await cluster.start('n3');
   say('n3 has an empty disk, and is level', await timed(() => isInSync('n3')));
 
-  await joinHere(cluster.local, 'n4', {});
+  await joinLocalNode(cluster.local, 'n4', {});
   await cluster.reloadMembers();
   await cluster.start('n4');
   await cluster.waitForPeers();

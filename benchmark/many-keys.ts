@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
 import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
 import { buildRun } from '../src/core/record/entry-run.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
@@ -269,7 +269,7 @@ async function measure(folder: string, port: number): Promise<void> {
 
 const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-many-keys-'));
 try {
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await findFreePorts(1);
   const nodes = [{ id: 'n1', addr: `127.0.0.1:${port}` }];
   const settings = { n: 1, r: 1, w: 1, scrubDays: 0, timing: { floorMs, floorLagMs: 5_000 } };
   await writeFile(join(folder, 'nodes.json'), JSON.stringify({ nodes, ...settings }));

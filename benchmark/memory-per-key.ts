@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 
 import { childEnvironment } from '../src/program/compile-cache.ts';
-import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
 import { heapFlags, mainPath } from '../src/program/process-flags.ts';
 import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
@@ -131,7 +131,7 @@ async function filledFolder(folder: string, keys: number): Promise<Filled> {
 
 /** Starts a node on a filled data directory. */
 async function startNode(dataDir: string): Promise<RunningServer> {
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await findFreePorts(1);
   const url = new URL(`http://127.0.0.1:${port}`);
   return await startServer({
     urls: [url],

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 
-import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
 import { startServer, type RunningServer } from './server-process.ts';
 
 const host = '127.0.0.1';
@@ -19,7 +19,7 @@ export function natsVersion(): string | undefined {
 
 /** Starts `members` servers, and creates a bucket with a replica on each. */
 export async function startNats(members: number, bucket: string): Promise<RunningServer> {
-  const ports = await freePorts(members * 2);
+  const ports = await findFreePorts(members * 2);
   const clientPorts = ports.slice(0, members);
   const routes = ports.slice(members).map((port) => `nats://${host}:${port}`);
   return await startServer({

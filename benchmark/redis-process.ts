@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 
-import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
 import { startServer, type RunningServer } from './server-process.ts';
 
 const host = '127.0.0.1';
@@ -36,7 +36,7 @@ async function startServers(
   settings: readonly string[],
   program = redisProgram(),
 ): Promise<RunningServer> {
-  const ports = await freePorts(count);
+  const ports = await findFreePorts(count);
   const [primary = 0] = ports;
   return await startServer({
     urls: [new URL(`http://${host}:${primary}`)],

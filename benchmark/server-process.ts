@@ -9,7 +9,7 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 
 export interface RunningServer {
@@ -58,7 +58,7 @@ export async function startServer(plan: ServerPlan): Promise<RunningServer> {
 
 /** Starts the baseline `node:http` server. */
 export async function startBareServer(): Promise<RunningServer> {
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await findFreePorts(1);
   const url = new URL(`http://127.0.0.1:${port}`);
   return await startServer({
     urls: [url],

@@ -45,9 +45,9 @@ export async function startVersion(
     nodes,
     settings: { ...defaultQuorumFor(nodes), ...settings },
   });
-  const { dataRoot, options } = cluster.local;
+  const { dataRoot, cliArgs } = cluster.local;
   try {
-    await promisify(execFile)(process.execPath, [program, 'up', ...options]);
+    await promisify(execFile)(process.execPath, [program, 'up', ...cliArgs]);
   } catch (error) {
     await cluster.remove();
     throw error;

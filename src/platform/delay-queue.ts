@@ -15,7 +15,7 @@ export interface TimeSource {
 
 export type Timeout = Record<'ref' | 'unref' | 'close', () => unknown>;
 
-export const nodeTime: TimeSource = {
+export const nodeTimeSource: TimeSource = {
   now: () => performance.now(),
   startTimeout: (callback, delayMs) => setTimeout(callback, delayMs),
 };
@@ -35,12 +35,12 @@ export class DelayQueue {
   /** Positions of the oldest timer and of the next free slot. Both increase monotonically, and are masked to index `#slots`. */
   #head = 0;
   #tail = 0;
-  #live = 0;
+  #liveCount = 0;
   /** The Node timer. It stays set while its callbacks run, so that a callback's `start` does not arm it for the full delay. */
   #timer: Timeout | undefined;
 
   /** `delayMs` must be an integer within the range that `setTimeout` accepts. */
-  constructor(delayMs: number, time = nodeTime) {
+  constructor(delayMs: number, time = nodeTimeSource) {
     this.#time = time;
     this.#delayMs = delayMs;
   }
@@ -50,27 +50,27 @@ export class DelayQueue {
     const entry: Entry = { dueMs: this.#time.now() + this.#delayMs, callback };
     if (this.#tail - this.#head === this.#slots.length) this.#grow();
     this.#slots[this.#tail++ & (this.#slots.length - 1)] = entry;
-    this.#live++;
+    this.#liveCount++;
     if (this.#timer === undefined) this.#timer = this.#time.startTimeout(this.#onTimer, this.#delayMs);
-    else if (this.#live === 1) this.#timer.ref();
+    else if (this.#liveCount === 1) this.#timer.ref();
     return () => this.#cancel(entry);
   }
 
   #cancel(entry: Entry): void {
     if (entry.callback === undefined) return;
-    this.#end(entry);
-    this.#forgetEnded();
+    this.#deactivate(entry);
+    this.#peekLive();
   }
 
-  #end(entry: Entry): void {
+  #deactivate(entry: Entry): void {
     entry.callback = undefined;
-    this.#live--;
+    this.#liveCount--;
     // Keep the Node timer for the next `start`, but unref it so that the process can exit.
-    if (this.#live === 0) this.#timer?.unref();
+    if (this.#liveCount === 0) this.#timer?.unref();
   }
 
   /** Moves the head past fired and cancelled timers. Returns the oldest live timer, or undefined if there is none. */
-  #forgetEnded(): Entry | undefined {
+  #peekLive(): Entry | undefined {
     const mask = this.#slots.length - 1;
     for (; this.#head < this.#tail; this.#head++) {
       const entry = this.#slots[this.#head & mask];
@@ -83,15 +83,15 @@ export class DelayQueue {
   readonly #onTimer = (): void => {
     const nowMs = this.#time.now();
     try {
-      for (let entry = this.#forgetEnded(); entry !== undefined; entry = this.#forgetEnded()) {
+      for (let entry = this.#peekLive(); entry !== undefined; entry = this.#peekLive()) {
         if (entry.dueMs > nowMs) break;
         const { callback } = entry;
-        this.#end(entry);
+        this.#deactivate(entry);
         callback?.();
       }
     } finally {
       // Re-arm the Node timer even if a callback throws, so that the remaining timers still fire.
-      const next = this.#forgetEnded();
+      const next = this.#peekLive();
       this.#timer =
         next && this.#time.startTimeout(this.#onTimer, Math.max(1, Math.ceil(next.dueMs - this.#time.now())));
     }

@@ -6,7 +6,7 @@
  */
 
 import type { CancelTimer, Clock } from '../ports/clock.ts';
-import { DelayQueue, nodeTime, type TimeSource } from './delay-queue.ts';
+import { DelayQueue, nodeTimeSource, type TimeSource } from './delay-queue.ts';
 
 /** The longest delay that `setTimeout` supports. */
 const nodeDelayMsMax = 2 ** 31 - 1;
@@ -20,7 +20,7 @@ export class SystemClock implements Clock {
   readonly #queues = new Map<number, DelayQueue>();
   readonly #time: TimeSource;
 
-  constructor(time = nodeTime) {
+  constructor(time = nodeTimeSource) {
     this.#time = time;
   }
 

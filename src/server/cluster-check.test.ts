@@ -12,7 +12,7 @@ import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { toClusterMember } from '../config/record-nodes.ts';
 import { checkCluster } from './cluster-check.ts';
-import { serveSettings, type ServeSettings } from './serve-settings.ts';
+import { resolveServeSettings, type ServeSettings } from './serve-settings.ts';
 
 test('n may change only until the membership first changes', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
@@ -26,7 +26,7 @@ test('n may change only until the membership first changes', async (t) => {
     }));
     await writeFile(config, JSON.stringify({ nodes: ids, partitions: 16, n, r: 1, w: 1 }));
     const free = { listen: () => assert.fail(), peerListen: () => assert.fail(), cores: 1 };
-    return await serveSettings(
+    return await resolveServeSettings(
       { id: 'n1', config, dataDir: folder, logFormat: 'text', logLevel: 'info' },
       free,
     );
@@ -62,7 +62,7 @@ test('a removed node starts again only if a majority still counts it as a member
   await writeFile(config, JSON.stringify({ nodes, partitions: 16 }));
   const free = { listen: () => assert.fail(), peerListen: () => assert.fail(), cores: 1 };
   const options = { id: 'n1', config, dataDir: folder, logFormat: 'text', logLevel: 'info' } as const;
-  const settings = await serveSettings(options, free);
+  const settings = await resolveServeSettings(options, free);
   const { founding } = createInitialRecord(settings.nodes.map(toClusterMember), {
     partitions: 16,
     replicas: 3,

@@ -29,7 +29,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const file = await ClusterFile.open(disk);
   // If the removal is already recorded on disk, `NodeProcess` refuses to start.
   if (file.state?.gone !== undefined) return;
-  if (file.state?.record !== undefined) refuseOtherCopies(file.state.record, settings);
+  if (file.state?.record !== undefined) checkReplicationFactor(file.state.record, settings);
   const { partitions, quorum } = config;
   const record =
     file.state?.record ??
@@ -39,37 +39,37 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const rings = await Promise.all(
     others.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
   );
-  const isUsed = (await disk.list('')).some(({ name }) => name === nodeStatePath);
-  const clusterId = clusterIdOf(file.state) ?? joined?.id ?? (isUsed ? null : idOfMajority(rings));
-  const ofCluster = rings.map((ring) =>
+  const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
+  const clusterId = clusterIdOf(file.state) ?? joined?.id ?? (hasNodeState ? null : majorityClusterId(rings));
+  const clusterRings = rings.map((ring) =>
     ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
   );
   const isMemberIn = (ring: Ring | undefined): boolean => ring?.partitions_per_node[config.id] !== undefined;
-  const later = ofCluster.find(
+  const ringWithoutNode = clusterRings.find(
     (ring) =>
       ring !== undefined &&
       ring.epoch > record.version &&
       !isMemberIn(ring) &&
       !ring.removed.includes(config.id),
   );
-  const isWith = new Set([
+  const supporters = new Set([
     config.id,
-    ...others.flatMap(({ id }, at) => (isMemberIn(ofCluster[at]) ? [id] : [])),
+    ...others.flatMap(({ id }, index) => (isMemberIn(clusterRings[index]) ? [id] : [])),
   ]);
-  if (later === undefined || hasVoterMajority(record, (id) => isWith.has(id))) return;
+  if (ringWithoutNode === undefined || hasVoterMajority(record, (id) => supporters.has(id))) return;
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
   // Do not record the removal in an empty data directory, because a new node may still join from that directory under this node id.
-  if (isUsed) await file.update((state) => ({ ...state, gone: reason }));
+  if (hasNodeState) await file.update((state) => ({ ...state, gone: reason }));
   throw new FormerMemberError(reason);
 }
 
 /** The cluster id that a majority of the other members report. Used when this node's disk is empty and so has no cluster id. */
-function idOfMajority(rings: readonly (Ring | undefined)[]): string | null {
+function majorityClusterId(rings: readonly (Ring | undefined)[]): string | null {
   const ids = rings.map((ring) => ring?.cluster_id ?? null);
   return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
 }
 
-function refuseOtherCopies({ owners }: ClusterRecord, { config, nodesFile }: ServeSettings): void {
+function checkReplicationFactor({ owners }: ClusterRecord, { config, nodesFile }: ServeSettings): void {
   const copies = Math.max(...owners.map(({ length }) => length));
   const { n } = config.quorum;
   // If fewer than n members own partitions, each of them stores a copy of every key.

@@ -20,8 +20,8 @@ import { segmentBytesForDisk } from '../storage/log/segment.ts';
 import { refuseNewerFormats } from '../storage/recovery/format-check.ts';
 import { toBoundAddress, type Address } from '../program/address.ts';
 import { packageVersion } from '../program/version.ts';
-import { processBefore, removePidFile, writePidFile } from './pid-file.ts';
-import { refuseTaken } from './bind-error.ts';
+import { findCrashedProcess, removePidFile, writePidFile } from './pid-file.ts';
+import { checkBindable } from './bind-check.ts';
 import { NodePorts } from './node-ports.ts';
 import { checkCluster } from './cluster-check.ts';
 import type { ServeSettings } from './serve-settings.ts';
@@ -36,7 +36,7 @@ export interface RunningNode {
   /** Stops accepting requests, finishes the requests in flight, closes the store with a checkpoint and unlocks the data directory. */
   stop(): Promise<void>;
   /** Finishes the requests in flight; the process must exit afterwards. */
-  answerLast(): Promise<void>;
+  drainRequests(): Promise<void>;
   /** Reloads the certificates and users. */
   reload(): void;
 }
@@ -96,10 +96,10 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       // The addresses that workers share are not checked, because other workers may already be listening on them.
       const sentinelListen = settings.workers === 1 ? settings.sentinel?.listen : undefined;
       for (const address of [settings.listen, settings.peerListen, sentinelListen]) {
-        if (address !== undefined) await refuseTaken(address);
+        if (address !== undefined) await checkBindable(address);
       }
       await copies.removeAll();
-      await tellOfCrash(dataDirectory, observer);
+      await logPreviousCrash(dataDirectory, observer);
       await writePidFile(dataDirectory, toBoundAddress(settings.listen, settings.node.address));
       opened.add(() => removePidFile(dataDirectory));
     },
@@ -108,9 +108,9 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       await caches.open(
         openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesForDisk(await disk.sizeBytes()) }),
       ),
-    createPorts: (life) => ports.of(life),
+    createPorts: (incarnation) => ports.createPorts(incarnation),
     addressesOf: (id) => {
-      const node = settings.nodes.find((each) => each.id === id);
+      const node = settings.nodes.find((candidate) => candidate.id === id);
       return node && toMemberAddresses(node);
     },
   });
@@ -126,17 +126,17 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       await running.stop();
       await tracing?.stop();
     },
-    answerLast: () => ports.answerLast(),
+    drainRequests: () => ports.drainRequests(),
     reload: () => ports.reload(),
   };
 }
 
 /** Logs a warning if the previous process in this data directory did not shut down cleanly. That process could not log its own crash. */
-async function tellOfCrash(dataDirectory: string, observer: Observer): Promise<void> {
-  const before = await processBefore(dataDirectory);
-  if (before === undefined) return;
+async function logPreviousCrash(dataDirectory: string, observer: Observer): Promise<void> {
+  const previous = await findCrashedProcess(dataDirectory);
+  if (previous === undefined) return;
   const message =
-    `process ${before.pid}, started at ${new Date(before.startedAtMs).toISOString()}, exited without a clean stop: ` +
+    `process ${previous.pid}, started at ${new Date(previous.startedAtMs).toISOString()}, exited without a clean stop: ` +
     'it was killed, it crashed, or its machine went down. Check the preceding log lines and the system log';
   observer.log('warn', 'node.crashed', message);
 }

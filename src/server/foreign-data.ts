@@ -12,7 +12,7 @@ import { findPartitionerMismatch } from '../storage/node-files/partitioner-marke
 import type { PartitionerSettings } from '../core/ring/partitioner.ts';
 
 /** Returns an error message that names the directory and its real owner, or undefined if the node may start. */
-export async function foreignDataProblem(
+export async function checkDataOwner(
   dataDirectory: string,
   config: Parameters<typeof describeStateMismatch>[1] & PartitionerSettings,
 ): Promise<string | undefined> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { UsageFailure } from '../program/command-failure.ts';
-import { successors, translateGoFlags } from './go-demo-flags.ts';
+import { removedFlags, translateGoFlags } from './go-demo-flags.ts';
 
 test('the command line of the Go demo starts a node', () => {
   const today = ['serve', '--id=n1', '--config=nodes.json', '--data-dir=d', '--listen', ':9001'];
@@ -16,7 +16,7 @@ test('the command line of the Go demo starts a node', () => {
 });
 
 test('a flag without a meaning is refused with its successor', () => {
-  for (const [name, successor] of successors) {
+  for (const [name, successor] of removedFlags) {
     for (const argument of [`--${name}=1`, `-${name}`]) {
       assert.throws(
         () => translateGoFlags(['--id=n1', argument]),

@@ -7,7 +7,7 @@
 import { UsageFailure } from '../program/command-failure.ts';
 
 /** Supported Go flags, each with the equivalent flag of `serve`. */
-const kept: ReadonlyMap<string, string> = new Map([
+const supportedFlags: ReadonlyMap<string, string> = new Map([
   ['id', '--id'],
   ['config', '--config'],
   ['listen', '--listen'],
@@ -15,7 +15,7 @@ const kept: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Unsupported flags, each with a description of its replacement. */
-export const successors: ReadonlyMap<string, string> = new Map([
+export const removedFlags: ReadonlyMap<string, string> = new Map([
   ['hintwal', "hints are stored in the node's own log, under --data-dir"],
   ['kvwal', 'all data is stored in the log, under --data-dir'],
   ['kvsnap', 'index checkpoints are stored beside the log, under --data-dir'],
@@ -31,23 +31,24 @@ export const successors: ReadonlyMap<string, string> = new Map([
 /** Returns the command line for `serve`; throws `UsageFailure` for an unsupported flag. */
 export function translateGoFlags(commandLine: readonly string[]): string[] {
   const [first = ''] = commandLine;
-  if (first !== 'serve' && goFlag(first) === undefined) return [...commandLine];
-  const translated = commandLine.map(translateOne);
+  if (first !== 'serve' && parseGoFlag(first) === undefined) return [...commandLine];
+  const translated = commandLine.map(translateFlag);
   return first === 'serve' ? translated : ['serve', ...translated];
 }
 
-function translateOne(argument: string): string {
-  const flag = goFlag(argument);
+function translateFlag(argument: string): string {
+  const flag = parseGoFlag(argument);
   if (flag === undefined) return argument;
-  const successor = successors.get(flag.name);
-  if (successor !== undefined) throw new UsageFailure(`--${flag.name} is no longer supported: ${successor}.`);
-  return `${kept.get(flag.name) ?? ''}${flag.rest}`;
+  const replacement = removedFlags.get(flag.name);
+  if (replacement !== undefined)
+    throw new UsageFailure(`--${flag.name} is no longer supported: ${replacement}.`);
+  return `${supportedFlags.get(flag.name) ?? ''}${flag.rest}`;
 }
 
 /** Parses an argument of the form `--name`, `-name` or `--name=value`. Returns undefined unless it is a flag of the Go demo. */
-function goFlag(argument: string): { readonly name: string; readonly rest: string } | undefined {
+function parseGoFlag(argument: string): { readonly name: string; readonly rest: string } | undefined {
   const match = /^--?([a-z_]+)(=.*)?$/s.exec(argument);
   const name = match?.[1] ?? '';
-  if (!kept.has(name) && !successors.has(name)) return undefined;
+  if (!supportedFlags.has(name) && !removedFlags.has(name)) return undefined;
   return { name, rest: match?.[2] ?? '' };
 }

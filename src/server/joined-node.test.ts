@@ -11,8 +11,8 @@ import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
 import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
-import { serveSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
-import { keepJoined, readJoined } from './joined-node.ts';
+import { resolveServeSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
+import { writeJoinFile, readJoinFile } from './joined-node.ts';
 
 const shared = { clusterName: 'shop', partitions: 16, n: 3, r: 2, w: 2, timing: { heartbeatMs: 300 } };
 
@@ -35,7 +35,7 @@ async function stage(t: TestContext, needs: Partial<JoinConfig> = {}): Promise<S
     member,
     folder,
     serve: (options) =>
-      serveSettings(
+      resolveServeSettings(
         { id: 'n4', dataDir: folder, join: through, logFormat: 'text', logLevel: 'info', ...options },
         { listen: none, peerListen: none, cores: 4 },
       ),
@@ -83,8 +83,8 @@ test('a node of a cluster with as many partitions as there may be starts again',
   const owners = Array.from({ length: limits.partitionsMax }, () => members.map(({ id }) => id));
   const next = { owners, acceptLoss: false };
   const large = { ...record, members, owners, next };
-  await keepJoined(folder, { settings: shared, record: large, needsNodesFile: false });
-  assert.equal((await readJoined(folder))?.record.next?.owners.length, limits.partitionsMax);
+  await writeJoinFile(folder, { settings: shared, record: large, needsNodesFile: false });
+  assert.equal((await readJoinFile(folder))?.record.next?.owners.length, limits.partitionsMax);
 });
 
 test('a node that starts at another address notifies the members', async (t) => {
@@ -136,7 +136,7 @@ test('a nodes file overrides the shared settings of a joined node, but only whil
   const config = await writeNodesFile(folder, { r: 1, w: 3 });
   const settings = await serve({ config });
   assert.deepEqual([settings.config.quorum, settings.listen], [{ n: 3, r: 1, w: 3 }, listen]);
-  assert.deepEqual(settings.listed?.length, 3);
+  assert.deepEqual(settings.listedNodes?.length, 3);
 });
 
 test('a node that joined starts from a restored folder, which has the cluster record alone', async (t) => {

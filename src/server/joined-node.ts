@@ -47,8 +47,8 @@ export interface JoinedNode {
  * Reads the settings and the cluster record that a node received when it joined. Returns undefined if the node has not joined. Throws
  * `CONFIG_INVALID`.
  */
-export async function readJoined(dataDirectory: string): Promise<JoinedNode | undefined> {
-  const names = await namesInFolder(dataDirectory);
+export async function readJoinFile(dataDirectory: string): Promise<JoinedNode | undefined> {
+  const names = await listFolder(dataDirectory);
   if (!names.includes(joinedFileName)) return undefined;
   const path = join(dataDirectory, joinedFileName);
   const hint =
@@ -56,31 +56,34 @@ export async function readJoined(dataDirectory: string): Promise<JoinedNode | un
   const text = await readJsonText(path, hint, storageLimits.clusterFileBytesMax);
   const content = routes['POST /cluster/members'].safeParse(parseJson(text, path));
   if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${hint}`);
-  return joinedIn(content.data, path);
+  return parseJoinReply(content.data, path);
 }
 
 /**
  * Reads the cluster record from the data directory. This is for a node that no nodes file lists and that has no `joined.json`, such as a
  * node restored from a backup. The shared settings must still come from a nodes file.
  */
-export async function joinedOnDisk(dataDirectory: string, id: string): Promise<JoinedNode | undefined> {
+export async function readJoinStateFromDisk(
+  dataDirectory: string,
+  id: string,
+): Promise<JoinedNode | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
   const record = state?.record;
-  const known = [...(record?.members ?? []), ...(record?.removed ?? [])];
-  if (record === undefined || !known.some((member) => member.id === id)) return undefined;
+  const members = [...(record?.members ?? []), ...(record?.removed ?? [])];
+  if (record === undefined || !members.some((member) => member.id === id)) return undefined;
   return { settings: {}, record, needsNodesFile: true, path: join(dataDirectory, clusterFilePath) };
 }
 
 /** Whether a node has ever run in this data directory. */
 export async function hasData(dataDirectory: string): Promise<boolean> {
-  return (await namesInFolder(dataDirectory)).includes(nodeStatePath);
+  return (await listFolder(dataDirectory)).includes(nodeStatePath);
 }
 
 /** Asks a member to add a node, with all its `workers`, to the cluster. Saves the reply in `joined.json`. */
 export async function joinCluster(
   workers: readonly ClusterNode[],
   options: {
-    readonly through: Address;
+    readonly seed: Address;
     /** The zone of the new node. If undefined, the member that handles the request chooses the zone. */
     readonly zone: string | undefined;
     readonly dataDirectory: string;
@@ -89,42 +92,42 @@ export async function joinCluster(
     readonly hasNodesFile: boolean;
   },
 ): Promise<JoinedNode> {
-  const { through, zone, dataDirectory, certificate, hasNodesFile } = options;
-  await refuseMissing(certificate);
+  const { seed, zone, dataDirectory, certificate, hasNodesFile } = options;
+  await requireCertificateFiles(certificate);
   const members = workers.map((worker) => {
     const { disk: _, ...member } = toClusterMember(worker);
     return { ...member, zone };
   });
   const name = workers[0]?.id ?? '';
-  const clusterId = await clusterIdOfFolder(dataDirectory);
-  const said = await tryCallRoute(through, 'POST /cluster/members', {
+  const clusterId = await readClusterId(dataDirectory);
+  const result = await tryCallRoute(seed, 'POST /cluster/members', {
     headers: {
       [supportedLevelHeader]: String(latestLevel),
       ...(clusterId && { [clusterIdHeader]: clusterId }),
     },
     body: { members, has_certificate: certificate !== undefined, has_nodes_file: hasNodesFile },
   });
-  if (said.kind !== 'ok') {
-    const member = formatAddress(through);
+  if (result.kind !== 'ok') {
+    const member = formatAddress(seed);
     throw new CommandFailure(
-      said.kind === 'refused'
-        ? `${name} can't join through ${member}: ${said.message}`
-        : `${name} can't join, because ${member} does not respond: ${said.message}`,
+      result.kind === 'refused'
+        ? `${name} can't join through ${member}: ${result.message}`
+        : `${name} can't join, because ${member} does not respond: ${result.message}`,
     );
   }
-  const joined = joinedIn(said.value, join(dataDirectory, joinedFileName));
-  await keepJoined(dataDirectory, joined);
+  const joined = parseJoinReply(result.value, join(dataDirectory, joinedFileName));
+  await writeJoinFile(dataDirectory, joined);
   return joined;
 }
 
 /** The id of the cluster that a data directory belongs to; undefined for a new directory. */
-async function clusterIdOfFolder(dataDirectory: string): Promise<string | undefined> {
+async function readClusterId(dataDirectory: string): Promise<string | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
-  return clusterIdOf(state) ?? (await readJoined(dataDirectory))?.record.id;
+  return clusterIdOf(state) ?? (await readJoinFile(dataDirectory))?.record.id;
 }
 
 /** Throws if a certificate file is missing, because the other members would then refuse the new member's connections. */
-async function refuseMissing(certificate: PeerTlsSettings | undefined): Promise<void> {
+async function requireCertificateFiles(certificate: PeerTlsSettings | undefined): Promise<void> {
   for (const path of certificate === undefined ? [] : [certificate.ca, certificate.cert, certificate.key]) {
     await access(path).catch((cause: unknown) => {
       throw new StoreError(
@@ -138,13 +141,13 @@ async function refuseMissing(certificate: PeerTlsSettings | undefined): Promise<
   }
 }
 
-function joinedIn(answer: RouteReply<'POST /cluster/members'>, path: string): JoinedNode {
-  const { settings, record, needs_nodes_file: needsNodesFile } = answer;
+function parseJoinReply(reply: RouteReply<'POST /cluster/members'>, path: string): JoinedNode {
+  const { settings, record, needs_nodes_file: needsNodesFile } = reply;
   return { settings, record: parseClusterRecord(JSON.stringify(record)), needsNodesFile, path };
 }
 
 /** Writes `joined.json`. The node starts from the cluster record in that file until it has stored a record in `cluster.json`. */
-export async function keepJoined(
+export async function writeJoinFile(
   dataDirectory: string,
   { settings, record, needsNodesFile }: Omit<JoinedNode, 'path'>,
 ): Promise<void> {
@@ -160,6 +163,6 @@ export async function keepJoined(
 }
 
 /** The names of the entries in a folder; empty if the folder does not exist. */
-export async function namesInFolder(folder: string): Promise<readonly string[]> {
+export async function listFolder(folder: string): Promise<readonly string[]> {
   return (await new FileDisk({ root: folder }).list('')).map(({ name }) => name);
 }

@@ -7,18 +7,18 @@
 
 import { closeSync, fstatSync, openSync, statSync, readlinkSync, writeSync } from 'node:fs';
 
-import { lineWriter, type WriteLine } from './log-observer.ts';
+import { createLineWriter, type WriteLine } from './log-observer.ts';
 
 const standardError = 2;
 
 export class LogFile {
   readonly #path: string | undefined;
-  readonly #toStandardError = lineWriter(process.stderr);
+  readonly #toStandardError = createLineWriter(process.stderr);
   #descriptor = standardError;
 
-  /** `usualPath` is the file to which `mini-dynamo up` redirects standard error. It is the fallback on systems without `/proc`. */
-  constructor(usualPath: string) {
-    this.#path = pathOfStandardError(usualPath);
+  /** `defaultPath` is the file to which `mini-dynamo up` redirects standard error. It is the fallback on systems without `/proc`. */
+  constructor(defaultPath: string) {
+    this.#path = pathOfStandardError(defaultPath);
   }
 
   /** The file descriptor that the log is currently written to. */
@@ -41,21 +41,21 @@ export class LogFile {
    */
   reopen(): void {
     if (this.#path === undefined) return;
-    const former = this.#descriptor;
+    const previous = this.#descriptor;
     this.#descriptor = openSync(this.#path, 'a');
-    if (former !== standardError) closeSync(former);
+    if (previous !== standardError) closeSync(previous);
   }
 }
 
-function pathOfStandardError(usualPath: string): string | undefined {
+function pathOfStandardError(defaultPath: string): string | undefined {
   try {
-    const open = fstatSync(standardError);
-    if (!open.isFile()) return undefined;
-    const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : usualPath;
-    const named = statSync(path, { throwIfNoEntry: false });
+    const openStats = fstatSync(standardError);
+    if (!openStats.isFile()) return undefined;
+    const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : defaultPath;
+    const pathStats = statSync(path, { throwIfNoEntry: false });
     // Use the path only if it leads to the open file. It may not: a service manager may have opened the file in a folder that this process
     // cannot access.
-    return named?.ino === open.ino && named.dev === open.dev ? path : undefined;
+    return pathStats?.ino === openStats.ino && pathStats.dev === openStats.dev ? path : undefined;
   } catch {
     return undefined;
   }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 import { programLimits } from '../program/program-limits.ts';
 import type { LogLevel, Observer } from '../ports/observer.ts';
-import { createLogObserver, lineWriter, type LogFormat } from './log-observer.ts';
+import { createLogObserver, createLineWriter, type LogFormat } from './log-observer.ts';
 
 function observing(format: LogFormat, level: LogLevel): { observer: Observer; lines: string[] } {
   const lines: string[] = [];
@@ -80,7 +80,7 @@ test('lines lost to a full disk are counted, and reported once it has space', ()
 test('only a limited number of lines is buffered for a stalled reader', () => {
   let bytes = 0;
   const stream = new Writable({ write: (chunk: Uint8Array) => void (bytes += chunk.length) });
-  const write = lineWriter(stream);
+  const write = createLineWriter(stream);
   let lost = 0;
   for (let line = 0; line < 2_000; line++) write('x'.repeat(1_024), () => lost++);
   assert.ok(

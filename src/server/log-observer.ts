@@ -32,7 +32,7 @@ export interface LogObserverOptions {
 
 /** Creates an observer that writes log lines. It ignores counters, which the node tracks itself. */
 export function createLogObserver(options: LogObserverOptions): Observer {
-  const least = logLevels.indexOf(options.level);
+  const minLevel = logLevels.indexOf(options.level);
   const format = options.format === 'json' ? formatJson : formatText;
   let lostLines = 0;
 
@@ -40,14 +40,14 @@ export function createLogObserver(options: LogObserverOptions): Observer {
    * Writes one line. If the write fails, adds `lines` to the count of lost lines. A line that reports earlier losses passes their number,
    * so that they are reported again.
    */
-  function write(line: Omit<Line, 'time'>, lines: number): void {
+  function write(line: Omit<LogLine, 'time'>, lines: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };
     options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLines += lines));
   }
   return {
     log(level, event, message, fields = {}) {
-      if (logLevels.indexOf(level) < least) return;
+      if (logLevels.indexOf(level) < minLevel) return;
       if (lostLines > 0) {
         const missing = lostLines;
         lostLines = 0;
@@ -64,7 +64,7 @@ export function createLogObserver(options: LogObserverOptions): Observer {
  * Returns a function that writes lines to a stream. The caller must handle the stream's error events. If the reader is slow, lines are
  * buffered up to a limit, and further lines are dropped.
  */
-export function lineWriter(stream: Writable): WriteLine {
+export function createLineWriter(stream: Writable): WriteLine {
   return (line, onLost) => {
     if (stream.writableLength > programLimits.unreadLogBytesMax) return onLost();
     stream.write(line, (error) => {
@@ -73,7 +73,7 @@ export function lineWriter(stream: Writable): WriteLine {
   };
 }
 
-interface Line {
+interface LogLine {
   readonly time: string;
   readonly level: LogLevel;
   readonly event: string;
@@ -81,15 +81,15 @@ interface Line {
   readonly fields: LogFields;
 }
 
-function formatJson({ time, level, event, message, fields }: Line): string {
+function formatJson({ time, level, event, message, fields }: LogLine): string {
   return JSON.stringify({ ...fields, time, level, event, message });
 }
 
-function formatText({ time, level, event, message, fields }: Line): string {
-  const shown = Object.entries(fields)
+function formatText({ time, level, event, message, fields }: LogLine): string {
+  const fieldTexts = Object.entries(fields)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `  ${name}=${typeof value === 'string' ? quoted(value) : String(value)}`);
-  return `${time} ${level.padEnd(5)} ${event}  ${oneLine(message)}${shown.join('')}`;
+  return `${time} ${level.padEnd(5)} ${event}  ${escapeControlCharacters(message)}${fieldTexts.join('')}`;
 }
 
 function quoted(value: string): string {
@@ -97,6 +97,6 @@ function quoted(value: string): string {
 }
 
 /** Escapes control characters: a message may quote untrusted input, which must not add lines or move the cursor. */
-function oneLine(text: string): string {
+function escapeControlCharacters(text: string): string {
   return text.replaceAll(/[\p{Cc}]/gu, (character) => JSON.stringify(character).slice(1, -1));
 }

@@ -53,7 +53,7 @@ import { Counters } from '../replica/operator/counters.ts';
 import { logDirectory } from '../storage/log/segment-name.ts';
 import { snapshotDirectory } from '../storage/recovery/checkpoint-file.ts';
 import { requestNode } from '../program/api-client/node-client.ts';
-import { startOf } from './start-command.ts';
+import { suggestStartCommand } from './start-command.ts';
 import { formatAddress, formatUrl, type Address } from '../program/address.ts';
 import { packageVersion } from '../program/version.ts';
 import { clientAddressOf, listMainNodes, listWorkers } from '../config/cluster-settings.ts';
@@ -61,7 +61,7 @@ import type { ClusterNode } from '../config/cluster-node.ts';
 import { createNodesGetter } from '../config/record-nodes.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import { peerNames } from './peer-names.ts';
-import { UsersWatch } from './users-watch.ts';
+import { UsersWatcher } from './users-watcher.ts';
 
 /** Timeout for fetching a debug page from another member. A member that exceeds it is omitted from the result. */
 const pageTimeoutMs = 5_000;
@@ -76,12 +76,12 @@ interface NodePortsOptions {
   readonly caches: StoreCaches;
 }
 
-type ReadCredentials = (options: TlsCredentialsOptions) => TlsCredentials;
+type CredentialsLoader = (options: TlsCredentialsOptions) => TlsCredentials;
 
 /** Binds an address, and resolves to the port that was bound. */
 type ListenOn = (
   address: Address,
-  protocolsOf: (port: () => SharedPort) => readonly PortProtocol[],
+  createProtocols: (port: () => SharedPort) => readonly PortProtocol[],
   reusePort?: boolean,
 ) => Promise<number>;
 
@@ -90,13 +90,13 @@ export class NodePorts {
   readonly #peerTls: PeerTls | undefined;
   readonly #clientTls: ClientTls | undefined;
   readonly #credentials: TlsCredentials[] = [];
-  #usersWatch: UsersWatch | undefined;
+  #usersWatch: UsersWatcher | undefined;
   /** Counters of the components outside `DynamoNode`: the peer transport, listeners, TLS, access control and caches. */
   readonly #counters: Counters;
   readonly #access: Access;
   /** The address for clients. Once the first incarnation is listening, this holds the port that was actually bound. */
   #listen: Address;
-  #answerLast: () => Promise<unknown> = () => Promise.resolve();
+  #drainRequests: () => Promise<unknown> = () => Promise.resolve();
   /** Returns the current cluster record (the agreed membership), or undefined before the first incarnation starts. */
   #record: () => ClusterRecord | undefined = () => undefined;
   /** Returns the current members. Before the first incarnation starts, returns the nodes listed in the nodes file. */
@@ -107,7 +107,7 @@ export class NodePorts {
     const { settings, clock, observer } = options;
     this.#options = options;
     this.#nodes = () => settings.nodes;
-    const read: ReadCredentials = (files) => {
+    const read: CredentialsLoader = (files) => {
       const credentials = new TlsCredentials(files);
       this.#credentials.push(credentials);
       return credentials;
@@ -128,8 +128,8 @@ export class NodePorts {
   }
 
   /** Finishes the requests in flight; the process must exit afterwards. */
-  async answerLast(): Promise<void> {
-    await this.#answerLast();
+  async drainRequests(): Promise<void> {
+    await this.#drainRequests();
   }
 
   /** Reloads the certificates and users. An invalid file is logged and ignored. */
@@ -139,10 +139,15 @@ export class NodePorts {
   }
 
   /** Creates the peer transport for one incarnation, and the function that starts its frontends and listeners. */
-  of({ self, admission, record, peers }: Parameters<NodeEnvironment['createPorts']>[0]): IncarnationPorts {
+  createPorts({
+    self,
+    admission,
+    record,
+    peers,
+  }: Parameters<NodeEnvironment['createPorts']>[0]): IncarnationPorts {
     const { settings, clock, random } = this.#options;
     const { config } = settings;
-    this.#follow(() => record);
+    this.#setRecordSource(() => record);
     const transport = new TcpTransport({
       self,
       admission,
@@ -165,30 +170,30 @@ export class NodePorts {
     });
     return {
       transport,
-      startFrontends: (node, opened) => this.#openToClients({ node, transport, opened }),
+      startFrontends: (node, resources) => this.#openToClients({ node, transport, resources }),
     };
   }
 
-  #follow(record: () => ClusterRecord): void {
+  #setRecordSource(record: () => ClusterRecord): void {
     this.#record = record;
     this.#nodes = createNodesGetter(record, this.#options.settings);
   }
 
-  async #openToClients(life: {
+  async #openToClients(incarnation: {
     readonly node: DynamoNode;
     readonly transport: TcpTransport;
-    readonly opened: CloserStack;
+    readonly resources: CloserStack;
   }): Promise<void> {
-    const { node, transport, opened } = life;
+    const { node, transport, resources } = incarnation;
     const { settings, clock, observer } = this.#options;
     const [counters, access] = [this.#counters, this.#access];
     const { config, peerListen, sharedListen, dataDirectory } = settings;
-    this.#follow(() => node.members.record);
+    this.#setRecordSource(() => node.members.record);
     const nodes = this.#nodes;
     const meter = new ProcessMeter({ clock, directory: dataDirectory });
-    opened.add(() => Promise.resolve(meter.stop()));
-    this.#watchUsers(opened);
-    await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, opened);
+    resources.add(() => Promise.resolve(meter.stop()));
+    this.#watchUsers(resources);
+    await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, resources);
     const openPorts: SharedPort[] = [];
     const version = packageVersion();
     const history = createRequestHistory(node);
@@ -203,40 +208,40 @@ export class NodePorts {
         history,
         mayFlush: settings.redisFlush,
         transactions: settings.redisTransactions,
-        machineHost: machineHostOf(settings),
+        machineHost: containerHostAddress(settings),
         tracing: this.#options.tracing,
         get members() {
           return redisMembers(nodes());
         },
       },
     });
-    opened.add(() => redis.stop());
+    resources.add(() => redis.stop());
     const frontend = createHttpFrontend({
       node,
       observer,
       config: {
         valueBytesMax: config.valueBytesMax,
-        paths: pathsOf(settings),
+        paths: storagePaths(settings),
         peerTls: peerTlsStatus(this.#peerTls, transport),
         clientTls: this.#clientTls,
         componentCounters: () => counters.readAll(),
         allowedOrigins: settings.allowedOrigins,
-        processStats: () => figuresOf({ meter, copies: this.#options.copies }, version, openPorts),
+        processStats: () => readProcessStats({ meter, copies: this.#options.copies }, version, openPorts),
         loopbackNames: loopbackNamesOf(settings),
         access,
-        peerClient: otherMembers(nodes, dataDirectory),
+        peerClient: createPeerHttpClient(nodes, dataDirectory),
         tracing: this.#options.tracing,
         copies: this.#options.copies,
-        joinConfig: joinTermsOf(settings),
+        joinConfig: buildJoinConfig(settings),
         memory: history,
         redis: redis.gateway,
       },
     });
-    opened.add(() => frontend.stop());
-    this.#answerLast = () => Promise.all([frontend.stop(), redis.stop()]);
+    resources.add(() => frontend.stop());
+    this.#drainRequests = () => Promise.all([frontend.stop(), redis.stop()]);
 
-    const listenOn = this.#listenerFor(opened, openPorts);
-    const served: readonly PortProtocol[] = [
+    const listenOn = this.#createListener(resources, openPorts);
+    const clientProtocols: readonly PortProtocol[] = [
       {
         matches: (_, firstBytes) => redis.matches(firstBytes),
         accept: withLua(redis.accept, clock),
@@ -246,16 +251,22 @@ export class NodePorts {
     ];
     // If peers have their own address, do not accept peer connections on the client address: the operator may want the two isolated.
     const peers = peerListen === undefined ? transport.protocols : [];
-    const port = await listenOn(this.#listen, (port) => this.#forClients(served, port, peers));
+    const port = await listenOn(this.#listen, (port) =>
+      this.#clientPortProtocols(clientProtocols, port, peers),
+    );
     this.#listen = { ...this.#listen, port };
     if (peerListen !== undefined) await listenOn(peerListen, () => transport.protocols);
     if (sharedListen !== undefined && !sharesPort(settings, observer)) return;
     if (sharedListen !== undefined)
-      await listenOn(sharedListen, (port) => this.#forClients(served, port, []), reusesPorts(settings));
-    await this.#openSentinelPort(node, opened, listenOn);
+      await listenOn(
+        sharedListen,
+        (port) => this.#clientPortProtocols(clientProtocols, port, []),
+        reusesPorts(settings),
+      );
+    await this.#openSentinelPort(node, resources, listenOn);
   }
 
-  async #openSentinelPort(node: DynamoNode, opened: CloserStack, listenOn: ListenOn): Promise<void> {
+  async #openSentinelPort(node: DynamoNode, resources: CloserStack, listenOn: ListenOn): Promise<void> {
     const { settings } = this.#options;
     if (settings.sentinel === undefined) return;
     const members = (): RedisFrontendConfig['members'] => redisMembers(this.#nodes());
@@ -264,23 +275,23 @@ export class NodePorts {
       node,
       members,
       access: this.#access,
-      machineHost: machineHostOf(settings),
+      machineHost: containerHostAddress(settings),
       observer: this.#counters,
       downAfterMs: settings.config.timing.peerDownAfterMs,
     });
-    opened.add(() => sentinel.stop());
+    resources.add(() => sentinel.stop());
     const sentinelPort = await listenOn(
       settings.sentinel.listen,
-      (port) => this.#forClients(sentinel.protocols, port, []),
+      (port) => this.#clientPortProtocols(sentinel.protocols, port, []),
       reusesPorts(settings),
     );
     node.master.advertiseSentinelPort(sentinelPort);
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
-  #listenerFor(opened: CloserStack, openPorts: SharedPort[]): ListenOn {
-    return async (address, protocolsOf, reusePort = false) => {
-      const protocols = protocolsOf(() => port);
+  #createListener(resources: CloserStack, openPorts: SharedPort[]): ListenOn {
+    return async (address, createProtocols, reusePort = false) => {
+      const protocols = createProtocols(() => port);
       const port: SharedPort = new SharedPort({
         ...address,
         protocols,
@@ -288,45 +299,45 @@ export class NodePorts {
         clock: this.#options.clock,
         observer: this.#counters,
       });
-      const chosen = await port.listen();
+      const boundPort = await port.listen();
       openPorts.push(port);
-      opened.add(() => Promise.resolve(port.close()));
-      return chosen;
+      resources.add(() => Promise.resolve(port.close()));
+      return boundPort;
     };
   }
 
   /**
-   * The protocols that a client port accepts. These are the `served` protocols (over TLS, in plaintext, or both) and the protocols in
+   * The protocols that a client port accepts. These are the `clientProtocols` protocols (over TLS, in plaintext, or both) and the protocols in
    * `peers`.
    */
-  #forClients(
-    served: readonly PortProtocol[],
+  #clientPortProtocols(
+    clientProtocols: readonly PortProtocol[],
     port: () => SharedPort,
     peers: readonly PortProtocol[],
   ): readonly PortProtocol[] {
-    if (this.#clientTls === undefined) return [...peers, ...served];
+    if (this.#clientTls === undefined) return [...peers, ...clientProtocols];
     const encrypted: PortProtocol = {
       ...this.#clientTls.protocolFor(
-        (socket) => port().detectProtocol(socket, served),
+        (socket) => port().detectProtocol(socket, clientProtocols),
         (socket, reason) => port().detectProtocol(socket, createCertificateRefusalHandlers(reason)),
       ),
-      closeIdle: () => served.some(({ closeIdle }) => closeIdle?.()),
+      closeIdle: () => clientProtocols.some(({ closeIdle }) => closeIdle?.()),
     };
     const isRequired = this.#options.settings.tls?.mode === 'required';
-    return [encrypted, ...peers, ...(isRequired ? tlsRequiredHandlers : served)];
+    return [encrypted, ...peers, ...(isRequired ? tlsRequiredHandlers : clientProtocols)];
   }
 
-  #watchUsers(opened: CloserStack): void {
+  #watchUsers(resources: CloserStack): void {
     const { clock, observer, settings } = this.#options;
     const { nodesFile } = settings;
     if (nodesFile === undefined) return;
-    const watch = new UsersWatch({ nodesFile, access: this.#access, clock, observer });
+    const watch = new UsersWatcher({ nodesFile, access: this.#access, clock, observer });
     this.#usersWatch = watch;
-    opened.add(() => watch.stop());
+    resources.add(() => watch.stop());
   }
 }
 
-async function figuresOf(
+async function readProcessStats(
   { meter, copies }: { readonly meter: ProcessMeter; readonly copies: BackupSnapshots },
   version: string,
   ports: readonly SharedPort[],
@@ -341,11 +352,11 @@ async function figuresOf(
  */
 function sharesPort({ node, listen }: ServeSettings, observer: Observer): boolean {
   if (canReusePort(process.platform, process.versions.node) || node.worker?.number === 1) return true;
-  const only = `clients can reach this worker only at ${formatAddress(listen)}`;
+  const limitation = `clients can reach this worker only at ${formatAddress(listen)}`;
   observer.log(
     'warn',
     'worker.port-not-shared',
-    `workers can't share a port on this system with Node ${process.versions.node}, so ${only}`,
+    `workers can't share a port on this system with Node ${process.versions.node}, so ${limitation}`,
   );
   return false;
 }
@@ -355,12 +366,12 @@ function reusesPorts({ sharedListen }: ServeSettings): boolean {
   return sharedListen !== undefined && canReusePort(process.platform, process.versions.node);
 }
 
-function machineHostOf({ rewritesAddresses }: ServeSettings): string | undefined {
+function containerHostAddress({ rewritesAddresses }: ServeSettings): string | undefined {
   return rewritesAddresses ? containerGateway() : undefined;
 }
 
 /** The settings to send to a new node that joins through this node, and the files that the new node must have. */
-function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinConfig {
+function buildJoinConfig({ shared, peerTls, users, tls }: ServeSettings): JoinConfig {
   return {
     settings: shared,
     needsCertificate: peerTls?.mode === 'required',
@@ -378,9 +389,9 @@ function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['membe
 }
 
 /** Fetches the debug pages of the other members over HTTP, from their client addresses. */
-function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
+function createPeerHttpClient(nodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
   const addressOf = (id: NodeId): Address | undefined => nodes().find((node) => node.id === id)?.address;
-  const pageOf: PeerHttpClient['fetchJson'] = async (id, path, authorization = '') => {
+  const fetchJson: PeerHttpClient['fetchJson'] = async (id, path, authorization = '') => {
     const address = addressOf(id);
     if (address === undefined) return undefined;
     const headers = { accept: 'application/json', authorization };
@@ -393,10 +404,10 @@ function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string
       const address = addressOf(id);
       return address === undefined ? undefined : formatUrl(address);
     },
-    startCommandFor: (id) => startOf(id, { nodes: nodes(), dataDirectory }),
-    fetchJson: pageOf,
+    startCommandFor: (id) => suggestStartCommand(id, { nodes: nodes(), dataDirectory }),
+    fetchJson,
     getStats: async (id, authorization) =>
-      statsSchema.safeParse(await pageOf(id, '/debug/figures', authorization)).data,
+      statsSchema.safeParse(await fetchJson(id, '/debug/figures', authorization)).data,
   };
 }
 
@@ -407,7 +418,7 @@ function loopbackNamesOf({ listen, sharedListen, node }: ServeSettings): readonl
 }
 
 /** The storage paths to show to operators. Hints are stored in the log, so they have the same path. */
-function pathsOf({ dataDirectory }: ServeSettings): {
+function storagePaths({ dataDirectory }: ServeSettings): {
   readonly log: string;
   readonly snapshot: string;
   readonly hints: string;
@@ -420,7 +431,7 @@ function pathsOf({ dataDirectory }: ServeSettings): {
 function openPeerTls(
   { settings, clock, observer }: NodePortsOptions,
   record: () => ClusterRecord | undefined,
-  read: ReadCredentials,
+  read: CredentialsLoader,
 ): PeerTls | undefined {
   const { peerTls, node } = settings;
   if (peerTls === undefined) return undefined;
@@ -432,7 +443,7 @@ function openPeerTls(
 /** Loads the node's certificate for client connections. Returns undefined if client TLS is off. Throws `CONFIG_INVALID`. */
 function openClientTls(
   { settings: { tls, node }, clock, observer }: Pick<NodePortsOptions, 'settings' | 'clock' | 'observer'>,
-  read: ReadCredentials,
+  read: CredentialsLoader,
 ): ClientTls | undefined {
   if (tls === undefined) return undefined;
   const { host: clientHost } = clientAddressOf(node);

@@ -16,10 +16,10 @@ export function peerNames(
   file: FileNodes,
 ): (id: NodeId) => readonly string[] {
   const members = record === undefined ? file.nodes : toClusterNodes(record.members, file);
-  const former = [...toClusterNodes(record?.removed ?? [], file), ...file.nodes];
-  return createNameLookup(members.map(named), former.map(named));
+  const formerMembers = [...toClusterNodes(record?.removed ?? [], file), ...file.nodes];
+  return createNameLookup(members.map(toNamedNode), formerMembers.map(toNamedNode));
 }
 
-function named({ id, address, peerAddress, worker }: ClusterNode): NodeNames {
+function toNamedNode({ id, address, peerAddress, worker }: ClusterNode): NodeNames {
   return { id, host: (peerAddress ?? address).host, machine: worker?.node ?? id };
 }

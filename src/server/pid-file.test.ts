@@ -6,9 +6,9 @@ import { afterEach, beforeEach, test } from 'node:test';
 
 import {
   pidFileName,
-  processBefore,
+  findCrashedProcess,
   removePidFile,
-  runningProcess,
+  findRunningProcess,
   startTimeCommand,
   writePidFile,
 } from './pid-file.ts';
@@ -28,9 +28,9 @@ async function rewrite(changes: Readonly<Record<string, unknown>>): Promise<void
 }
 
 test('the process that wrote the file is found until it removes it', async () => {
-  assert.equal(await runningProcess(folder), undefined);
+  assert.equal(await findRunningProcess(folder), undefined);
   await writePidFile(folder, address);
-  const found = await runningProcess(folder);
+  const found = await findRunningProcess(folder);
   assert.equal(found?.pid, process.pid);
   assert.equal(found?.address, '127.0.0.1:9001');
   await removePidFile(folder);
@@ -38,13 +38,13 @@ test('the process that wrote the file is found until it removes it', async () =>
 });
 
 test('a process that left its file behind has not stopped cleanly', async () => {
-  assert.equal(await processBefore(folder), undefined);
+  assert.equal(await findCrashedProcess(folder), undefined);
   await writePidFile(folder, address);
-  assert.equal((await processBefore(folder))?.pid, process.pid);
+  assert.equal((await findCrashedProcess(folder))?.pid, process.pid);
   await rewrite({ folder: '1:2' });
-  assert.equal(await processBefore(folder), undefined, 'the original of a copy may run on');
+  assert.equal(await findCrashedProcess(folder), undefined, 'the original of a copy may run on');
   await removePidFile(folder);
-  assert.equal(await processBefore(folder), undefined);
+  assert.equal(await findCrashedProcess(folder), undefined);
 });
 
 test('a reused pid does not count as the node', async () => {
@@ -53,24 +53,24 @@ test('a reused pid does not count as the node', async () => {
   for (const change of [{ startTime: '1' }, { startMark: 'yesterday' }, { realm: 'an earlier boot' }]) {
     await writeFile(join(folder, pidFileName), original);
     await rewrite(change);
-    assert.equal(await runningProcess(folder), undefined, JSON.stringify(change));
+    assert.equal(await findRunningProcess(folder), undefined, JSON.stringify(change));
   }
 });
 
 test('a renamed host has the same processes', async () => {
   await writePidFile(folder, address);
-  const { realm = '' } = (await runningProcess(folder)) ?? {};
+  const { realm = '' } = (await findRunningProcess(folder)) ?? {};
   await rewrite({ realm: realm.replace(/[^-]*$/, 'renamed.example.org') });
-  assert.equal((await runningProcess(folder))?.pid, process.pid);
+  assert.equal((await findRunningProcess(folder))?.pid, process.pid);
 });
 
 test('a copy of the folder has no running process, even while the original has one', async () => {
   const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
   await writePidFile(original, address);
   await cp(original, copy, { recursive: true });
-  assert.equal(await runningProcess(copy), undefined);
+  assert.equal(await findRunningProcess(copy), undefined);
   await rename(original, join(folder, 'renamed'));
-  assert.equal((await runningProcess(join(folder, 'renamed')))?.pid, process.pid);
+  assert.equal((await findRunningProcess(join(folder, 'renamed')))?.pid, process.pid);
 });
 
 test('the file of another process is not removed', async () => {
@@ -82,7 +82,7 @@ test('the file of another process is not removed', async () => {
 
 test('a torn file names no process', async () => {
   await writeFile(join(folder, pidFileName), '{"pid":1,"start');
-  assert.equal(await runningProcess(folder), undefined);
+  assert.equal(await findRunningProcess(folder), undefined);
 });
 
 test('every system has a command for the start of a process, and Linux needs none', () => {

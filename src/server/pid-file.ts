@@ -32,18 +32,18 @@ export const pidFileName = 'node.pid';
 /** The pid file of the main process that starts a node's workers. Each worker also has its own `node.pid`. */
 export const workersPidFileName = 'workers.pid';
 
-const run = promisify(execFile);
+const execFileAsync = promisify(execFile);
 const startCommandTimeoutMs = 10_000;
 
 /** Environment variables that make `ps` print times in a fixed format, whatever the user's locale and time zone. */
-const plainWords = { LC_ALL: 'C', TZ: 'UTC' } as const;
+const fixedLocaleEnv = { LC_ALL: 'C', TZ: 'UTC' } as const;
 
 const pidFileSchema = z.object({
   pid: z.int().positive(),
   startTime: z.string(),
   realm: z.string(),
   startMark: z.string(),
-  /** Identifies the folder that the file was written to (see `folderMark`). compat(0.1.0): that release omits this field. */
+  /** Identifies the folder that the file was written to (see `readFolderId`). compat(0.1.0): that release omits this field. */
   folder: z.string().optional(),
   address: z.string(),
   startedAtMs: z.int(),
@@ -60,8 +60,8 @@ export async function writePidFile(
   await mkdir(dataDirectory, { recursive: true });
   const content: RunningProcess & Pick<Address, 'tls'> = {
     ...currentProcessIdentity(),
-    startMark: await startMarkOf(process.pid),
-    folder: await folderMark(dataDirectory),
+    startMark: await readStartMark(process.pid),
+    folder: await readFolderId(dataDirectory),
     address: formatAddress(address),
     ...(address.tls && { tls: address.tls }),
     startedAtMs: Date.now(),
@@ -83,46 +83,47 @@ export async function writePidFile(
  * Returns the previous process that used the data directory, if it did not shut down cleanly. The caller must hold the directory lock,
  * which proves that the previous process has exited.
  */
-export async function processBefore(dataDirectory: string): Promise<RunningProcess | undefined> {
-  const written = await readPidFile(dataDirectory, pidFileName);
-  if (written === undefined) return undefined;
-  return (await isOfCopy(written, dataDirectory)) ? undefined : written;
+export async function findCrashedProcess(dataDirectory: string): Promise<RunningProcess | undefined> {
+  const pidFile = await readPidFile(dataDirectory, pidFileName);
+  if (pidFile === undefined) return undefined;
+  return (await isFromCopiedFolder(pidFile, dataDirectory)) ? undefined : pidFile;
 }
 
 /** Removes the pid file, unless it belongs to another process. */
 export async function removePidFile(dataDirectory: string, name = pidFileName): Promise<void> {
-  const written = await readPidFile(dataDirectory, name);
-  if (written?.pid === process.pid) await rm(join(dataDirectory, name), { force: true });
+  const pidFile = await readPidFile(dataDirectory, name);
+  if (pidFile?.pid === process.pid) await rm(join(dataDirectory, name), { force: true });
 }
 
 /** Returns the running process that is using the data directory, or undefined if there is none. */
-export async function runningProcess(
+export async function findRunningProcess(
   dataDirectory: string,
   name = pidFileName,
 ): Promise<RunningProcess | undefined> {
-  const written = await readPidFile(dataDirectory, name);
-  if (written === undefined || !(await stillRuns(written))) return undefined;
-  return (await isOfCopy(written, dataDirectory)) ? undefined : written;
+  const pidFile = await readPidFile(dataDirectory, name);
+  if (pidFile === undefined || !(await isStillRunning(pidFile))) return undefined;
+  return (await isFromCopiedFolder(pidFile, dataDirectory)) ? undefined : pidFile;
 }
 
 /** Whether the pid file was written in another folder, of which `dataDirectory` is a copy. */
-async function isOfCopy({ folder }: RunningProcess, dataDirectory: string): Promise<boolean> {
-  return folder !== undefined && folder !== (await folderMark(dataDirectory));
+async function isFromCopiedFolder({ folder }: RunningProcess, dataDirectory: string): Promise<boolean> {
+  return folder !== undefined && folder !== (await readFolderId(dataDirectory));
 }
 
 /** Returns the device and inode numbers of a folder, which distinguish it from its copies. */
-async function folderMark(path: string): Promise<string> {
+async function readFolderId(path: string): Promise<string> {
   const { dev, ino } = await stat(path, { bigint: true });
   return `${dev}:${ino}`;
 }
 
 /** Whether the process is still running, even if it has removed its pid file. Another process that reuses the pid does not match. */
-export async function stillRuns(found: RunningProcess): Promise<boolean> {
-  if (!sharesPidNamespace(found.realm, currentProcessIdentity().realm) || !isRunning(found)) return false;
+export async function isStillRunning(candidate: RunningProcess): Promise<boolean> {
+  if (!sharesPidNamespace(candidate.realm, currentProcessIdentity().realm) || !isRunning(candidate))
+    return false;
   // The mark is empty on Linux, and wherever the system command failed when the file was written.
-  return found.startMark === ''
-    ? !(await isPidReused(found))
-    : await hasStartMark(found.pid, found.startMark);
+  return candidate.startMark === ''
+    ? !(await isPidReused(candidate))
+    : await hasStartMark(candidate.pid, candidate.startMark);
 }
 
 /** Reads the pid file, which may be stale. Returns undefined if the file is missing or corrupt. */
@@ -148,21 +149,21 @@ async function readPidFile(dataDirectory: string, name: string): Promise<Running
  * user's locale, so that format is accepted too.
  */
 async function hasStartMark(pid: number, mark: string): Promise<boolean> {
-  return (await startMarkOf(pid)) === mark || (await startMarkOf(pid, {})) === mark;
+  return (await readStartMark(pid)) === mark || (await readStartMark(pid, {})) === mark;
 }
 
 /**
  * Gets the start time of a process from a system command, on systems without `/proc`. Comparing start times keeps `down` from killing an
  * unrelated process that reuses the pid after a reboot. Returns an empty string on Linux, or if there is no such process.
  */
-async function startMarkOf(pid: number, words: NodeJS.ProcessEnv = plainWords): Promise<string> {
+async function readStartMark(pid: number, localeEnv: NodeJS.ProcessEnv = fixedLocaleEnv): Promise<string> {
   const command = startTimeCommand(process.platform, pid);
   if (command === undefined) return '';
   try {
-    const { stdout } = await run(command.program, command.arguments, {
+    const { stdout } = await execFileAsync(command.program, command.arguments, {
       timeout: startCommandTimeoutMs,
       windowsHide: true,
-      env: { ...process.env, ...words },
+      env: { ...process.env, ...localeEnv },
     });
     return stdout.trim();
   } catch {

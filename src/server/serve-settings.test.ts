@@ -9,10 +9,10 @@ import { after, before, test } from 'node:test';
 
 import type { NodeId } from '../core/config.ts';
 import { createInitialRecord } from '../core/ring/cluster-record.ts';
-import { keepJoined } from './joined-node.ts';
+import { writeJoinFile } from './joined-node.ts';
 import { toClusterMember } from '../config/record-nodes.ts';
 import { expandWorkers } from '../config/worker-members.ts';
-import { serveSettings, type ServeOptions } from './serve-settings.ts';
+import { resolveServeSettings, type ServeOptions } from './serve-settings.ts';
 
 const logging = { logFormat: 'text', logLevel: 'info' } as const;
 const three = {
@@ -35,8 +35,8 @@ after(() => rm(folder, { recursive: true }));
 
 function settingsFor(
   options: Omit<ServeOptions, 'logFormat' | 'logLevel'>,
-): ReturnType<typeof serveSettings> {
-  return serveSettings(
+): ReturnType<typeof resolveServeSettings> {
+  return resolveServeSettings(
     { ...options, ...logging },
     {
       listen: () => Promise.resolve({ host: '127.0.0.1', port: 9007 }),
@@ -104,7 +104,7 @@ test('a joined node contacts a member again only if its address has changed', as
   const nodes = expandWorkers([{ id: 'n3' as NodeId, addr: here(9003), peerAddr: here(9103) }]);
   const record = createInitialRecord(nodes.map(toClusterMember), { partitions: 4, replicas: 1 });
   const dataDir = join(folder, 'joined');
-  await keepJoined(dataDir, { settings: { n: 1, r: 1, w: 1 }, record, needsNodesFile: false });
+  await writeJoinFile(dataDir, { settings: { n: 1, r: 1, w: 1 }, record, needsNodesFile: false });
   const { port } = member.address() as AddressInfo;
   const given = { id: 'n3', dataDir, join: here(port), listen: here(9003) };
   const { peerListen } = await settingsFor({ ...given, peerListen: here(9103) });

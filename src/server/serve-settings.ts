@@ -33,7 +33,7 @@ import type { LogLevel } from '../ports/observer.ts';
 import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../config/default-nodes-file.ts';
 import { parseSharedSettings, readNodesFile, singleNodeSettings } from '../config/nodes-file.ts';
 import { toClusterNodes, emptyFileNodes } from '../config/record-nodes.ts';
-import { hasData, joinCluster, joinedOnDisk, readJoined, type JoinedNode } from './joined-node.ts';
+import { hasData, joinCluster, readJoinStateFromDisk, readJoinFile, type JoinedNode } from './joined-node.ts';
 import { workerDirectory } from './worker-folders.ts';
 import { expandWorkers, workerProblems } from '../config/worker-members.ts';
 
@@ -75,7 +75,7 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   readonly config: NodeConfig;
   readonly node: ClusterNode;
   /** The nodes listed in the nodes file; undefined if this node has no nodes file. */
-  readonly listed: readonly ClusterNode[] | undefined;
+  readonly listedNodes: readonly ClusterNode[] | undefined;
   /** The cluster record (membership and settings) that this node received when it joined; undefined for founding members. */
   readonly joined: ClusterRecord | undefined;
   readonly listen: Address;
@@ -106,7 +106,7 @@ export interface SentinelSettings {
 export type WorkerCount = number | 'auto';
 
 /** Finds free addresses for a standalone node when the command line specifies none. */
-export interface FreeAddresses {
+export interface AddressFinder {
   /** The address for clients. */
   listen(): Promise<Address>;
   /** Finds `workers` consecutive free ports, and returns the address with the first port. */
@@ -125,41 +125,46 @@ const standaloneDataRoot = join(defaultDataRoot, 'standalone');
  * Returns the settings of this process. In the main process of a node with workers, returns the settings of the first worker. Throws
  * `CONFIG_INVALID` or `UsageFailure`.
  */
-export async function serveSettings(options: ServeOptions, free: FreeAddresses): Promise<ServeSettings> {
-  const asked = options.workers === 'auto' ? Math.min(free.cores, programLimits.workersMax) : options.workers;
+export async function resolveServeSettings(
+  options: ServeOptions,
+  finder: AddressFinder,
+): Promise<ServeSettings> {
+  const requestedWorkers =
+    options.workers === 'auto' ? Math.min(finder.cores, programLimits.workersMax) : options.workers;
   if (options.id === undefined && options.config === undefined && options.join === undefined) {
-    return standalone(options, asked ?? 1, free);
+    return standalone(options, requestedWorkers ?? 1, finder);
   }
   const file =
     options.config === undefined ? undefined : await readNodesFile(nodesFilePath(options.config), options.id);
-  const joined = await joinedNode(options, asked ?? 1, file);
+  const joined = await joinIfNeeded(options, requestedWorkers ?? 1, file);
   const settings =
     joined === undefined
       ? (file ?? (await readNodesFile(nodesFilePath(defaultConfigPath), options.id)))
-      : await settingsOfJoined(joined, checkedId(options.id ?? ''), file);
-  const id = options.id ?? onlyId(settings);
+      : await resolveJoinedSettings(joined, parseNodeId(options.id ?? ''), file);
+  const id = options.id ?? requireSingleNodeId(settings);
   const node = findNode(settings, id);
-  refuseWorkerAlone(node, options);
+  rejectLoneWorker(node, options);
   const workers = listWorkers(settings, node).length;
-  if (asked !== undefined && asked !== workers) {
-    const given = options.workers === 'auto' ? `auto (${asked} on this machine)` : asked;
+  if (requestedWorkers !== undefined && requestedWorkers !== workers) {
+    const workersText =
+      options.workers === 'auto' ? `auto (${requestedWorkers} on this machine)` : requestedWorkers;
     if (joined !== undefined)
       throw new UsageFailure(
-        `--workers ${given} does not match the worker count with which ${id} joined the cluster (${workers}).`,
+        `--workers ${workersText} does not match the worker count with which ${id} joined the cluster (${workers}).`,
       );
     throw new UsageFailure(
-      `--workers ${given} does not match the worker count of ${id} in ${settings.path ?? defaultConfigPath} (${workers}). ` +
-        `All nodes must agree on it, so set "workers": ${asked} for ${id} in the nodes file of every node.`,
+      `--workers ${workersText} does not match the worker count of ${id} in ${settings.path ?? defaultConfigPath} (${workers}). ` +
+        `All nodes must agree on it, so set "workers": ${requestedWorkers} for ${id} in the nodes file of every node.`,
     );
   }
-  const own = merged(settings, options, workerOf(settings, node, options.worker));
+  const resolved = mergeSettings(settings, options, findWorker(settings, node, options.worker));
   const members =
     joined === undefined ? settings.nodes : toClusterNodes(joined.record.members, file ?? emptyFileNodes);
   return {
-    ...own,
-    warnings: [...own.warnings, ...loopbackRemarks(own.node, members)],
+    ...resolved,
+    warnings: [...resolved.warnings, ...loopbackWarnings(resolved.node, members)],
     joined: joined?.record,
-    listed: (joined === undefined ? settings : file)?.nodes,
+    listedNodes: (joined === undefined ? settings : file)?.nodes,
     nodesFile: (joined === undefined ? settings : file)?.path,
   };
 }
@@ -168,37 +173,43 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
  * Joins the cluster if necessary, and returns the settings that the node received when it joined. Returns undefined for a founding member,
  * which is configured by the nodes file.
  */
-async function joinedNode(
+async function joinIfNeeded(
   options: ServeOptions,
   workers: number,
   file: ClusterSettings | undefined,
 ): Promise<JoinedNode | undefined> {
-  const { id, join: through, dataDir } = options;
+  const { id, join: seed, dataDir } = options;
   if (id === undefined) {
-    if (through === undefined) return undefined;
+    if (seed === undefined) return undefined;
     throw new UsageFailure('--join needs --id, the name of the new node.');
   }
   const dataDirectory = dataDir ?? join(defaultDataRoot, id);
-  const listed = file?.nodes.find((node) => node.id === id);
+  const listedNode = file?.nodes.find((node) => node.id === id);
   // `--join` often stays on the command line after the node has joined. A node restored from a backup must start without contacting the
   // `--join` address, since no member may be up yet.
-  const isRestored = through !== undefined && !(await hasData(dataDirectory));
-  const isElsewhere = file !== undefined && (listed === undefined || isRestored);
-  const known =
-    (await readJoined(dataDirectory)) ?? (isElsewhere ? await joinedOnDisk(dataDirectory, id) : undefined);
+  const isRestored = seed !== undefined && !(await hasData(dataDirectory));
+  const isUnlisted = file !== undefined && (listedNode === undefined || isRestored);
+  const saved =
+    (await readJoinFile(dataDirectory)) ??
+    (isUnlisted ? await readJoinStateFromDisk(dataDirectory, id) : undefined);
   const hasMoved =
-    known !== undefined && hasOtherAddress(known, id, listed ? placeOf(listed) : placeIn(options));
-  if (through === undefined || (!hasMoved && (known !== undefined || (await hasData(dataDirectory))))) {
-    return known;
+    saved !== undefined &&
+    hasOtherAddress(
+      saved,
+      id,
+      listedNode ? advertisedAddressesOf(listedNode) : advertisedAddressesFromOptions(options),
+    );
+  if (seed === undefined || (!hasMoved && (saved !== undefined || (await hasData(dataDirectory))))) {
+    return saved;
   }
   const joining =
-    listed === undefined
-      ? joiningNodes(options, checkedId(id), workers)
-      : listWorkers(file ?? { nodes: [] }, listed);
-  const zone = options.zone ?? (listed?.zone === '' ? undefined : listed?.zone);
-  const certificate = resolvePeerTls({ id: checkedId(id), worker: undefined }, file?.peerTls, options);
+    listedNode === undefined
+      ? buildJoiningNodes(options, parseNodeId(id), workers)
+      : listWorkers(file ?? { nodes: [] }, listedNode);
+  const zone = options.zone ?? (listedNode?.zone === '' ? undefined : listedNode?.zone);
+  const certificate = resolvePeerTls({ id: parseNodeId(id), worker: undefined }, file?.peerTls, options);
   return await joinCluster(joining, {
-    through: await memberToAsk(through, id, file),
+    seed: await chooseJoinSeed(seed, id, file),
     zone,
     dataDirectory,
     certificate,
@@ -210,27 +221,31 @@ async function joinedNode(
  * Chooses the member to send the join request to. Tries the `--join` address first, with the TLS settings of the nodes file. If that
  * address does not respond, tries the other nodes in the file.
  */
-async function memberToAsk(given: Address, id: string, file: ClusterSettings | undefined): Promise<Address> {
-  if (file === undefined) return given;
+async function chooseJoinSeed(
+  joinAddress: Address,
+  id: string,
+  file: ClusterSettings | undefined,
+): Promise<Address> {
+  if (file === undefined) return joinAddress;
   const { tls } = file;
-  const isEncrypted = tls !== undefined && (tls.mode === 'required' || given.tls !== undefined);
-  const through = isEncrypted
-    ? { ...given, tls: resolveClientTls(tls, { id: checkedId(id), worker: undefined }) }
-    : given;
-  if ((await chooseNode([through])).kind === 'found') return through;
+  const isEncrypted = tls !== undefined && (tls.mode === 'required' || joinAddress.tls !== undefined);
+  const seed = isEncrypted
+    ? { ...joinAddress, tls: resolveClientTls(tls, { id: parseNodeId(id), worker: undefined }) }
+    : joinAddress;
+  if ((await chooseNode([seed])).kind === 'found') return seed;
   const others = listMainNodes(file).filter((node) => node.id !== id);
   const probed = await chooseNode(others.map(clientAddressOf));
-  return probed.kind === 'found' ? probed.address : through;
+  return probed.kind === 'found' ? probed.address : seed;
 }
 
 /** The addresses that a node advertises. A field is undefined if neither an option nor the nodes file specifies it. */
-interface Place {
+interface AdvertisedAddresses {
   readonly address: Address | undefined;
   /** The address for peer connections; undefined if peers connect to `address`. */
   readonly peerAddr: Address | undefined;
 }
 
-function placeOf(node: ClusterNode): Place {
+function advertisedAddressesOf(node: ClusterNode): AdvertisedAddresses {
   const { address, peerAddress, worker } = node;
   return { address: clientAddressOf(node), peerAddr: worker === undefined ? peerAddress : address };
 }
@@ -239,27 +254,34 @@ function placeOf(node: ClusterNode): Place {
  * The advertised addresses according to the command line. A wildcard address such as `0.0.0.0` is omitted, since other nodes cannot connect
  * to it.
  */
-function placeIn({ addr, listen, peerListen }: ServeOptions): Place {
-  const isReachable = (given: Address): boolean => parseAddress(formatAddress(given)).ok;
-  const given = addr ?? listen;
-  const address = given && isReachable(given) ? given : undefined;
-  const isTold = peerListen === undefined || isReachable(peerListen);
-  return { address, peerAddr: isTold ? peerListen : address && { ...address, port: peerListen.port } };
+function advertisedAddressesFromOptions({ addr, listen, peerListen }: ServeOptions): AdvertisedAddresses {
+  const isReachable = (candidate: Address): boolean => parseAddress(formatAddress(candidate)).ok;
+  const candidate = addr ?? listen;
+  const address = candidate && isReachable(candidate) ? candidate : undefined;
+  const isPeerListenUsable = peerListen === undefined || isReachable(peerListen);
+  return {
+    address,
+    peerAddr: isPeerListenUsable ? peerListen : address && { ...address, port: peerListen.port },
+  };
 }
 
 /** Whether the node's address differs from its address in the cluster record, which the other members use. */
-function hasOtherAddress({ record }: JoinedNode, id: string, { address, peerAddr }: Place): boolean {
-  const isOther = (now: Address | undefined, before: string): boolean =>
-    now !== undefined && formatAddress(now) !== before;
+function hasOtherAddress(
+  { record }: JoinedNode,
+  id: string,
+  { address, peerAddr }: AdvertisedAddresses,
+): boolean {
+  const differs = (current: Address | undefined, recorded: string): boolean =>
+    current !== undefined && formatAddress(current) !== recorded;
   return record.members.some(
-    (member) => member.id === id && (isOther(address, member.clients) || isOther(peerAddr, member.address)),
+    (member) => member.id === id && (differs(address, member.clients) || differs(peerAddr, member.address)),
   );
 }
 
 /** Builds the members for a new node that is not listed in a nodes file. Each worker is a separate member. */
-function joiningNodes(options: ServeOptions, id: NodeId, workers: number): readonly ClusterNode[] {
+function buildJoiningNodes(options: ServeOptions, id: NodeId, workers: number): readonly ClusterNode[] {
   const { listen, zone, weight } = options;
-  const { address, peerAddr } = placeIn(options);
+  const { address, peerAddr } = advertisedAddressesFromOptions(options);
   if (address === undefined) {
     throw new UsageFailure(
       listen === undefined
@@ -274,12 +296,12 @@ function joiningNodes(options: ServeOptions, id: NodeId, workers: number): reado
 }
 
 /** The settings of a node that has joined. Shared settings come from its nodes file, if it has one. */
-async function settingsOfJoined(
+async function resolveJoinedSettings(
   { settings, record, path, needsNodesFile }: JoinedNode,
   id: NodeId,
   file: ClusterSettings | undefined,
 ): Promise<ClusterSettings> {
-  const own = toClusterNodes(
+  const localNodes = toClusterNodes(
     record.members.filter((member) => (member.node ?? member.id) === id),
     file ?? emptyFileNodes,
   );
@@ -288,22 +310,22 @@ async function settingsOfJoined(
       `${id} needs the nodes file of the cluster, because that file has the users or the client TLS settings. Pass it with --config.`,
     );
   }
-  if (file === undefined) return await parseSharedSettings(settings, { nodes: own, path });
-  return { ...file, nodes: [...file.nodes.filter((node) => !own.includes(node)), ...own] };
+  if (file === undefined) return await parseSharedSettings(settings, { nodes: localNodes, path });
+  return { ...file, nodes: [...file.nodes.filter((node) => !localNodes.includes(node)), ...localNodes] };
 }
 
 async function standalone(
   options: ServeOptions,
   workers: number,
-  free: FreeAddresses,
+  finder: AddressFinder,
 ): Promise<ServeSettings> {
   if (options.peerListen !== undefined && workers === 1) {
     throw new UsageFailure('--peer-listen needs --workers or a nodes file: a single node has no peers.');
   }
-  const listen = options.listen ?? (await free.listen());
-  const peerListen = options.peerListen ?? (workers > 1 ? await free.peerListen(workers) : undefined);
+  const listen = options.listen ?? (await finder.listen());
+  const peerListen = options.peerListen ?? (workers > 1 ? await finder.peerListen(workers) : undefined);
   const entry = {
-    id: checkedId(standaloneId),
+    id: parseNodeId(standaloneId),
     addr: listen,
     workers,
     ...(workers > 1 && { peerAddr: peerListen && toLocalAddress(peerListen) }),
@@ -312,12 +334,16 @@ async function standalone(
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
   const settings = singleNodeSettings(entry);
   const dataDir = options.dataDir ?? join(standaloneDataRoot, standaloneId);
-  const given = { ...options, listen, dataDir, ...(peerListen && { peerListen }) };
-  return merged(settings, given, workerOf(settings, findNode(settings, standaloneId), options.worker));
+  const resolvedOptions = { ...options, listen, dataDir, ...(peerListen && { peerListen }) };
+  return mergeSettings(
+    settings,
+    resolvedOptions,
+    findWorker(settings, findNode(settings, standaloneId), options.worker),
+  );
 }
 
 /** Finds a worker of the node by its number. For a single-process node, worker 1 is the node itself. */
-function workerOf(settings: ClusterSettings, node: ClusterNode, number = 1): ClusterNode {
+function findWorker(settings: ClusterSettings, node: ClusterNode, number = 1): ClusterNode {
   const workers = listWorkers(settings, node);
   const worker = workers[number - 1];
   if (worker !== undefined) return worker;
@@ -326,7 +352,7 @@ function workerOf(settings: ClusterSettings, node: ClusterNode, number = 1): Clu
   );
 }
 
-function refuseWorkerAlone(node: ClusterNode, options: ServeOptions): void {
+function rejectLoneWorker(node: ClusterNode, options: ServeOptions): void {
   const { worker } = node;
   if (worker === undefined || worker.number === 1) return;
   throw new UsageFailure(
@@ -335,14 +361,15 @@ function refuseWorkerAlone(node: ClusterNode, options: ServeOptions): void {
   );
 }
 
-function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterNode): ServeSettings {
+function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: ClusterNode): ServeSettings {
   const { worker } = node;
   if (options.peerListen !== undefined && node.peerAddress === undefined && worker === undefined) {
     throw new UsageFailure(
       `--peer-listen needs a "peerAddr" for ${node.id} in the nodes file, so that its peers know where to connect.`,
     );
   }
-  const listening = worker === undefined ? listenAlone(options, node) : listenAsWorker(options, node, worker);
+  const listenAddresses =
+    worker === undefined ? singleProcessAddresses(options, node) : workerAddresses(options, node, worker);
   const root = options.dataDir ?? join(defaultDataRoot, worker?.node ?? node.id);
   const { path, ...common } = settings;
   return {
@@ -352,10 +379,10 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
       ...(options.antiEntropy === false && { antiEntropy: false }),
     },
     node,
-    listed: undefined,
+    listedNodes: undefined,
     joined: undefined,
-    ...listening,
-    sentinel: sentinelSettings(options, settings, listening),
+    ...listenAddresses,
+    sentinel: sentinelSettings(options, settings, listenAddresses),
     rewritesAddresses: options.addressRewrite ?? true,
     workers: listWorkers(settings, node).length,
     dataDirectory: workerDirectory(root, worker?.number ?? 1),
@@ -365,8 +392,8 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
     nodesFile: path,
     warnings: [
       ...settings.warnings,
-      ...engineWarnings(options.engine).map((remark) => `--engine: ${remark}`),
-      ...openDoorRemarks(listening, settings),
+      ...engineWarnings(options.engine).map((warning) => `--engine: ${warning}`),
+      ...securityWarnings(listenAddresses, settings),
     ],
     standalone: path === undefined,
   };
@@ -376,13 +403,14 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
 function sentinelSettings(
   { sentinelListen: listen = false, sentinelAuth, sentinelMasters = [] }: ServeOptions,
   { users }: ClusterSettings,
-  listening: Listening,
+  listenAddresses: ListenAddresses,
 ): SentinelSettings | undefined {
   if (listen === false) return undefined;
   const overlaps = (other: Address | undefined): boolean =>
     other?.port === listen.port &&
-    (other.host === listen.host || [other, listen].some((each) => toLocalAddress(each).host !== each.host));
-  if (listen.port === 0 || Object.values(listening).some(overlaps)) {
+    (other.host === listen.host ||
+      [other, listen].some((candidate) => toLocalAddress(candidate).host !== candidate.host));
+  if (listen.port === 0 || Object.values(listenAddresses).some(overlaps)) {
     throw new UsageFailure(
       `--sentinel-listen needs a fixed port of its own, such as 26379, not ${listen.port}.`,
     );
@@ -395,43 +423,43 @@ function sentinelSettings(
 }
 
 /** Warns if other machines can reach the node without authentication, or impersonate a peer. */
-function openDoorRemarks(
-  { listen, peerListen, sharedListen }: Listening,
+function securityWarnings(
+  { listen, peerListen, sharedListen }: ListenAddresses,
   { users, peerTls, nodes }: ClusterSettings,
 ): string[] {
-  const outside = (addresses: readonly (Address | undefined)[]): string | undefined => {
-    const open = addresses.find((address) => address !== undefined && !isLoopbackName(address.host));
-    return open && formatAddress(open);
+  const firstExposed = (addresses: readonly (Address | undefined)[]): string | undefined => {
+    const exposed = addresses.find((address) => address !== undefined && !isLoopbackName(address.host));
+    return exposed && formatAddress(exposed);
   };
-  const forClients = outside([sharedListen ?? listen, listen]);
+  const exposedToClients = firstExposed([sharedListen ?? listen, listen]);
   if (users === undefined) {
-    if (forClients === undefined) return [];
+    if (exposedToClients === undefined) return [];
     return [
-      `no users are configured, so anyone who can reach ${forClients} can read, change and delete all data: ` +
+      `no users are configured, so anyone who can reach ${exposedToClients} can read, change and delete all data: ` +
         'create a user with mini-dynamo user add',
     ];
   }
-  const forPeers = outside([peerListen ?? listen]);
-  if (forPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
+  const exposedToPeers = firstExposed([peerListen ?? listen]);
+  if (exposedToPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
   return [
-    `users are configured but peerTls is not, so anyone who can reach ${forPeers} can still impersonate a node: see docs/operations/security.md#tls`,
+    `users are configured but peerTls is not, so anyone who can reach ${exposedToPeers} can still impersonate a node: see docs/operations/security.md#tls`,
   ];
 }
 
 /** Warns if this node advertises a loopback address although other members are on other machines. */
-function loopbackRemarks(node: ClusterNode, members: readonly ClusterNode[]): string[] {
-  const placeOf = ({ peerAddress, address }: ClusterNode): Address => peerAddress ?? address;
-  const elsewhere = members.find((member) => !isLoopbackName(placeOf(member).host));
-  if (elsewhere === undefined || !isLoopbackName(placeOf(node).host)) return [];
+function loopbackWarnings(node: ClusterNode, members: readonly ClusterNode[]): string[] {
+  const peerAddressOf = ({ peerAddress, address }: ClusterNode): Address => peerAddress ?? address;
+  const remoteMember = members.find((member) => !isLoopbackName(peerAddressOf(member).host));
+  if (remoteMember === undefined || !isLoopbackName(peerAddressOf(node).host)) return [];
   return [
-    `${node.id} advertises the loopback address ${formatAddress(placeOf(node))}, but ` +
-      `${elsewhere.id} is at ${formatAddress(placeOf(elsewhere))}: give ${node.id} an address that all nodes can reach`,
+    `${node.id} advertises the loopback address ${formatAddress(peerAddressOf(node))}, but ` +
+      `${remoteMember.id} is at ${formatAddress(peerAddressOf(remoteMember))}: give ${node.id} an address that all nodes can reach`,
   ];
 }
 
-type Listening = Pick<ServeSettings, 'listen' | 'peerListen' | 'sharedListen'>;
+type ListenAddresses = Pick<ServeSettings, 'listen' | 'peerListen' | 'sharedListen'>;
 
-function listenAlone(options: ServeOptions, node: ClusterNode): Listening {
+function singleProcessAddresses(options: ServeOptions, node: ClusterNode): ListenAddresses {
   return {
     listen: options.listen ?? node.address,
     peerListen: options.peerListen ?? node.peerAddress,
@@ -439,11 +467,11 @@ function listenAlone(options: ServeOptions, node: ClusterNode): Listening {
   };
 }
 
-function listenAsWorker(
+function workerAddresses(
   { listen, peerListen }: ServeOptions,
   node: ClusterNode,
   worker: WorkerIdentity,
-): Listening {
+): ListenAddresses {
   if (listen?.port === 0) {
     throw new UsageFailure(
       '--listen needs a fixed port if there are several workers: with port 0, each worker would choose a different port.',
@@ -464,7 +492,7 @@ function listenAsWorker(
   };
 }
 
-function onlyId(settings: ClusterSettings): string {
+function requireSingleNodeId(settings: ClusterSettings): string {
   const nodes = listMainNodes(settings);
   const [only, ...others] = nodes;
   if (only !== undefined && others.length === 0) return only.id;
@@ -474,7 +502,7 @@ function onlyId(settings: ClusterSettings): string {
   );
 }
 
-function checkedId(id: string): ClusterNode['id'] {
+function parseNodeId(id: string): ClusterNode['id'] {
   if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
   return id;
 }

@@ -12,11 +12,11 @@ import type { Observer } from '../ports/observer.ts';
 import { toBoundAddress, formatAddress, toLocalAddress, type Address } from '../program/address.ts';
 import { clientAddressOf } from '../config/cluster-settings.ts';
 import { workerCountVariable } from '../frontends/memory/process-memory.ts';
-import { refuseTaken } from './bind-error.ts';
+import { checkBindable } from './bind-check.ts';
 import { CommandFailure, exitCodes, UsageFailure } from '../program/command-failure.ts';
-import { foreignDataProblem } from './foreign-data.ts';
-import { removePidFile, runningProcess, workersPidFileName, writePidFile } from './pid-file.ts';
-import type { Hangup } from './hangup.ts';
+import { checkDataOwner } from './foreign-data.ts';
+import { removePidFile, findRunningProcess, workersPidFileName, writePidFile } from './pid-file.ts';
+import type { SighupHandler } from './sighup-handler.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import {
   checkWorkerFolders,
@@ -25,10 +25,10 @@ import {
   type WorkerFolders,
 } from './worker-folders.ts';
 import { launchWorker } from './worker-channel.ts';
-import { describeEnd, WorkerSupervisor, type WorkerEnd } from './worker-supervisor.ts';
+import { describeExit, WorkerSupervisor, type WorkerExit } from './worker-supervisor.ts';
 
 /** Time limit for a clean stop. It is longer than a worker's own limit of 15 s, and shorter than the 20 s that `mini-dynamo down` waits. */
-const stopBoundMs = 17_000;
+const stopTimeoutMs = 17_000;
 
 /**
  * Runs the workers of a node and resolves to the exit code once all have stopped. `settings` are the first worker's settings. If the
@@ -36,19 +36,19 @@ const stopBoundMs = 17_000;
  */
 export async function serveWorkers(
   settings: ServeSettings,
-  { observer, hangup }: { readonly observer: Observer; readonly hangup: Hangup },
+  { observer, sighup }: { readonly observer: Observer; readonly sighup: SighupHandler },
   announce: (sharedAddress: Address) => void,
 ): Promise<number> {
   const { dataDirectory, workers, sharedListen } = settings;
   if (sharedListen === undefined)
     throw new StoreError('INTERNAL', 'a node with workers must have a shared address');
-  const folders: WorkerFolders = { dataDirectory, workers, hasCopies: settings.config.quorum.n > 1 };
+  const folders: WorkerFolders = { dataDirectory, workers, isReplicated: settings.config.quorum.n > 1 };
   await checkWorkerFolders(folders);
-  await refuseSecond(dataDirectory);
+  await checkNotRunning(dataDirectory);
   // Check that the port is free. With `SO_REUSEPORT`, the workers could bind a port that another node uses, and clients would reach either
   // node at random.
-  await refuseTaken(sharedListen);
-  await refuseWorkers(settings);
+  await checkBindable(sharedListen);
+  await checkWorkers(settings);
   await makeWorkerFolders(folders);
   const address = toBoundAddress(sharedListen, clientAddressOf(settings.node));
   await writePidFile(dataDirectory, address, workersPidFileName);
@@ -56,15 +56,15 @@ export async function serveWorkers(
   const supervisor = new WorkerSupervisor({
     workers,
     launch: (worker, events) =>
-      launchWorker([...commandLineOf(settings), '--worker', String(worker)], events, {
+      launchWorker([...buildWorkerArgs(settings), '--worker', String(worker)], events, {
         env: { [workerCountVariable]: String(workers) },
-        log: hangup.logDescriptor,
+        log: sighup.logDescriptor,
       }),
     clock: new SystemClock(),
     observer,
   });
-  hangup.onReload(() => supervisor.reload());
-  const asked = stopWhenAsked(supervisor, observer);
+  sighup.onReload(() => supervisor.reload());
+  const stopRequested = stopOnSignal(supervisor, observer);
   const started = await supervisor.start();
   if (started.kind === 'serving') {
     observer.log(
@@ -76,46 +76,47 @@ export async function serveWorkers(
       },
     );
     announce(toLocalAddress(sharedListen));
-    await Promise.race([asked, supervisor.ended]);
+    await Promise.race([stopRequested, supervisor.exited]);
   }
-  const ends = await supervisor.stop();
+  const exits = await supervisor.stop();
   await removePidFile(dataDirectory, workersPidFileName);
   if (started.kind === 'failed') {
-    const end = describeEnd(started.end);
-    const message = `Worker ${started.worker} ${end} during startup, so all workers were stopped.`;
-    throw started.end.code === exitCodes.usage ? new UsageFailure(message) : new CommandFailure(message);
+    const exitText = describeExit(started.exit);
+    const message = `Worker ${started.worker} ${exitText} during startup, so all workers were stopped.`;
+    throw started.exit.code === exitCodes.usage ? new UsageFailure(message) : new CommandFailure(message);
   }
-  if (started.kind === 'stopped' && ends.some(({ code }) => code === exitCodes.workerRemoved)) {
+  if (started.kind === 'stopped' && exits.some(({ code }) => code === exitCodes.workerRemoved)) {
     throw new UsageFailure(`${settings.config.id} is no longer a member of the cluster, so it cannot start.`);
   }
-  return exitCodeOfEnds(ends, observer);
+  return combineExitCodes(exits, observer);
 }
 
 /** Resolves at the first signal, which starts a clean stop with a timeout. A second signal kills the workers. */
-function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promise<void> {
-  const asked = createDeferred<void>();
+function stopOnSignal(supervisor: WorkerSupervisor, observer: Observer): Promise<void> {
+  const stopRequested = createDeferred<void>();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
       observer.log('info', 'workers.stopping', `${signal}: stopping all workers`);
-      for (const again of ['SIGINT', 'SIGTERM'] as const) process.on(again, () => supervisor.kill());
-      const bound = setTimeout(() => {
+      for (const secondSignal of ['SIGINT', 'SIGTERM'] as const)
+        process.on(secondSignal, () => supervisor.kill());
+      const killTimer = setTimeout(() => {
         observer.log(
           'error',
           'workers.stop_too_slow',
-          `the workers did not stop within ${stopBoundMs} ms; killing them`,
+          `the workers did not stop within ${stopTimeoutMs} ms; killing them`,
         );
         supervisor.kill();
-      }, stopBoundMs);
-      bound.unref();
+      }, stopTimeoutMs);
+      killTimer.unref();
       void supervisor.stop();
-      asked.resolve();
+      stopRequested.resolve();
     });
   }
-  return asked.promise;
+  return stopRequested.promise;
 }
 
-function exitCodeOfEnds(ends: readonly WorkerEnd[], observer: Observer): number {
-  const isClean = ends.every(({ code }) => code === exitCodes.ok || code === exitCodes.workerRemoved);
+function combineExitCodes(exits: readonly WorkerExit[], observer: Observer): number {
+  const isClean = exits.every(({ code }) => code === exitCodes.ok || code === exitCodes.workerRemoved);
   if (isClean) observer.log('info', 'workers.stopped', 'all workers stopped cleanly');
   return isClean ? exitCodes.ok : exitCodes.failed;
 }
@@ -124,15 +125,15 @@ function exitCodeOfEnds(ends: readonly WorkerEnd[], observer: Observer): number 
  * The command line for the workers: the arguments of this process, plus the values that it chose itself (worker count, free ports), because
  * all workers must use the same values.
  */
-function commandLineOf(settings: ServeSettings): readonly string[] {
+function buildWorkerArgs(settings: ServeSettings): readonly string[] {
   const { sharedListen, listen, workers, standalone } = settings;
-  const given = [...process.argv.slice(2), '--workers', String(workers)];
-  if (!standalone || sharedListen === undefined) return given;
-  return [...given, '--listen', formatAddress(sharedListen), '--peer-listen', formatAddress(listen)];
+  const args = [...process.argv.slice(2), '--workers', String(workers)];
+  if (!standalone || sharedListen === undefined) return args;
+  return [...args, '--listen', formatAddress(sharedListen), '--peer-listen', formatAddress(listen)];
 }
 
-async function refuseSecond(dataDirectory: string): Promise<void> {
-  const running = await runningProcess(dataDirectory, workersPidFileName);
+async function checkNotRunning(dataDirectory: string): Promise<void> {
+  const running = await findRunningProcess(dataDirectory, workersPidFileName);
   if (running === undefined) return;
   throw new StoreError(
     'DIRECTORY_LOCKED',
@@ -144,11 +145,11 @@ async function refuseSecond(dataDirectory: string): Promise<void> {
  * Checks the address and the data directory of every worker before any worker starts. Otherwise, if one worker failed to start, the others
  * might already have initialised new, empty stores.
  */
-async function refuseWorkers({ config, node, nodes, dataDirectory, listen }: ServeSettings): Promise<void> {
+async function checkWorkers({ config, node, nodes, dataDirectory, listen }: ServeSettings): Promise<void> {
   for (const { id, worker } of nodes.filter((other) => other.worker?.node === node.worker?.node)) {
     const number = worker?.number ?? 1;
-    await refuseTaken({ host: listen.host, port: listen.port + number - 1 });
-    const problem = await foreignDataProblem(workerDirectory(dataDirectory, number), { ...config, id });
+    await checkBindable({ host: listen.host, port: listen.port + number - 1 });
+    const problem = await checkDataOwner(workerDirectory(dataDirectory, number), { ...config, id });
     if (problem !== undefined) throw new StoreError('CONFIG_INVALID', problem);
   }
 }

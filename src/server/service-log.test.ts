@@ -27,7 +27,7 @@ class Stage {
     const before = this.#observer.lines.length;
     for (let second = 0; second < seconds; second++) {
       this.#clock.sleepThrough(1_000);
-      this.#log.look();
+      this.#log.check();
     }
     return this.#observer.lines
       .slice(before)

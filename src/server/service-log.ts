@@ -20,7 +20,7 @@ export interface ServiceLogOptions {
 }
 
 /** Maps each field of the `requests.failing` log line to the failure counters that it sums. */
-const failures = {
+const failureCounters = {
   reads: ['gets.unavailable'],
   writes: ['puts.unknown'],
   changes: ['changes.unavailable'],
@@ -37,22 +37,22 @@ export class ServiceLog {
   #readySinceMs: number | undefined;
   #notReadySinceMs: number;
   /** The number of failures logged so far, by kind. */
-  readonly #told = new Map<string, number>();
+  readonly #loggedCounts = new Map<string, number>();
   /** When failed requests were last logged; undefined while no requests are failing. */
-  #failingToldMs: number | undefined;
+  #failuresLoggedAtMs: number | undefined;
 
   constructor(options: ServiceLogOptions) {
     this.#options = options;
     this.#startedMs = this.#notReadySinceMs = options.clock.monotonicNow();
-    const pauseMs = programLimits.serviceCheckMs;
+    const intervalMs = programLimits.serviceCheckMs;
     this.#task = new BackgroundTask({
       ...options,
       name: 'service-log',
-      initialDelayMs: pauseMs,
-      errorBackoffMs: pauseMs,
+      initialDelayMs: intervalMs,
+      errorBackoffMs: intervalMs,
       iterate: () => {
-        this.look();
-        return Promise.resolve(pauseMs);
+        this.check();
+        return Promise.resolve(intervalMs);
       },
     });
     this.#task.start();
@@ -62,17 +62,17 @@ export class ServiceLog {
     return this.#task.stop();
   }
 
-  look(): void {
+  check(): void {
     const { node, clock } = this.#options;
-    const serving = node();
-    if (serving === undefined) return;
+    const runningNode = node();
+    if (runningNode === undefined) return;
     const nowMs = clock.monotonicNow();
-    const readiness = serving.readiness();
-    this.#lookAtReadiness(readiness, nowMs);
-    this.#lookAtFailures(serving.counters(), readiness.message, nowMs);
+    const readiness = runningNode.readiness();
+    this.#checkReadiness(readiness, nowMs);
+    this.#checkFailures(runningNode.counters(), readiness.message, nowMs);
   }
 
-  #lookAtReadiness(readiness: ReturnType<StatusApi['readiness']>, nowMs: number): void {
+  #checkReadiness(readiness: ReturnType<StatusApi['readiness']>, nowMs: number): void {
     const { ready, read, write, message } = readiness;
     if (!ready) {
       this.#readySinceMs = undefined;
@@ -82,54 +82,55 @@ export class ServiceLog {
       if (this.#isReady === false || isStarting) return;
       this.#isReady = false;
       this.#notReadySinceMs = nowMs;
-      const what = read ? 'writes' : write ? 'reads' : 'reads and writes';
-      this.#log('warn', 'node.not-ready', `${what} may fail for lack of a quorum: ${message}`);
+      const affected = read ? 'writes' : write ? 'reads' : 'reads and writes';
+      this.#log('warn', 'node.not-ready', `${affected} may fail for lack of a quorum: ${message}`);
       return;
     }
     this.#readySinceMs ??= nowMs;
     if (this.#isReady === true) return;
     const steadyMs = nowMs - this.#readySinceMs;
     if (this.#isReady === false && steadyMs < programLimits.serviceStableMs) return;
-    const missed = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
-    const again = `read and write quorums have been available again for ${formatDuration(steadyMs)}, after an outage of ${missed}`;
+    const outage = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
+    const recoveredMessage = `read and write quorums have been available again for ${formatDuration(steadyMs)}, after an outage of ${outage}`;
     const isFirst = this.#isReady === undefined;
     this.#isReady = true;
-    this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : again);
+    this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : recoveredMessage);
   }
 
-  #lookAtFailures(counters: ReturnType<StatusApi['counters']>, state: string, nowMs: number): void {
-    const sinceLineMs = nowMs - (this.#failingToldMs ?? -Infinity);
+  #checkFailures(counters: ReturnType<StatusApi['counters']>, state: string, nowMs: number): void {
+    const sinceLineMs = nowMs - (this.#failuresLoggedAtMs ?? -Infinity);
     if (sinceLineMs < programLimits.failureLogIntervalMs) return;
-    const fresh = this.#failuresToTell(counters);
-    const total = Object.values(fresh).reduce((sum, count) => sum + count, 0);
+    const newFailures = this.#takeNewFailures(counters);
+    const total = Object.values(newFailures).reduce((sum, count) => sum + count, 0);
     if (total > 0) {
-      const span = this.#failingToldMs === undefined ? '' : ` in the last ${formatDuration(sinceLineMs)}`;
-      this.#failingToldMs = nowMs;
-      const fields = { ...fresh, state };
+      const span =
+        this.#failuresLoggedAtMs === undefined ? '' : ` in the last ${formatDuration(sinceLineMs)}`;
+      this.#failuresLoggedAtMs = nowMs;
+      const fields = { ...newFailures, state };
       this.#log(
         'warn',
         'requests.failing',
         `${total} ${total === 1 ? 'request has' : 'requests have'} failed${span}`,
         fields,
       );
-    } else if (this.#failingToldMs !== undefined) {
-      this.#failingToldMs = undefined;
+    } else if (this.#failuresLoggedAtMs !== undefined) {
+      this.#failuresLoggedAtMs = undefined;
       this.#log('info', 'requests.answered', `no request has failed for ${formatDuration(sinceLineMs)}`);
     }
   }
 
   /** The number of failures since the last call, by kind. */
-  #failuresToTell(counters: ReturnType<StatusApi['counters']>): Readonly<Record<string, number>> {
-    const fresh: Record<string, number> = {};
-    for (const [kind, names] of Object.entries(failures)) {
+  #takeNewFailures(counters: ReturnType<StatusApi['counters']>): Readonly<Record<string, number>> {
+    const newFailures: Record<string, number> = {};
+    for (const [kind, names] of Object.entries(failureCounters)) {
       const count = names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
-      const told = this.#told.get(kind) ?? 0;
-      this.#told.set(kind, count);
+      const logged = this.#loggedCounts.get(kind) ?? 0;
+      this.#loggedCounts.set(kind, count);
       // The counters reset to zero when the node restarts in-process.
-      const more = count < told ? count : count - told;
-      if (more > 0) fresh[kind] = more;
+      const delta = count < logged ? count : count - logged;
+      if (delta > 0) newFailures[kind] = delta;
     }
-    return fresh;
+    return newFailures;
   }
 
   #log(level: 'info' | 'warn', event: string, message: string, fields?: LogFields): void {

@@ -7,7 +7,7 @@ import type { NodeId } from '../core/config.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 
-export function startOf(
+export function suggestStartCommand(
   id: NodeId,
   { nodes, dataDirectory }: { readonly nodes: readonly ClusterNode[]; readonly dataDirectory: string },
 ): string {

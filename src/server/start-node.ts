@@ -36,11 +36,11 @@ import { credentialsVariable } from '../program/api-client/credentials.ts';
 import { chooseNode } from '../program/api-client/choose-node.ts';
 import { defaultQuorumFor, type ClusterSettings } from '../config/cluster-settings.ts';
 import { parseNodesFile, readNodesFile } from '../config/nodes-file.ts';
-import { runningProcess } from './pid-file.ts';
+import { findRunningProcess } from './pid-file.ts';
 import { waitUntil } from '../program/wait-until.ts';
-import { createLogObserver, lineWriter } from './log-observer.ts';
+import { createLogObserver, createLineWriter } from './log-observer.ts';
 import { launchWorker } from './worker-channel.ts';
-import { describeEnd, WorkerSupervisor } from './worker-supervisor.ts';
+import { describeExit, WorkerSupervisor } from './worker-supervisor.ts';
 
 export interface NodeOptions {
   /** The `host:port` addresses of the initial members, in the same order on all instances. The list must never change. */
@@ -69,8 +69,8 @@ export interface ApplicationNode extends AsyncDisposable {
 
 const nodesFileName = 'nodes.json';
 /** How long to wait for the node of the application's previous run to exit. A node takes at most 15 s to stop. */
-const formerWaitMs = 17_000;
-const stopBoundMs = 17_000;
+const previousExitWaitMs = 17_000;
+const stopTimeoutMs = 17_000;
 
 /**
  * Starts this instance's node, and resolves once it accepts requests. The node becomes ready as soon as enough other nodes are up. If it
@@ -78,25 +78,27 @@ const stopBoundMs = 17_000;
  */
 export async function startNode(options: NodeOptions): Promise<ApplicationNode> {
   const { log } = options;
-  const founders = options.join.map((text, index) => checked(`join[${index}]`, text, parseAddress(text)));
-  const own =
+  const initialMembers = options.join.map((text, index) =>
+    requireAddress(`join[${index}]`, text, parseAddress(text)),
+  );
+  const localAddress =
     options.addr === undefined
-      ? await ownAmong(founders)
-      : checked('addr', options.addr, parseAddress(options.addr));
+      ? await findLocalAddress(initialMembers)
+      : requireAddress('addr', options.addr, parseAddress(options.addr));
   const listen =
     options.listen === undefined
-      ? own
-      : checked('listen', options.listen, parseListenAddress(options.listen));
+      ? localAddress
+      : requireAddress('listen', options.listen, parseListenAddress(options.listen));
   const dataDirectory = resolve(options.data);
   // If the previous run of the application was killed, its node exits a moment later. Wait for it to exit.
-  await waitUntil(async () => (await runningProcess(dataDirectory)) === undefined, {
-    timeoutMs: formerWaitMs,
+  await waitUntil(async () => (await findRunningProcess(dataDirectory)) === undefined, {
+    timeoutMs: previousExitWaitMs,
   });
-  const settings = await writeNodesFile(dataDirectory, founders, options.settings ?? {});
+  const settings = await writeNodesFile(dataDirectory, initialMembers, options.settings ?? {});
   const commandLine = [
     ...['serve', '--worker', '1', '--data-dir', dataDirectory, '--listen', formatAddress(listen)],
     ...['--config', joinPath(dataDirectory, nodesFileName)],
-    ...(await placeInCluster(dataDirectory, founders, own)),
+    ...(await buildIdentityArgs(dataDirectory, initialMembers, localAddress)),
   ];
 
   const login = process.env[credentialsVariable];
@@ -113,26 +115,26 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
       format: 'text',
       level: 'info',
       nowMs: Date.now,
-      write: log === undefined ? lineWriter(process.stderr) : (line) => log(line.trimEnd()),
+      write: log === undefined ? createLineWriter(process.stderr) : (line) => log(line.trimEnd()),
     }),
   });
   const started = await supervisor.start();
   if (started.kind !== 'serving') {
-    const [end] = started.kind === 'failed' ? [started.end] : await supervisor.ended;
-    const reason = end?.reason ?? `the node ${end === undefined ? 'did not start' : describeEnd(end)}`;
+    const [exit] = started.kind === 'failed' ? [started.exit] : await supervisor.exited;
+    const reason = exit?.reason ?? `the node ${exit === undefined ? 'did not start' : describeExit(exit)}`;
     throw new StoreError('NOT_READY', reason);
   }
 
   const tls = settings.nodes[0]?.address.tls;
   const withTls = (address: Address): Address => (tls === undefined ? address : { ...address, tls });
   const url = formatUrl(withTls(toLocalAddress(listen)));
-  const others = founders
-    .filter((founder) => !isSame(founder, own))
+  const others = initialMembers
+    .filter((member) => !isSameAddress(member, localAddress))
     .map((other) => formatUrl(withTls(other)));
   const stop = async (): Promise<void> => {
-    const bound = setTimeout(() => supervisor.kill(), stopBoundMs);
+    const killTimer = setTimeout(() => supervisor.kill(), stopTimeoutMs);
     await supervisor.stop();
-    clearTimeout(bound);
+    clearTimeout(killTimer);
   };
   return {
     url,
@@ -143,30 +145,30 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
 }
 
 /** The `serve` options that identify this node, either as an initial member or as a new member that joins the cluster. */
-async function placeInCluster(
+async function buildIdentityArgs(
   dataDirectory: string,
-  founders: readonly Address[],
-  own: Address,
+  initialMembers: readonly Address[],
+  localAddress: Address,
 ): Promise<readonly string[]> {
-  const place = founders.findIndex((founder) => isSame(founder, own));
-  if (place >= 0) return ['--id', idOfFounder(place)];
+  const memberIndex = initialMembers.findIndex((member) => isSameAddress(member, localAddress));
+  if (memberIndex >= 0) return ['--id', initialMemberId(memberIndex)];
   const state = await loadNodeState(new FileDisk({ root: dataDirectory }));
-  const former = founders.findIndex((_, index) => idOfFounder(index) === state?.nodeId);
-  if (former >= 0) {
-    throw invalid(
-      `${dataDirectory} belongs to ${idOfFounder(former)}, whose address is join[${former}], but this instance is at ` +
-        `${formatAddress(own)}. Set join[${former}] to ${formatAddress(own)} on all instances`,
+  const storedIndex = initialMembers.findIndex((_, index) => initialMemberId(index) === state?.nodeId);
+  if (storedIndex >= 0) {
+    throw configError(
+      `${dataDirectory} belongs to ${initialMemberId(storedIndex)}, whose address is join[${storedIndex}], but this instance is at ` +
+        `${formatAddress(localAddress)}. Set join[${storedIndex}] to ${formatAddress(localAddress)} on all instances`,
     );
   }
-  const probed = await chooseNode(founders);
-  const through = probed.kind === 'found' ? probed.address : (founders[0] ?? own);
+  const probed = await chooseNode(initialMembers);
+  const seed = probed.kind === 'found' ? probed.address : (initialMembers[0] ?? localAddress);
   const id =
     state?.nodeId ??
-    formatAddress(own)
+    formatAddress(localAddress)
       .replaceAll(/[^A-Za-z0-9]+/g, '-')
       .replace(/^-/, '')
       .slice(-64);
-  return ['--id', id, '--addr', formatAddress(own), '--join', formatAddress(through)];
+  return ['--id', id, '--addr', formatAddress(localAddress), '--join', formatAddress(seed)];
 }
 
 /**
@@ -175,21 +177,24 @@ async function placeInCluster(
  */
 async function writeNodesFile(
   dataDirectory: string,
-  founders: readonly Address[],
+  initialMembers: readonly Address[],
   settings: Readonly<Record<string, unknown>>,
 ): Promise<ClusterSettings> {
   const path = joinPath(dataDirectory, nodesFileName);
   const disk = new FileDisk({ root: dataDirectory });
   if ((await loadNodeState(disk)) !== undefined) {
     const { nodes } = await readNodesFile(path);
-    if (nodes.length !== founders.length) {
-      throw invalid(
-        `join has ${founders.length} addresses, but this cluster was created with ${nodes.length}. Restore the original ` +
+    if (nodes.length !== initialMembers.length) {
+      throw configError(
+        `join has ${initialMembers.length} addresses, but this cluster was created with ${nodes.length}. Restore the original ` +
           'list: an instance that is not in the list joins automatically',
       );
     }
   }
-  const nodes = founders.map((founder, index) => ({ id: idOfFounder(index), addr: formatAddress(founder) }));
+  const nodes = initialMembers.map((member, index) => ({
+    id: initialMemberId(index),
+    addr: formatAddress(member),
+  }));
   const text = JSON.stringify({ nodes, ...defaultQuorumFor(nodes.length), ...settings }, undefined, 2);
   const checkedSettings = parseNodesFile(text, path);
   await disk.makeDirectory('');
@@ -197,40 +202,40 @@ async function writeNodesFile(
   return checkedSettings;
 }
 
-function idOfFounder(index: number): string {
+function initialMemberId(index: number): string {
   return `n${index + 1}`;
 }
 
 /** Returns the founder address that belongs to this machine. Throws `CONFIG_INVALID` unless there is exactly one. */
-async function ownAmong(founders: readonly Address[]): Promise<Address> {
-  const here = new Set(
-    Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((each) => each.address)),
+async function findLocalAddress(initialMembers: readonly Address[]): Promise<Address> {
+  const interfaceAddresses = new Set(
+    Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((entry) => entry.address)),
   );
-  const isHere = async ({ host }: Address): Promise<boolean> => {
+  const isLocal = async ({ host }: Address): Promise<boolean> => {
     // Compare with the host name first, because the DNS name of a Kubernetes pod may not resolve until the pod is ready.
     if (host.split('.')[0] === hostname().toLowerCase()) return true;
-    const found = await lookup(host, { all: true }).catch(() => []);
-    return found.some(({ address }) => here.has(address));
+    const resolved = await lookup(host, { all: true }).catch(() => []);
+    return resolved.some(({ address }) => interfaceAddresses.has(address));
   };
-  const areHere = await Promise.all(founders.map(isHere));
-  const [own, ...more] = founders.filter((_, index) => areHere[index]);
-  if (own !== undefined && more.length === 0) return own;
-  throw invalid(
-    `${own === undefined ? 'no address' : 'more than one address'} in join belongs to this machine: set addr to the address at which ` +
+  const areLocal = await Promise.all(initialMembers.map(isLocal));
+  const [localAddress, ...rest] = initialMembers.filter((_, index) => areLocal[index]);
+  if (localAddress !== undefined && rest.length === 0) return localAddress;
+  throw configError(
+    `${localAddress === undefined ? 'no address' : 'more than one address'} in join belongs to this machine: set addr to the address at which ` +
       'other nodes reach this instance',
   );
 }
 
-function isSame(one: Address, other: Address): boolean {
+function isSameAddress(left: Address, other: Address): boolean {
   const hostOf = ({ host }: Address): string => (host === 'localhost' ? '127.0.0.1' : host);
-  return one.port === other.port && hostOf(one) === hostOf(other);
+  return left.port === other.port && hostOf(left) === hostOf(other);
 }
 
-function checked(name: string, text: string, parsed: ParsedAddress): Address {
+function requireAddress(name: string, text: string, parsed: ParsedAddress): Address {
   if (parsed.ok) return parsed.address;
-  throw invalid(`${name} is ${JSON.stringify(text)}, but must be ${parsed.expected}`);
+  throw configError(`${name} is ${JSON.stringify(text)}, but must be ${parsed.expected}`);
 }
 
-function invalid(message: string): StoreError {
+function configError(message: string): StoreError {
   return new StoreError('CONFIG_INVALID', message);
 }

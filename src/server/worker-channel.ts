@@ -61,15 +61,15 @@ export function launchWorker(
     if (kindOf(message) === failedKind) ({ reason } = message as { readonly reason: string });
   });
   let hasExited = false;
-  const end = (code: number | null, signal: string | null): void => {
+  const onExit = (code: number | null, signal: string | null): void => {
     if (hasExited) return;
     hasExited = true;
-    events.onEnd({ code, signal, reason });
+    events.onExit({ code, signal, reason });
   };
-  child.on('exit', end);
+  child.on('exit', onExit);
   child.on('error', () => {
     // A failed spawn leaves the child without a pid, and no `exit` event follows. Other errors, such as a failed send, can be ignored.
-    if (child.pid === undefined) end(null, null);
+    if (child.pid === undefined) onExit(null, null);
   });
   return {
     pid: child.pid ?? 0,
@@ -81,7 +81,7 @@ export function launchWorker(
 
 export interface WorkerChannel {
   /** Reports that this worker is accepting requests. */
-  serving(): void;
+  notifyServing(): void;
 }
 
 /** Opens the worker's side of the channel. Throws `UsageFailure` if this process was not started by a main process. */
@@ -105,12 +105,12 @@ export function openWorkerChannel(events: {
   process.channel?.unref();
   return {
     // Ignore send errors. If the main process has exited, the `disconnect` event reports that.
-    serving: () => void send(servingMessage, undefined, undefined, () => undefined),
+    notifyServing: () => void send(servingMessage, undefined, undefined, () => undefined),
   };
 }
 
 /** Reports to the main process why this worker cannot start. Resolves once the message has been sent. */
-export function tellFailure(reason: string): Promise<void> {
+export function reportFailure(reason: string): Promise<void> {
   return new Promise((resolve) => {
     if (process.send === undefined || !process.connected) return resolve();
     process.send({ kind: failedKind, reason }, undefined, undefined, () => resolve());

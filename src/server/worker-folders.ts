@@ -15,7 +15,7 @@ import { join } from 'node:path';
 
 import { StoreError } from '../core/errors.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
-import { hasData, namesInFolder } from './joined-node.ts';
+import { hasData, listFolder } from './joined-node.ts';
 
 export function workerDirectory(dataDirectory: string, worker: number): string {
   return worker === 1 ? dataDirectory : join(dataDirectory, `worker-${worker}`);
@@ -28,7 +28,7 @@ export interface WorkerFolders {
    * Whether each key has more than one replica. If not, a new worker would reply "not found" for its keys until they have been transferred
    * to it.
    */
-  readonly hasCopies: boolean;
+  readonly isReplicated: boolean;
 }
 
 /**
@@ -36,25 +36,25 @@ export interface WorkerFolders {
  * unreadable.
  */
 export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> {
-  const { dataDirectory, workers, hasCopies } = folders;
-  const names = await namesInFolder(dataDirectory);
-  const further = names.flatMap((name) => {
+  const { dataDirectory, workers, isReplicated } = folders;
+  const names = await listFolder(dataDirectory);
+  const extraWorkers = names.flatMap((name) => {
     const match = /^worker-([1-9][0-9]{0,8})$/.exec(name);
     return match === null ? [] : [Number(match[1])];
   });
-  for (const worker of further.sort((left, right) => left - right)) {
+  for (const worker of extraWorkers.sort((left, right) => left - right)) {
     if (worker > workers && (await hasData(workerDirectory(dataDirectory, worker)))) {
-      throw leftBehind(folders, worker);
+      throw orphanedDataError(folders, worker);
     }
   }
-  if (hasCopies || !names.includes(nodeStatePath)) return;
-  const before = further.length + 1;
-  if (before >= workers) return;
+  if (isReplicated || !names.includes(nodeStatePath)) return;
+  const previousCount = extraWorkers.length + 1;
+  if (previousCount >= workers) return;
   throw new StoreError(
     'CONFIG_INVALID',
-    `${dataDirectory} was created with ${counted(before)}, not ${workers}. With n=1 the worker count cannot grow, ` +
+    `${dataDirectory} was created with ${formatWorkerCount(previousCount)}, not ${workers}. With n=1 the worker count cannot grow, ` +
       'because keys would be unreadable during rebalancing. ' +
-      `Start with ${counted(before)}, or with another --data-dir.`,
+      `Start with ${formatWorkerCount(previousCount)}, or with another --data-dir.`,
   );
 }
 
@@ -65,17 +65,20 @@ export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
   }
 }
 
-function leftBehind({ dataDirectory, workers, hasCopies }: WorkerFolders, worker: number): StoreError {
-  const remedy = hasCopies
+function orphanedDataError(
+  { dataDirectory, workers, isReplicated }: WorkerFolders,
+  worker: number,
+): StoreError {
+  const remedy = isReplicated
     ? 'Start with the previous number of workers; docs/operations/deployment.md explains how to remove a worker.'
     : 'Start with the previous number of workers, or with another --data-dir.';
   return new StoreError(
     'CONFIG_INVALID',
     `${workerDirectory(dataDirectory, worker)} holds the records of worker ${worker}, ` +
-      `which would be ignored with only ${counted(workers)}. ${remedy}`,
+      `which would be ignored with only ${formatWorkerCount(workers)}. ${remedy}`,
   );
 }
 
-function counted(workers: number): string {
+function formatWorkerCount(workers: number): string {
   return workers === 1 ? 'one worker' : `${workers} workers`;
 }

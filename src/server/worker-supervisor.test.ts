@@ -7,14 +7,14 @@ import type { Observer } from '../ports/observer.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import {
   WorkerSupervisor,
-  type WorkerEnd,
+  type WorkerExit,
   type WorkerEvents,
   type WorkerProcess,
-  restartPauseMs,
+  restartDelayMs,
 } from './worker-supervisor.ts';
 
-const clean: WorkerEnd = { code: 0, signal: null };
-const killed: WorkerEnd = { code: null, signal: 'SIGKILL' };
+const clean: WorkerExit = { code: 0, signal: null };
+const killed: WorkerExit = { code: null, signal: 'SIGKILL' };
 
 /** A process under the control of the test. */
 class ScriptedProcess implements WorkerProcess {
@@ -33,8 +33,8 @@ class ScriptedProcess implements WorkerProcess {
     this.#events.onServing();
   }
 
-  end(how: WorkerEnd): void {
-    this.#events.onEnd(how);
+  end(how: WorkerExit): void {
+    this.#events.onExit(how);
   }
 
   stop(): void {
@@ -112,7 +112,7 @@ test('a worker that exits before it serves stops the other workers too', async (
   assert.deepEqual(stage.process(2).asked, ['stop']);
   stage.process(0).end(clean);
   stage.process(2).end(clean);
-  assert.deepEqual(await started, { kind: 'failed', worker: 2, end: { code: 2, signal: null } });
+  assert.deepEqual(await started, { kind: 'failed', worker: 2, exit: { code: 2, signal: null } });
   stage.clock.advance(60_000);
   assert.equal(stage.launched.length, 3, 'nothing was started again');
 });
@@ -141,7 +141,7 @@ test('a worker that has left the cluster stays down, and the node exits with its
   stage.clock.advance(60_000);
   assert.deepEqual([stage.launched.length, stage.process(1).asked], [2, []]);
   stage.process(1).end(gone);
-  assert.deepEqual(await stage.supervisor.ended, [gone, gone]);
+  assert.deepEqual(await stage.supervisor.exited, [gone, gone]);
 });
 
 test('the backoff grows up to a limit while a worker keeps crashing, and a long run resets it', async () => {
@@ -167,7 +167,7 @@ test('the backoff grows up to a limit while a worker keeps crashing, and a long 
 test('stop asks all workers, restarts none, and resolves when all have exited', async () => {
   const stage = await Stage.serving();
   stage.process(1).end(killed);
-  let ends: readonly WorkerEnd[] | undefined;
+  let ends: readonly WorkerExit[] | undefined;
   void stage.supervisor.stop().then((all) => (ends = all));
   stage.clock.advance(60_000);
   assert.equal(stage.launched.length, 2, 'the one that waited to be started again is not');
@@ -193,7 +193,7 @@ test('a stop before all workers serve aborts the start', async () => {
 });
 
 test('no pause is longer than the limit, however often a worker has failed', () => {
-  assert.equal(restartPauseMs(0), programLimits.workerRestartMsMin);
-  assert.equal(restartPauseMs(-1), programLimits.workerRestartMsMin);
-  assert.equal(restartPauseMs(10_000), programLimits.workerRestartMsMax);
+  assert.equal(restartDelayMs(0), programLimits.workerRestartMsMin);
+  assert.equal(restartDelayMs(-1), programLimits.workerRestartMsMin);
+  assert.equal(restartDelayMs(10_000), programLimits.workerRestartMsMax);
 });

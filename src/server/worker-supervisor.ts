@@ -27,10 +27,10 @@ export interface WorkerEvents {
   /** Called when the worker starts accepting requests. */
   onServing(): void;
   /** Called once, when the worker has exited. No events follow. */
-  onEnd(end: WorkerEnd): void;
+  onExit(exit: WorkerExit): void;
 }
 
-export interface WorkerEnd {
+export interface WorkerExit {
   /** The exit code; null if the worker was killed by a signal. */
   readonly code: number | null;
   readonly signal: string | null;
@@ -46,30 +46,30 @@ export interface WorkerSupervisorOptions {
 }
 
 /** The outcome of starting the workers. `failed` names the worker that exited during startup; by then all other workers have exited too. */
-export type WorkersStart =
+export type WorkersStartOutcome =
   | { readonly kind: 'serving' }
   | { readonly kind: 'stopped' }
-  | { readonly kind: 'failed'; readonly worker: number; readonly end: WorkerEnd };
+  | { readonly kind: 'failed'; readonly worker: number; readonly exit: WorkerExit };
 
-interface Slot {
+interface WorkerSlot {
   readonly worker: number;
   process: WorkerProcess | undefined;
   hasServed: boolean;
   /** True if the worker is no longer a member of the cluster. */
-  isGone: boolean;
+  isRemoved: boolean;
   startedAtMs: number;
   failures: number;
   cancelRestart: CancelTimer | undefined;
-  lastEnd: WorkerEnd | undefined;
+  lastExit: WorkerExit | undefined;
 }
 
 export class WorkerSupervisor {
   readonly #options: WorkerSupervisorOptions;
-  readonly #slots: readonly Slot[];
-  readonly #started = createDeferred<WorkersStart>();
-  readonly #allExited = createDeferred<readonly WorkerEnd[]>();
+  readonly #slots: readonly WorkerSlot[];
+  readonly #started = createDeferred<WorkersStartOutcome>();
+  readonly #allExited = createDeferred<readonly WorkerExit[]>();
   #isStopping = false;
-  #failed: { readonly worker: number; readonly end: WorkerEnd } | undefined;
+  #failed: { readonly worker: number; readonly exit: WorkerExit } | undefined;
 
   constructor(options: WorkerSupervisorOptions) {
     this.#options = options;
@@ -77,11 +77,11 @@ export class WorkerSupervisor {
       worker: index + 1,
       process: undefined,
       hasServed: false,
-      isGone: false,
+      isRemoved: false,
       startedAtMs: 0,
       failures: 0,
       cancelRestart: undefined,
-      lastEnd: undefined,
+      lastExit: undefined,
     }));
   }
 
@@ -91,25 +91,25 @@ export class WorkerSupervisor {
   }
 
   /** Resolves with the exit status of each worker, once all have exited and none will be restarted. */
-  get ended(): Promise<readonly WorkerEnd[]> {
+  get exited(): Promise<readonly WorkerExit[]> {
     return this.#allExited.promise;
   }
 
   /** Starts all workers. Resolves once all are serving, or once all have exited because one failed to start. */
-  start(): Promise<WorkersStart> {
+  start(): Promise<WorkersStartOutcome> {
     for (const slot of this.#slots) this.#launch(slot);
     return this.#started.promise;
   }
 
   /** Asks all workers to stop, and disables restarts. Resolves to the exit status of each worker. */
-  stop(): Promise<readonly WorkerEnd[]> {
+  stop(): Promise<readonly WorkerExit[]> {
     if (!this.#isStopping) {
       this.#isStopping = true;
       for (const slot of this.#slots) {
         slot.cancelRestart?.();
         slot.process?.stop();
       }
-      this.#endWhenAllHave();
+      this.#resolveIfAllExited();
     }
     return this.#allExited.promise;
   }
@@ -125,69 +125,69 @@ export class WorkerSupervisor {
     for (const { process } of this.#slots) process?.kill();
   }
 
-  #launch(slot: Slot): void {
+  #launch(slot: WorkerSlot): void {
     slot.cancelRestart = undefined;
     slot.startedAtMs = this.#options.clock.monotonicNow();
     slot.process = this.#options.launch(slot.worker, {
       onServing: () => this.#onServing(slot),
-      onEnd: (end) => this.#onEnd(slot, end),
+      onExit: (exit) => this.#onExit(slot, exit),
     });
   }
 
-  #onServing(slot: Slot): void {
+  #onServing(slot: WorkerSlot): void {
     const { observer } = this.#options;
     if (slot.hasServed) observer.log('info', 'worker.restarted', `worker ${slot.worker} is serving again`);
     slot.hasServed = true;
-    this.#tellIfServing();
+    this.#resolveIfServing();
   }
 
-  #tellIfServing(): void {
-    const isReady = this.#slots.every(({ hasServed, isGone }) => hasServed || isGone);
+  #resolveIfServing(): void {
+    const isReady = this.#slots.every(({ hasServed, isRemoved }) => hasServed || isRemoved);
     if (isReady) this.#started.resolve({ kind: 'serving' });
   }
 
-  #onEnd(slot: Slot, end: WorkerEnd): void {
+  #onExit(slot: WorkerSlot, exit: WorkerExit): void {
     slot.process = undefined;
-    slot.lastEnd = end;
-    if (this.#isStopping) return this.#endWhenAllHave();
-    if (end.code === exitCodes.workerRemoved) {
-      slot.isGone = true;
-      if (this.#slots.every(({ isGone }) => isGone)) void this.stop();
-      else this.#tellIfServing();
+    slot.lastExit = exit;
+    if (this.#isStopping) return this.#resolveIfAllExited();
+    if (exit.code === exitCodes.workerRemoved) {
+      slot.isRemoved = true;
+      if (this.#slots.every(({ isRemoved }) => isRemoved)) void this.stop();
+      else this.#resolveIfServing();
       return;
     }
     if (!slot.hasServed) {
-      this.#failed = { worker: slot.worker, end };
+      this.#failed = { worker: slot.worker, exit };
       void this.stop();
       return;
     }
-    this.#restartLater(slot, end);
+    this.#restartLater(slot, exit);
   }
 
-  #restartLater(slot: Slot, end: WorkerEnd): void {
+  #restartLater(slot: WorkerSlot, exit: WorkerExit): void {
     const { clock, observer } = this.#options;
-    const livedMs = clock.monotonicNow() - slot.startedAtMs;
-    slot.failures = livedMs >= programLimits.workerStableMs ? 0 : slot.failures + 1;
-    const pauseMs = restartPauseMs(slot.failures - 1);
+    const uptimeMs = clock.monotonicNow() - slot.startedAtMs;
+    slot.failures = uptimeMs >= programLimits.workerStableMs ? 0 : slot.failures + 1;
+    const delayMs = restartDelayMs(slot.failures - 1);
     observer.log(
       'error',
       'worker.ended',
-      `worker ${slot.worker} ${describeEnd(end)}; restarting it in ${pauseMs} ms`,
+      `worker ${slot.worker} ${describeExit(exit)}; restarting it in ${delayMs} ms`,
     );
-    slot.cancelRestart = clock.startTimer(pauseMs, () => this.#launch(slot));
+    slot.cancelRestart = clock.startTimer(delayMs, () => this.#launch(slot));
   }
 
-  #endWhenAllHave(): void {
+  #resolveIfAllExited(): void {
     if (this.#slots.some(({ process }) => process !== undefined)) return;
     this.#started.resolve(
       this.#failed === undefined ? { kind: 'stopped' } : { kind: 'failed', ...this.#failed },
     );
-    this.#allExited.resolve(this.#slots.flatMap(({ lastEnd }) => lastEnd ?? []));
+    this.#allExited.resolve(this.#slots.flatMap(({ lastExit }) => lastExit ?? []));
   }
 }
 
 /** Describes how a process exited, such as "exited with code 1". */
-export function describeEnd({ code, signal }: WorkerEnd): string {
+export function describeExit({ code, signal }: WorkerExit): string {
   if (signal !== null) return `was killed by ${signal}`;
   return code === null ? 'could not be spawned' : `exited with code ${code}`;
 }
@@ -196,7 +196,7 @@ export function describeEnd({ code, signal }: WorkerEnd): string {
  * The delay before a worker is restarted. The delay is very short at first. It doubles, up to a limit, for each consecutive run of the
  * worker that lasted less than `workerStableMs`.
  */
-export function restartPauseMs(failures: number): number {
+export function restartDelayMs(failures: number): number {
   const { workerRestartMsMin, workerRestartMsMax } = programLimits;
   return Math.min(workerRestartMsMin * 2 ** Math.min(Math.max(failures, 0), 30), workerRestartMsMax);
 }

@@ -14,7 +14,7 @@ import { createServer, connect, type AddressInfo, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { killNode } from '../server/local-cluster/stop-process.ts';
-import { openLocalCluster, processesOf } from '../server/local-cluster/local-cluster.ts';
+import { openLocalCluster, findProcesses } from '../server/local-cluster/local-cluster.ts';
 
 /** A one-way link: `from` connects to `to`. */
 export interface Link {
@@ -24,7 +24,7 @@ export interface Link {
   readonly port: number;
 }
 
-export type ToKeeper =
+export type KeeperRequest =
   | { readonly kind: 'connect'; readonly links: readonly Link[] }
   /** Cuts every link between the two sides and restores all others. */
   | { readonly kind: 'partition'; readonly left: readonly string[]; readonly right: readonly string[] }
@@ -37,10 +37,10 @@ export type ToKeeper =
     };
 
 /** The reply to a message. For `connect`, it lists the proxy port of each link, in request order. For other messages it is empty. */
-export type FromKeeper = readonly number[];
+export type KeeperReply = readonly number[];
 
 /** The delay before the second search for node processes. It gives a node that is still starting time to write its pid file. */
-const secondLookMs = 500;
+const rescanDelayMs = 500;
 
 class LinkProxy {
   readonly #link: Link;
@@ -52,7 +52,7 @@ class LinkProxy {
   }
 
   async listen(): Promise<number> {
-    const server = createServer((from) => this.#join(from));
+    const server = createServer((from) => this.#proxy(from));
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject).listen({ host: '127.0.0.1', port: 0 }, resolve);
     });
@@ -70,28 +70,28 @@ class LinkProxy {
     }
   }
 
-  #join(from: Socket): void {
+  #proxy(from: Socket): void {
     const to = connect({ host: '127.0.0.1', port: this.#link.port });
-    for (const [one, other] of [
+    for (const [socket, peer] of [
       [from, to],
       [to, from],
     ] as const) {
-      this.#sockets.add(one);
-      one.setNoDelay(true);
-      one.on('error', () => undefined);
-      one.once('close', () => {
-        this.#sockets.delete(one);
-        other.destroy();
+      this.#sockets.add(socket);
+      socket.setNoDelay(true);
+      socket.on('error', () => undefined);
+      socket.once('close', () => {
+        this.#sockets.delete(socket);
+        peer.destroy();
       });
-      if (!this.#isCut) one.pipe(other);
+      if (!this.#isCut) socket.pipe(peer);
     }
   }
 }
 
 const links: LinkProxy[] = [];
-let kept: Extract<ToKeeper, { readonly kind: 'keep' }> | undefined;
+let cleanupTarget: Extract<KeeperRequest, { readonly kind: 'keep' }> | undefined;
 
-async function obey(message: ToKeeper): Promise<FromKeeper> {
+async function handleRequest(message: KeeperRequest): Promise<KeeperReply> {
   switch (message.kind) {
     case 'connect':
       for (const link of message.links) links.push(new LinkProxy(link));
@@ -100,29 +100,29 @@ async function obey(message: ToKeeper): Promise<FromKeeper> {
       for (const link of links) link.partition(message.left, message.right);
       return [];
     case 'keep':
-      kept = message;
+      cleanupTarget = message;
       return [];
   }
 }
 
 async function cleanUp(): Promise<void> {
-  if (kept === undefined) return;
-  const { folder, dataDir, configs } = kept;
+  if (cleanupTarget === undefined) return;
+  const { folder, dataDir, configs } = cleanupTarget;
   const clusters = await Promise.all(configs.map((config) => openLocalCluster({ config, dataDir })));
   // Remove the config files first, so that any node that is still starting exits.
   await Promise.all(configs.map((config) => rm(config)));
-  for (let look = 0; look < 2; look++) {
-    if (look > 0) await sleep(secondLookMs);
+  for (let pass = 0; pass < 2; pass++) {
+    if (pass > 0) await sleep(rescanDelayMs);
     const found = clusters.flatMap((cluster) =>
-      cluster.settings.nodes.map((node) => processesOf(cluster, node)),
+      cluster.settings.nodes.map((node) => findProcesses(cluster, node)),
     );
     await killNode((await Promise.all(found)).flat());
   }
   if (folder !== undefined) await rm(folder, { recursive: true, force: true });
 }
 
-process.on('message', (message: ToKeeper) => {
-  void obey(message).then((ports) => process.send?.(ports));
+process.on('message', (message: KeeperRequest) => {
+  void handleRequest(message).then((ports) => process.send?.(ports));
 });
 process.once('disconnect', () => {
   void cleanUp().finally(() => process.exit());

@@ -15,13 +15,13 @@ import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../server/local
 import { findNode, listMainNodes } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { killNode, stopNode, type EndOutcome } from '../server/local-cluster/stop-process.ts';
-import { freePorts } from '../server/local-cluster/free-ports.ts';
+import { killNode, stopNode, type StopOutcome } from '../server/local-cluster/stop-process.ts';
+import { findFreePorts } from '../server/local-cluster/free-ports.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
 import {
   dataDirectoryOf,
   openLocalCluster,
-  processesOf,
+  findProcesses,
   type LocalCluster,
 } from '../server/local-cluster/local-cluster.ts';
 
@@ -48,7 +48,7 @@ export class TemporaryCluster {
   /** Writes nodes.json but starts no node. The nodes are named n1, n2, … */
   static async create(options: TemporaryClusterOptions): Promise<TemporaryCluster> {
     const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-'));
-    const ports = await freePorts(options.nodes);
+    const ports = await findFreePorts(options.nodes);
     const config = join(folder, 'nodes.json');
     const file = {
       nodes: ports.map((port, index) => ({ id: `n${index + 1}`, addr: `127.0.0.1:${port}` })),
@@ -107,13 +107,13 @@ export class TemporaryCluster {
 
   /** Sends SIGKILL to these nodes at the same time. */
   async kill(...ids: readonly string[]): Promise<void> {
-    const running = await Promise.all(ids.map((id) => processesOf(this.local, this.node(id))));
+    const running = await Promise.all(ids.map((id) => findProcesses(this.local, this.node(id))));
     await killNode(running.flat());
   }
 
   /** Sends SIGTERM, then SIGKILL if the node does not exit. */
-  async stop(id: string): Promise<EndOutcome> {
-    return stopNode(await processesOf(this.local, this.node(id)), stopWaitMs);
+  async stop(id: string): Promise<StopOutcome> {
+    return stopNode(await findProcesses(this.local, this.node(id)), stopWaitMs);
   }
 
   /** Kills all nodes and deletes their files. */

@@ -25,18 +25,18 @@ import { extname, join } from 'node:path';
 import {
   bringUp,
   waitUntilConnected,
-  waitUntilGrouped,
+  waitForKeyGroups,
   waitUntilReady,
 } from '../server/local-cluster/bring-up.ts';
 import { findNode, defaultQuorumFor } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { killNode, stopNode } from '../server/local-cluster/stop-process.ts';
-import { freePorts, freePortsFrom } from '../server/local-cluster/free-ports.ts';
-import { openLocalCluster, processesOf, type LocalCluster } from '../server/local-cluster/local-cluster.ts';
+import { findFreePorts, findFreePortsFrom } from '../server/local-cluster/free-ports.ts';
+import { openLocalCluster, findProcesses, type LocalCluster } from '../server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../program/wait-until.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
 import { connect, type Client, type ConnectOptions } from '../client/client.ts';
-import type { FromKeeper, Link, ToKeeper } from './keeper.ts';
+import type { KeeperReply, Link, KeeperRequest } from './keeper.ts';
 
 export interface TestClusterOptions {
   /** Number of nodes, named `n1`, `n2`, …; 3 by default. */
@@ -77,8 +77,8 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     } catch (error) {
       await cluster.close();
       // The node is a separate process, so its system error code appears only in the log lines quoted in the error message.
-      const isTaken = isError(error) && error.message.includes('EADDRINUSE');
-      if (!isTaken || attempt === attemptsMax) throw error;
+      const isPortInUse = isError(error) && error.message.includes('EADDRINUSE');
+      if (!isPortInUse || attempt === attemptsMax) throw error;
     }
   }
 }
@@ -90,18 +90,18 @@ export class TestCluster implements AsyncDisposable {
   /**
    * The cluster as each node sees it. Each node has its own nodes.json, which routes its peer connections through the `Keeper`'s proxies.
    */
-  readonly #local: ReadonlyMap<string, LocalCluster>;
+  readonly #clusterByNode: ReadonlyMap<string, LocalCluster>;
   readonly #remove: () => Promise<void>;
 
   private constructor(
     folder: string,
     keeper: Keeper,
-    local: ReadonlyMap<string, LocalCluster>,
+    clusterByNode: ReadonlyMap<string, LocalCluster>,
     remove: () => Promise<void>,
   ) {
     this.folder = folder;
     this.#keeper = keeper;
-    this.#local = local;
+    this.#clusterByNode = clusterByNode;
     this.#remove = remove;
   }
 
@@ -112,7 +112,7 @@ export class TestCluster implements AsyncDisposable {
     const keeper = new Keeper();
     const remove = async (): Promise<void> => {
       if (keepIn === undefined) await rm(folder, { recursive: true, force: true });
-      await keeper.end();
+      await keeper.stop();
     };
     try {
       return new TestCluster(folder, keeper, await writeConfigs({ ...options, folder, keeper }), remove);
@@ -124,17 +124,17 @@ export class TestCluster implements AsyncDisposable {
 
   /** The names of all nodes. */
   get nodes(): readonly string[] {
-    return [...this.#local.keys()];
+    return [...this.#clusterByNode.keys()];
   }
 
   /** The HTTP URL of a node. */
   url(node: string): string {
-    return `http://127.0.0.1:${this.#nodeNamed(node).address.port}`;
+    return `http://127.0.0.1:${this.#getNode(node).address.port}`;
   }
 
   /** The Redis URL of a node. */
   redisUrl(node: string): string {
-    return `redis://127.0.0.1:${this.#nodeNamed(node).address.port}`;
+    return `redis://127.0.0.1:${this.#getNode(node).address.port}`;
   }
 
   /** Creates a client for the given node, or by default for all nodes. */
@@ -144,26 +144,26 @@ export class TestCluster implements AsyncDisposable {
 
   /** Starts nodes, and resolves once they are ready and all running nodes are connected to each other. */
   async start(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map((name) => bringUp(this.#localOf(name), [this.#nodeNamed(name)], waitMs)));
+    await Promise.all(names.map((name) => bringUp(this.#getCluster(name), [this.#getNode(name)], waitMs)));
     const running = await this.#running();
     await waitUntilReady(
-      names.map((name) => this.#nodeNamed(name)),
+      names.map((name) => this.#getNode(name)),
       waitMs,
     );
-    const amiss = await waitUntilConnected(running, waitMs);
-    if (amiss.length > 0) throw new Error(amiss.join('\n'));
+    const problems = await waitUntilConnected(running, waitMs);
+    if (problems.length > 0) throw new Error(problems.join('\n'));
     const [first] = names;
-    if (first !== undefined) await waitUntilGrouped(this.#localOf(first).settings, this.#nodeNamed(first));
+    if (first !== undefined) await waitForKeyGroups(this.#getCluster(first).settings, this.#getNode(first));
   }
 
   /** Kills nodes with SIGKILL, to simulate a crash. */
   async kill(...names: readonly string[]): Promise<void> {
-    await killNode((await Promise.all(names.map((name) => this.#processesOf(name)))).flat());
+    await killNode((await Promise.all(names.map((name) => this.#findProcesses(name)))).flat());
   }
 
   /** Stops nodes cleanly, as a deployment does. */
   async stop(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map(async (name) => await stopNode(await this.#processesOf(name), waitMs)));
+    await Promise.all(names.map(async (name) => await stopNode(await this.#findProcesses(name), waitMs)));
   }
 
   /**
@@ -171,21 +171,21 @@ export class TestCluster implements AsyncDisposable {
    * node.
    */
   async partition(left: readonly string[], right?: readonly string[]): Promise<void> {
-    for (const name of [...left, ...(right ?? [])]) this.#nodeNamed(name);
+    for (const name of [...left, ...(right ?? [])]) this.#getNode(name);
     const others = this.nodes.filter((name) => !left.includes(name));
-    await this.#keeper.ask({ kind: 'partition', left, right: right ?? others });
+    await this.#keeper.request({ kind: 'partition', left, right: right ?? others });
   }
 
   /** Removes all network partitions, and resolves once the running nodes have reconnected. */
   async heal(): Promise<void> {
-    await this.#keeper.ask({ kind: 'partition', left: [], right: [] });
+    await this.#keeper.request({ kind: 'partition', left: [], right: [] });
     await waitUntilConnected(await this.#running(), waitMs);
   }
 
   /** Waits until the running nodes are connected and hinted handoff has finished, so that each node has the writes that it missed. */
   async untilLevel(): Promise<void> {
     const running = await this.#running();
-    const amiss = await waitUntilConnected(running, waitMs);
+    const problems = await waitUntilConnected(running, waitMs);
     const isInSync = await waitUntil(
       async () => {
         const hints = await Promise.all(running.map((node) => new KeyClient(node.address).hintCount()));
@@ -193,9 +193,9 @@ export class TestCluster implements AsyncDisposable {
       },
       { timeoutMs: waitMs },
     );
-    if (amiss.length > 0 || !isInSync) {
+    if (problems.length > 0 || !isInSync) {
       throw new Error(
-        `timed out waiting for the nodes to be in sync: ${amiss.join('; ') || 'hints are still pending'}`,
+        `timed out waiting for the nodes to be in sync: ${problems.join('; ') || 'hints are still pending'}`,
       );
     }
   }
@@ -210,26 +210,24 @@ export class TestCluster implements AsyncDisposable {
     return this.close();
   }
 
-  #localOf(name: string): LocalCluster {
-    const local = this.#local.get(name);
-    if (local === undefined)
+  #getCluster(name: string): LocalCluster {
+    const cluster = this.#clusterByNode.get(name);
+    if (cluster === undefined)
       throw new RangeError(`unknown node ${name}; the nodes are ${this.nodes.join(', ')}`);
-    return local;
+    return cluster;
   }
 
-  #nodeNamed(name: string): ClusterNode {
-    return findNode(this.#localOf(name).settings, name);
+  #getNode(name: string): ClusterNode {
+    return findNode(this.#getCluster(name).settings, name);
   }
 
-  async #processesOf(name: string): ReturnType<typeof processesOf> {
-    return await processesOf(this.#localOf(name), this.#nodeNamed(name));
+  async #findProcesses(name: string): ReturnType<typeof findProcesses> {
+    return await findProcesses(this.#getCluster(name), this.#getNode(name));
   }
 
   async #running(): Promise<readonly ClusterNode[]> {
-    const processes = await Promise.all(this.nodes.map((name) => this.#processesOf(name)));
-    return this.nodes
-      .filter((_, index) => processes[index]?.length !== 0)
-      .map((name) => this.#nodeNamed(name));
+    const processes = await Promise.all(this.nodes.map((name) => this.#findProcesses(name)));
+    return this.nodes.filter((_, index) => processes[index]?.length !== 0).map((name) => this.#getNode(name));
   }
 }
 
@@ -238,8 +236,8 @@ async function writeConfigs(
   options: CreateOptions & { readonly folder: string; readonly keeper: Keeper },
 ): Promise<ReadonlyMap<string, LocalCluster>> {
   const { folder, keeper, count, settings, keepIn, firstPort } = options;
-  const ports = await freePorts(2 * count);
-  const clientPorts = firstPort === undefined ? ports : await freePortsFrom(firstPort, count);
+  const ports = await findFreePorts(2 * count);
+  const clientPorts = firstPort === undefined ? ports : await findFreePortsFrom(firstPort, count);
   const nodes = Array.from({ length: count }, (_, index) => ({
     id: `n${index + 1}`,
     port: clientPorts[index] ?? 0,
@@ -248,10 +246,10 @@ async function writeConfigs(
   const links: readonly Link[] = nodes.flatMap((from) =>
     nodes.filter((to) => to !== from).map((to) => ({ from: from.id, to: to.id, port: to.peerPort })),
   );
-  const linkPorts = await keeper.ask({ kind: 'connect', links });
+  const linkPorts = await keeper.request({ kind: 'connect', links });
   const configs = nodes.map(({ id }) => join(folder, `nodes-${id}.json`));
   const dataDir = join(folder, 'data');
-  const local = new Map<string, LocalCluster>();
+  const clusterByNode = new Map<string, LocalCluster>();
   for (const [index, self] of nodes.entries()) {
     const peerPortOf = (to: (typeof nodes)[number]): number =>
       to === self
@@ -268,10 +266,10 @@ async function writeConfigs(
     };
     const config = configs[index] ?? '';
     await writeFile(config, JSON.stringify(file, undefined, 2));
-    local.set(self.id, await openLocalCluster({ config, dataDir }));
+    clusterByNode.set(self.id, await openLocalCluster({ config, dataDir }));
   }
-  await keeper.ask({ kind: 'keep', folder: keepIn === undefined ? folder : undefined, dataDir, configs });
-  return local;
+  await keeper.request({ kind: 'keep', folder: keepIn === undefined ? folder : undefined, dataDir, configs });
+  return clusterByNode;
 }
 
 /**
@@ -280,7 +278,7 @@ async function writeConfigs(
  */
 class Keeper {
   readonly #child: ChildProcess;
-  #answered: Promise<unknown> = Promise.resolve();
+  #lastRequest: Promise<unknown> = Promise.resolve();
 
   constructor() {
     const file = join(import.meta.dirname, `keeper${extname(import.meta.filename)}`);
@@ -290,22 +288,22 @@ class Keeper {
     this.#child.channel?.unref();
   }
 
-  async ask(message: ToKeeper): Promise<FromKeeper> {
-    const before = this.#answered;
-    const answer = (async () => {
-      await before;
+  async request(message: KeeperRequest): Promise<KeeperReply> {
+    const previous = this.#lastRequest;
+    const reply = (async () => {
+      await previous;
       this.#child.channel?.ref();
       this.#child.send(message);
-      const [ports] = (await once(this.#child, 'message')) as [FromKeeper];
+      const [ports] = (await once(this.#child, 'message')) as [KeeperReply];
       this.#child.channel?.unref();
       return ports;
     })();
-    this.#answered = answer;
-    return await answer;
+    this.#lastRequest = reply;
+    return await reply;
   }
 
-  async end(): Promise<void> {
-    await this.#answered;
+  async stop(): Promise<void> {
+    await this.#lastRequest;
     this.#child.kill('SIGKILL');
   }
 }

@@ -17,14 +17,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 import { requestNode } from '../../src/program/api-client/node-client.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { createAuthority, issueCertificate } from '../../src/cli/init/certificate-authority.ts';
 import { blocksOf, eventually } from '../e2e/runbooks/manual.ts';
 import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
 
 const host = '127.0.0.1';
 const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-api-server-'));
-const [etcdPort = 0, etcdPeerPort = 0, port = 0] = await freePorts(3);
+const [etcdPort = 0, etcdPeerPort = 0, port = 0] = await findFreePorts(3);
 const token = randomUUID();
 const servers: ChildProcess[] = [];
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { healthCheckOf, replayImage, startInImage } from './replayed-image.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -24,7 +24,7 @@ test('the commands of the Dockerfile build an image whose node starts, without w
     assert.ok(!existsSync(path.join(application, 'src')), 'the sources are in the image');
 
     const data = path.join(folder, 'data');
-    const [port = 0] = await freePorts(1);
+    const [port = 0] = await findFreePorts(1);
     const here = (words: readonly string[]): string[] =>
       words.map((word) => word.replace('0.0.0.0:9001', `127.0.0.1:${port}`).replace(/^\/data$/, data));
     const serve = here(image.command);

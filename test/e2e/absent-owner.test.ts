@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { runningProcess } from '../../src/server/pid-file.ts';
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
 
@@ -34,7 +34,7 @@ test(
   'a paused node costs its peers one socket each, and no acknowledged write',
   { skip: withoutPosix },
   async (context) => {
-    const n3 = await runningProcess(cluster.dataDirectory('n3'));
+    const n3 = await findRunningProcess(cluster.dataDirectory('n3'));
     assert.ok(n3 !== undefined);
     paused = n3.pid;
     process.kill(paused, 'SIGSTOP');
@@ -73,7 +73,7 @@ test(
 );
 
 test('a paused node catches up automatically when it resumes', { skip: withoutPosix }, async () => {
-  const n2 = await runningProcess(cluster.dataDirectory('n2'));
+  const n2 = await findRunningProcess(cluster.dataDirectory('n2'));
   assert.ok(n2 !== undefined);
   paused = n2.pid;
   process.kill(paused, 'SIGSTOP');
@@ -110,7 +110,7 @@ const listenState = '0A';
 
 /** The connected sockets that a node's process has open, by proc(5): its descriptors and `net/tcp`. */
 async function socketsOf(id: string): Promise<readonly TcpSocket[]> {
-  const running = await runningProcess(cluster.dataDirectory(id));
+  const running = await findRunningProcess(cluster.dataDirectory(id));
   assert.ok(running !== undefined);
   const folder = `/proc/${running.pid}/fd`;
   const links = await Promise.all(

@@ -12,7 +12,7 @@ import { test } from 'node:test';
 import * as z from 'zod';
 
 import { withoutProgram } from '../support/skips.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
@@ -42,7 +42,7 @@ test('Prometheus alerts on a member that is down', { skip }, async (context) => 
     rule_files: ['alerts.yml'],
     scrape_configs: [{ job_name: 'mini-dynamo', static_configs: targets }],
   });
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await findFreePorts(1);
   const at = ['--config.file=prometheus.yml', '--storage.tsdb.path=metrics'];
   const prometheus = spawn('prometheus', [...at, `--web.listen-address=127.0.0.1:${port}`], {
     cwd: cluster.folder,

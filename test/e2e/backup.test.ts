@@ -13,7 +13,7 @@ import { formatAddress } from '../../src/program/address.ts';
 import { callRoute, toInspectedNode } from '../../src/program/api-client/typed-request.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { requestNode } from '../../src/program/api-client/node-client.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { encodeValue } from '../../src/frontends/values/redis-value.ts';
 import { connect } from '../../src/client/client.ts';
@@ -30,7 +30,7 @@ const acknowledged = new Map<string, string>();
 
 before(async () => {
   first = await TemporaryCluster.create({ nodes: 3 });
-  const ports = await freePorts(2);
+  const ports = await findFreePorts(2);
   const nodes = ports.map((port, index) => ({ id: `other${index}`, addr: `127.0.0.1:${port}` }));
   other = await TemporaryCluster.create({ nodes: 0, settings: { nodes, vnodes: 5, n: 2, r: 1 } });
   await Promise.all([first.start(), other.start()]);

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { formatAddress } from '../../src/program/address.ts';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { joinCluster } from '../../src/server/joined-node.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -106,13 +106,13 @@ test('a member that announces its new address to another cluster is not admitted
   t.after(() => Promise.all([shop.remove(), staging.remove()]));
   await Promise.all([shop.start(), staging.start()]);
   const [shopId, stagingId] = [await idOf(shop), await idOf(staging)];
-  const [formerPort = 0, port] = await freePorts(2);
+  const [formerPort = 0, port] = await findFreePorts(2);
   const workers = [
     { ...shop.node('n1'), id: nodeId('n2'), address: { host: '127.0.0.1', port: formerPort } },
   ];
   const dataDirectory = join(shop.folder, 'n2');
   const options = { zone: undefined, dataDirectory, certificate: undefined, hasNodesFile: false };
-  await joinCluster(workers, { ...options, through: shop.node('n1').address });
+  await joinCluster(workers, { ...options, seed: shop.node('n1').address });
 
   const through = formatAddress(staging.node('n1').address);
   const words = ['--id', 'n2', '--data-dir', dataDirectory, '--addr', `127.0.0.1:${port}`, '--join', through];

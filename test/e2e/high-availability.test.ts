@@ -11,8 +11,8 @@ import { describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
-import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
+import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findProcesses } from '../../src/server/local-cluster/local-cluster.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
@@ -115,7 +115,7 @@ class Site {
   }
 
   async signal(id: string, signal: NodeJS.Signals): Promise<void> {
-    for (const { pid } of await processesOf(this.cluster.local, this.cluster.node(id)))
+    for (const { pid } of await findProcesses(this.cluster.local, this.cluster.node(id)))
       process.kill(pid, signal);
   }
 
@@ -163,7 +163,7 @@ describe('high availability', { skip, concurrency: true }, () => {
     const site = new Site(context, cluster);
     await cluster.start();
     const { place } = site;
-    const [haproxy = 0, nginx = 0] = await freePorts(2);
+    const [haproxy = 0, nginx = 0] = await findFreePorts(2);
     site.proxies.push(startHaproxy({ ...place, port: haproxy }), startNginx({ ...place, port: nginx }));
     await site.named();
     await assertKeysUnchanged(nginx, place.ports[0] ?? 0);
@@ -195,11 +195,11 @@ describe('high availability', { skip, concurrency: true }, () => {
     const [ca = '', cert, key] = ['ca.crt', 'node.crt', 'node.key'].map((name) =>
       join(repositoryRoot, 'test', 'fixtures', 'client-tls', name),
     );
-    const nodes: object[] = (await freePorts(3)).map((port, index) => ({
+    const nodes: object[] = (await findFreePorts(3)).map((port, index) => ({
       id: `n${index + 1}`,
       addr: `${host}:${port}`,
     }));
-    nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await firstOfFreePorts(2)}` };
+    nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await findFreePortRange(2)}` };
     const users = { app: { token: hashToken('secret'), write: [''] } };
     const cluster = await TemporaryCluster.create({
       nodes: 3,

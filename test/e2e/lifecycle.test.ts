@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { formatAddress } from '../../src/program/address.ts';
-import { runningProcess } from '../../src/server/pid-file.ts';
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { contentOf } from './folder-content.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
@@ -37,7 +37,7 @@ async function succeeds(name: string, ...rest: readonly string[]): Promise<strin
 }
 
 async function pidOf(id: string): Promise<number | undefined> {
-  return (await runningProcess(cluster.dataDirectory(id)))?.pid;
+  return (await findRunningProcess(cluster.dataDirectory(id)))?.pid;
 }
 
 test('ps shows that nothing runs, and down succeeds', async () => {

@@ -14,7 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { runningProcess } from '../../src/server/pid-file.ts';
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
@@ -245,7 +245,7 @@ test('up brings back those that joined, and nobody who has left', { skip: withou
   assert.deepEqual(status.match(/^n\d(?= +127)/gm), ['n2', 'n4', 'n5']);
   // A node that runs from a folder elsewhere is none of this folder's, and a vain start does not make it one.
   const [here, elsewhere] = [cluster.dataDirectory('n4'), `${cluster.folder}/elsewhere`];
-  const running = await runningProcess(here);
+  const running = await findRunningProcess(here);
   assert.ok(running !== undefined);
   // It ends itself when it looks for its lock file and finds none.
   process.kill(running.pid, 'SIGSTOP');

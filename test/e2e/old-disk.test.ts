@@ -5,7 +5,7 @@ import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -96,7 +96,7 @@ test('a copy of a node beside the original is kept out, and exits with a message
   // The copy has all data of the original, so it would look like a restart. The lock is removed, as after a move to another machine.
   const isCopied = (source: string): boolean => !source.endsWith('.tmp') && !source.includes('lock-');
   await cp(cluster.dataDirectory('n1'), copy, { recursive: true, filter: isCopied });
-  const [port] = await freePorts(1);
+  const [port] = await findFreePorts(1);
   const { result } = startCommand([
     ...['serve', '--id', 'n1', '--config', cluster.local.configPath],
     ...['--data-dir', copy, '--listen', `127.0.0.1:${port}`],

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 
 import { withoutPosix } from '../support/skips.ts';
-import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
+import { findProcesses } from '../../src/server/local-cluster/local-cluster.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
@@ -74,7 +74,7 @@ for (const isEncrypted of [false, true]) {
       // Some connections are known to the node, and others wait to be accepted. The TLS handshake has to finish first.
       const early = new Map<string, Socket>();
       for (const kind of kinds) early.set(`${kind}-0`, await open());
-      const processes = [...(await processesOf(cluster.local, n1))];
+      const processes = [...(await findProcesses(cluster.local, n1))];
       const goOn = (): void => {
         for (const { pid } of processes.splice(0)) process.kill(pid, 'SIGCONT');
       };

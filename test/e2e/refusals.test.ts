@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { withoutLinux } from '../support/skips.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { refusingPort } from '../support/platform/refusing-port.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 
@@ -106,7 +106,7 @@ test(
 );
 
 test('a file where a folder should be is reported in a sentence, and no node starts', async () => {
-  const [free = 0] = await freePorts(1);
+  const [free = 0] = await findFreePorts(1);
   const config = await nodesFile({ nodes: [{ id: 'n1', addr: `127.0.0.1:${free}` }], n: 1, r: 1, w: 1 });
   const { code, stderr } = await runCommand(['up', '--config', config, '--data-dir', config]);
   assert.equal(code, 1);
@@ -114,7 +114,7 @@ test('a file where a folder should be is reported in a sentence, and no node sta
 });
 
 test('up names the port that is taken, and starts nothing', async () => {
-  const [taken = 0, free = 0] = await freePorts(2);
+  const [taken = 0, free = 0] = await findFreePorts(2);
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(taken, '127.0.0.1', resolve));
   try {

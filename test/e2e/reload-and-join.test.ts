@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import { childEnvironment } from '../../src/program/compile-cache.ts';
-import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
@@ -85,7 +85,7 @@ for (const workers of [1, 2]) {
     { skip },
     async (context) => {
       const shop = new Shop(context);
-      const first = (await firstOfFreePorts(3)) ?? 0;
+      const first = (await findFreePortRange(3)) ?? 0;
       await createCluster(shop.folder, {
         clusterName: 'shop',
         machines: parseMachines([`a=127.0.0.1:${first}`]),
@@ -123,7 +123,7 @@ test(
   { skip },
   async (context) => {
     const shop = new Shop(context);
-    const [first, second, unused] = await freePorts(3);
+    const [first, second, unused] = await findFreePorts(3);
     await createCluster(shop.folder, {
       clusterName: 'shop',
       machines: parseMachines([`a=127.0.0.1:${first}`]),

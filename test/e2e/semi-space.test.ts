@@ -9,8 +9,8 @@ import { after, before, describe, mock, test, type TestContext } from 'node:test
 import { promisify } from 'node:util';
 
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { runningProcess } from '../../src/server/pid-file.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { startNode } from '../../src/server/start-node.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
@@ -45,8 +45,10 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
 
   /** Checks that the node in this folder has the heap limit that V8 reports for semi-spaces of that size. Returns its pid. */
   async function assertSemiSpace(dataDirectory: string, mebibytes: number): Promise<number> {
-    await waitUntil(async () => (await runningProcess(dataDirectory)) !== undefined, { timeoutMs: boundMs });
-    const running = await runningProcess(dataDirectory);
+    await waitUntil(async () => (await findRunningProcess(dataDirectory)) !== undefined, {
+      timeoutMs: boundMs,
+    });
+    const running = await findRunningProcess(dataDirectory);
     assert.ok(running !== undefined, `no node runs in ${dataDirectory}`);
     const flags = [`--max-semi-space-size=${mebibytes}`, '--print', 'String(process.pid)'];
     const { stdout } = await promisify(execFile)(process.execPath, flags);
@@ -58,7 +60,7 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
     t: TestContext,
     options: { readonly args?: readonly string[]; readonly nodeOptions?: readonly string[] },
   ): Promise<RunningCommand & { readonly data: string }> {
-    const [port] = await freePorts(1);
+    const [port] = await findFreePorts(1);
     const data = await mkdtemp(join(folder, 'data-'));
     const args = ['serve', '--listen', `127.0.0.1:${port}`, '--data-dir', data, ...(options.args ?? [])];
     const command = startCommand(args, { main: launcher, nodeOptions: options.nodeOptions ?? [] });
@@ -99,7 +101,7 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
   test('a node inside an application has 16 MiB, or the size in NODE_OPTIONS', async () => {
     for (const mebibytes of [16, 4]) {
       if (mebibytes === 4) process.env['NODE_OPTIONS'] += ' --max-semi-space-size=4';
-      const [port] = await freePorts(1);
+      const [port] = await findFreePorts(1);
       const data = await mkdtemp(join(folder, 'data-'));
       const node = await startNode({ join: [`127.0.0.1:${port}`], data, log: () => undefined });
       try {

@@ -11,7 +11,7 @@ import { Redis } from 'ioredis';
 
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
@@ -30,10 +30,10 @@ test(
     const [ca = '', cert, key] = ['ca.crt', 'node.crt', 'node.key'].map((name) =>
       join(repositoryRoot, 'test', 'fixtures', 'client-tls', name),
     );
-    const all = await freePorts(6);
+    const all = await findFreePorts(6);
     const [ports, sentinelPorts] = [all.slice(0, 3), all.slice(3)];
     const nodes: object[] = ports.map((port, index) => ({ id: `n${index + 1}`, addr: `${host}:${port}` }));
-    nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await firstOfFreePorts(2)}` };
+    nodes[0] = { ...nodes[0], workers: 2, peerAddr: `${host}:${await findFreePortRange(2)}` };
     const users = {
       app: { token: hashToken('app'), write: [''], channels: [''] },
       ops: { token: hashToken('ops'), admin: true },
@@ -130,7 +130,7 @@ test(
 );
 
 test('serve refuses a Sentinel port that is its client port, and a login without users', async () => {
-  const [port] = await freePorts(1);
+  const [port] = await findFreePorts(1);
   const serve = (...options: string[]): Promise<{ readonly code: number | null; readonly stderr: string }> =>
     startCommand(['serve', '--listen', `${host}:${port}`, ...options]).result;
   const [same, login] = await Promise.all([

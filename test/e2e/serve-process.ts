@@ -1,6 +1,6 @@
 /** Runs a node of a throwaway cluster in the foreground, so that a test can observe how its process exits. */
 
-import { runningProcess } from '../../src/server/pid-file.ts';
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './wait-bound.ts';
@@ -33,7 +33,7 @@ export async function serveNode(
     async () => {
       if (child.exitCode !== null || child.signalCode !== null) return true;
       return (
-        (await runningProcess(dataDirectory))?.pid === child.pid &&
+        (await findRunningProcess(dataDirectory))?.pid === child.pid &&
         (await cluster.client(id).get('any')).kind === 'answered'
       );
     },

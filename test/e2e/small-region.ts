@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { runCommand } from './run-command.ts';
 
 export async function regionOf(id: string): Promise<TemporaryCluster> {
-  const [port] = await freePorts(1);
+  const [port] = await findFreePorts(1);
   const settings = { nodes: [{ id, addr: `127.0.0.1:${port}` }], n: 1, r: 1, w: 1 };
   return TemporaryCluster.create({ nodes: 1, settings });
 }

@@ -9,8 +9,8 @@ import { test, type TestContext } from 'node:test';
 
 import { withoutPosix } from '../support/skips.ts';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { runningProcess } from '../../src/server/pid-file.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { startNode } from '../../src/server/start-node.ts';
 import { boundMs } from './wait-bound.ts';
@@ -50,7 +50,7 @@ class Instance {
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return null;
     child.kill(signal);
     await once(child, 'exit');
-    const isGone = async (): Promise<boolean> => (await runningProcess(this.data)) === undefined;
+    const isGone = async (): Promise<boolean> => (await findRunningProcess(this.data)) === undefined;
     assert.ok(
       await waitUntil(isGone, { timeoutMs: boundMs }),
       `the node of ${this.data} outlives its application`,
@@ -81,7 +81,7 @@ test(
   { skip: withoutPosix },
   async (t) => {
     const folder = await temporaryFolder(t);
-    const ports = await freePorts(6);
+    const ports = await findFreePorts(6);
     const stores = ports.slice(3).map((port) => `localhost:${port}`);
     const instances = ports
       .slice(0, 3)

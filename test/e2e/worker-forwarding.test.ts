@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
 import { runCommand } from './run-command.ts';
@@ -25,8 +25,8 @@ async function onCluster(...args: readonly string[]): Promise<void> {
 }
 
 before(async () => {
-  const addresses = await freePorts(2);
-  const peers = [(port = (await firstOfFreePorts(2)) ?? 0), await firstOfFreePorts(2)];
+  const addresses = await findFreePorts(2);
+  const peers = [(port = (await findFreePortRange(2)) ?? 0), await findFreePortRange(2)];
   const nodes = peers.map((peer, at) => ({
     id: `n${at + 1}`,
     addr: `127.0.0.1:${addresses[at]}`,

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -16,8 +16,8 @@ import { runCommand } from './run-command.ts';
 const keys = numbered('spread', 40);
 
 test('a node of a cluster gets a worker, and copies stay on different machines', async () => {
-  const [addr1 = 0, addr2 = 0] = await freePorts(2);
-  const [peer1, peer2] = [await firstOfFreePorts(2), await firstOfFreePorts(2)];
+  const [addr1 = 0, addr2 = 0] = await findFreePorts(2);
+  const [peer1, peer2] = [await findFreePortRange(2), await findFreePortRange(2)];
   const nodes = (workers: number): readonly object[] => [
     { id: 'n1', addr: `127.0.0.1:${addr1}`, peerAddr: `127.0.0.1:${peer1}`, workers },
     { id: 'n2', addr: `127.0.0.1:${addr2}`, peerAddr: `127.0.0.1:${peer2}`, workers: 2 },

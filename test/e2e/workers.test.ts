@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { withoutPosix } from '../support/skips.ts';
-import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client/key-client.ts';
-import { runningProcess, stillRuns, type RunningProcess } from '../../src/server/pid-file.ts';
+import { findRunningProcess, isStillRunning, type RunningProcess } from '../../src/server/pid-file.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { numbered } from './load.ts';
@@ -22,13 +22,13 @@ let folder = '';
 let port = 0;
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-workers-'));
-  [port = 0] = await freePorts(1);
+  [port = 0] = await findFreePorts(1);
 });
 after(async () => {
   // What a failed test has left behind.
   for (const { child } of started) child.kill('SIGKILL');
   for (const worker of [1, 2]) {
-    const running = await runningProcess(workerDirectory(join(folder, 'data'), worker));
+    const running = await findRunningProcess(workerDirectory(join(folder, 'data'), worker));
     if (running !== undefined) process.kill(running.pid, 'SIGKILL');
   }
   await rm(folder, { recursive: true, force: true });
@@ -51,7 +51,7 @@ function client(): KeyClient {
 }
 
 async function workerProcess(worker: number): Promise<RunningProcess> {
-  const running = await runningProcess(workerDirectory(join(folder, 'data'), worker));
+  const running = await findRunningProcess(workerDirectory(join(folder, 'data'), worker));
   assert.ok(running !== undefined, `worker ${worker} does not run`);
   return running;
 }
@@ -76,7 +76,7 @@ async function bothServe(): Promise<void> {
   const ready = await waitUntil(
     async () => {
       for (let worker = 1; worker <= 2; worker++) {
-        const running = await runningProcess(workerDirectory(join(folder, 'data'), worker));
+        const running = await findRunningProcess(workerDirectory(join(folder, 'data'), worker));
         if (running === undefined) return false;
         const reply = await (await clientOf(worker)).request('GET', '/ready');
         if (!hasStatus(reply, 200)) return false;
@@ -113,7 +113,7 @@ test(
 
     const victim = await workerProcess(2);
     process.kill(victim.pid, 'SIGKILL');
-    assert.ok(await waitUntil(async () => !(await stillRuns(victim)), { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(async () => !(await isStillRunning(victim)), { timeoutMs: boundMs }));
     let written = 0;
     const again = numbered('after-the-crash', 20);
     for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;
@@ -134,7 +134,7 @@ test(
     assert.equal(code, 0, stderr);
     assert.match(stderr, /worker\.ended {2}worker 2 was killed by SIGKILL/);
     assert.match(stderr, /workers\.stopped {2}all workers stopped cleanly/);
-    for (const worker of workers) assert.equal(await stillRuns(worker), false);
+    for (const worker of workers) assert.equal(await isStillRunning(worker), false);
   },
 );
 
@@ -146,14 +146,17 @@ test(
     await bothServe();
     const workers = [await workerProcess(1), await workerProcess(2)];
     t.after(async () => {
-      for (const worker of workers) if (await stillRuns(worker)) process.kill(worker.pid, 'SIGKILL');
+      for (const worker of workers) if (await isStillRunning(worker)) process.kill(worker.pid, 'SIGKILL');
     });
     child.kill('SIGKILL');
     // Does not wait for its output to close, since its workers share that.
     await once(child, 'exit');
-    const gone = await waitUntil(async () => !(await Promise.all(workers.map(stillRuns))).includes(true), {
-      timeoutMs: boundMs,
-    });
+    const gone = await waitUntil(
+      async () => !(await Promise.all(workers.map(isStillRunning))).includes(true),
+      {
+        timeoutMs: boundMs,
+      },
+    );
     assert.ok(gone, 'a worker outlived the process that started it');
 
     const next = serve('2');
@@ -195,7 +198,7 @@ test(
 );
 
 test("no worker creates data when one worker's port is taken", { skip: withoutPosix }, async () => {
-  const peerPort = (await firstOfFreePorts(2)) ?? 0;
+  const peerPort = (await findFreePortRange(2)) ?? 0;
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
   const { child, result } = serve('2', 'no-port', '--peer-listen', `127.0.0.1:${peerPort}`);

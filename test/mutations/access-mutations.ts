@@ -116,10 +116,10 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-broken-file',
     guarantee: 'users that are gone from the file do not open the store to everybody',
-    file: 'src/server/users-watch.ts',
+    file: 'src/server/users-watcher.ts',
     find: 'throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);',
     replace: 'access.users = undefined; return;',
-    tests: ['src/server/users-watch.test.ts'],
+    tests: ['src/server/users-watcher.test.ts'],
   },
   {
     name: 'access-same-file',

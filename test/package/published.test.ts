@@ -20,7 +20,7 @@ import * as z from 'zod';
 import manifest from '../../package.json' with { type: 'json' };
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { boundMs } from '../e2e/wait-bound.ts';
 import { nodeOfVersion } from '../support/releases/other-node.ts';
 import { run } from './run-program.ts';
@@ -190,7 +190,7 @@ test('the lines of the README work after a node was killed too, and tests may be
 });
 
 test('nodes that speak TLS take a restarted peer back without refusing its certificate', async (context) => {
-  const ports = await freePorts(2);
+  const ports = await findFreePorts(2);
   run(node, [command, 'init', 'shop', ...ports.map((port, index) => `n${index}=127.0.0.1:${port}`)], folder);
   let log = '';
   const serve = (id: string): ChildProcess => {

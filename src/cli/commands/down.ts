@@ -6,13 +6,13 @@ import { requestNode } from '../../program/api-client/node-client.ts';
 import { replyFields } from '../../program/api-client/reply-fields.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { clientAddressOf, formatNode } from '../../config/cluster-settings.ts';
-import { killNode, stopNode, type EndOutcome } from '../../server/local-cluster/stop-process.ts';
+import { killNode, stopNode, type StopOutcome } from '../../server/local-cluster/stop-process.ts';
 import {
-  chosenNodes,
-  localNodeOf,
+  selectNodes,
+  findLocalNode,
   openLocalCluster,
-  processesOf,
-  processOf,
+  findProcesses,
+  findProcess,
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
@@ -57,16 +57,16 @@ export const killCommand = withExamples(
 async function down(ids: readonly string[], options: DownOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
   const seconds = Math.round(options.wait / 1000);
-  await stopAll(cluster, chosenNodes(cluster, ids), {
+  await stopAll(cluster, selectNodes(cluster, ids), {
     command: 'down',
-    stop: async (node) => await stopNode(await processesOf(cluster, node), options.wait),
+    stop: async (node) => await stopNode(await findProcesses(cluster, node), options.wait),
     killed: `did not stop within ${seconds} s and was killed; no acknowledged write was lost`,
   });
 }
 
 async function kill(ids: readonly string[], options: ClusterLocation): Promise<void> {
   const cluster = await openLocalCluster(options);
-  const nodes = [...new Set(ids)].map((id) => localNodeOf(cluster, id));
+  const nodes = [...new Set(ids)].map((id) => findLocalNode(cluster, id));
   await stopAll(cluster, nodes, {
     command: 'kill',
     stop: async (node) => await killNode(await findProcessesToKill(cluster, node)),
@@ -80,7 +80,7 @@ async function stopAll(
   nodes: readonly ClusterNode[],
   method: {
     readonly command: string;
-    readonly stop: (node: ClusterNode) => Promise<EndOutcome>;
+    readonly stop: (node: ClusterNode) => Promise<StopOutcome>;
     readonly killed: string;
   },
 ): Promise<void> {
@@ -90,7 +90,7 @@ async function stopAll(
     const outcome = outcomes[index] ?? 'not-running';
     if (outcome !== 'still-running') printLine(`${id} ${messages[outcome]}`);
   }
-  const nodesWithOutcome = (outcome: EndOutcome): ClusterNode[] =>
+  const nodesWithOutcome = (outcome: StopOutcome): ClusterNode[] =>
     nodes.filter((_, index) => outcomes[index] === outcome);
   (await explainNotRunning(cluster, nodesWithOutcome('not-running'), method.command)).forEach(
     printDiagnostic,
@@ -107,8 +107,8 @@ async function findProcessesToKill(
   cluster: LocalCluster,
   node: ClusterNode,
 ): Promise<readonly RunningProcess[]> {
-  if (node.worker === undefined || node.worker.number === 1) return processesOf(cluster, node);
-  const running = await processOf(cluster, node);
+  if (node.worker === undefined || node.worker.number === 1) return findProcesses(cluster, node);
+  const running = await findProcess(cluster, node);
   return running === undefined ? [] : [running];
 }
 

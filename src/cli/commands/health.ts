@@ -2,7 +2,7 @@
 
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import type { Address } from '../../program/address.ts';
-import { addressOfNodeIn } from '../../server/own-address.ts';
+import { readNodeAddress } from '../../server/node-address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { checkHealth } from '../../program/api-client/health-check.ts';
@@ -52,7 +52,7 @@ async function health(
 }
 
 function requireNodeAddress(folder: string): Address {
-  const address = addressOfNodeIn(folder);
+  const address = readNodeAddress(folder);
   if (address === undefined) throw new CommandFailure(`No running node uses the data folder ${folder}.`);
   return address;
 }

@@ -2,12 +2,12 @@
 
 import { clusterCommand, parseInteger, withExamples } from '../options/command-options.ts';
 import {
-  chosenNodes,
+  selectNodes,
   dataDirectoryOf,
   openLocalCluster,
   type ClusterLocation,
 } from '../../server/local-cluster/local-cluster.ts';
-import { lastLines, logPathOf, newLines, sizeOf } from '../../server/local-cluster/node-log.ts';
+import { readLastLines, logPathOf, readNewLines, fileSize } from '../../server/local-cluster/node-log.ts';
 import { isStdoutOpen, printDiagnostic, printLine } from '../../program/terminal.ts';
 
 const pollIntervalMs = 250;
@@ -32,21 +32,21 @@ export const logsCommand = withExamples(
 
 async function logs(ids: readonly string[], options: LogsOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
-  const files = chosenNodes(cluster, ids).map((node) => ({
+  const files = selectNodes(cluster, ids).map((node) => ({
     prefix: `${node.id} | `,
     path: logPathOf(dataDirectoryOf(cluster, node)),
     offset: 0,
   }));
   for (const file of files) {
-    file.offset = await sizeOf(file.path);
+    file.offset = await fileSize(file.path);
     if (file.offset === 0) printDiagnostic(`${file.prefix}no log yet at ${file.path}`);
-    for (const line of await lastLines(file.path, { count: options.lines, since: 0, until: file.offset }))
+    for (const line of await readLastLines(file.path, { count: options.lines, since: 0, until: file.offset }))
       printLine(`${file.prefix}${line}`);
   }
   while (options.follow === true && isStdoutOpen()) {
     await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
     for (const file of files) {
-      const { lines, offset } = await newLines(file.path, file.offset);
+      const { lines, offset } = await readNewLines(file.path, file.offset);
       file.offset = offset;
       for (const line of lines) printLine(`${file.prefix}${line}`);
     }

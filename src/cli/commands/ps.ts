@@ -5,7 +5,7 @@ import type { ClusterNode } from '../../config/cluster-node.ts';
 import { clusterCommand, withExamples } from '../options/command-options.ts';
 import {
   openLocalCluster,
-  processOf,
+  findProcess,
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
@@ -25,7 +25,7 @@ async function ps(options: ClusterLocation): Promise<void> {
 }
 
 async function buildRow(cluster: LocalCluster, node: ClusterNode): Promise<readonly string[]> {
-  const [running, state] = await Promise.all([processOf(cluster, node), probeState(node)]);
+  const [running, state] = await Promise.all([findProcess(cluster, node), probeState(node)]);
   const uptime = running === undefined ? '-' : formatDuration(Date.now() - running.startedAtMs);
   const stateText = running === undefined ? describeNotRunning(state) : state.text;
   return [node.id, formatAddresses(node), String(running?.pid ?? '-'), uptime, stateText];

@@ -7,10 +7,10 @@ import { bringUp, waitUntilReady } from '../../server/local-cluster/bring-up.ts'
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { stopNode } from '../../server/local-cluster/stop-process.ts';
 import {
-  chosenNodes,
-  mainProcessOf,
+  selectNodes,
+  findMainProcess,
   openLocalCluster,
-  processesOf,
+  findProcesses,
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
@@ -53,15 +53,15 @@ export const restartCommand = withExamples(
 async function restart(ids: readonly string[], options: RestartOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
   cluster.settings.warnings.forEach(printDiagnostic);
-  if (cluster.difference !== undefined) printDiagnostic(cluster.difference);
-  const nodes = chosenNodes(cluster, ids);
+  if (cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
+  const nodes = selectNodes(cluster, ids);
   if (options.rolling === true) return await new RollingRestart(cluster, options.timeout).run(nodes);
   await Promise.all(nodes.map((node) => stop(cluster, node)));
   await start(cluster, nodes, options.timeout);
 }
 
 async function stop(cluster: LocalCluster, node: ClusterNode): Promise<void> {
-  const outcome = await stopNode(await processesOf(cluster, node), stopWaitMs);
+  const outcome = await stopNode(await findProcesses(cluster, node), stopWaitMs);
   if (outcome === 'still-running') throw new CommandFailure(`${node.id} did not exit even after SIGKILL`);
 }
 
@@ -100,7 +100,7 @@ class RollingRestart {
     } catch (error) {
       if (!(error instanceof CommandFailure) || remaining.length === 0) throw error;
       const ids = remaining.map(({ id }) => id);
-      const resumeCommand = formatCommandLine('restart', '--rolling', ...ids, ...this.#cluster.options);
+      const resumeCommand = formatCommandLine('restart', '--rolling', ...ids, ...this.#cluster.cliArgs);
       throw new CommandFailure(`${error.message}\nTo restart the remaining nodes: ${resumeCommand}`);
     } finally {
       process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
@@ -109,14 +109,14 @@ class RollingRestart {
 
   /** Sorts the nodes that are down to the front, because no running node can be stopped safely until they are back up. */
   async #sortDownFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
-    const running = await Promise.all(nodes.map((node) => mainProcessOf(this.#cluster, node)));
+    const running = await Promise.all(nodes.map((node) => findMainProcess(this.#cluster, node)));
     const isDown = (_: ClusterNode, index: number): boolean => running[index] === undefined;
     return [...nodes.filter(isDown), ...nodes.filter((node, index) => !isDown(node, index))];
   }
 
   async #waitUntilSafeToStop(node: ClusterNode): Promise<void> {
     if (this.#isInterrupted) throw interruptedError();
-    if ((await mainProcessOf(this.#cluster, node)) === undefined) return;
+    if ((await findMainProcess(this.#cluster, node)) === undefined) return;
     let lastReasons = '';
     let reply: SafeToStopReply | undefined;
     const isDecided = await waitUntil(
@@ -157,7 +157,7 @@ class RollingRestart {
     this.#isInterrupted = true;
     if (this.#restarting === undefined) return;
     const { id } = this.#restarting;
-    const start = formatCommandLine('start', id, ...this.#cluster.options);
+    const start = formatCommandLine('start', id, ...this.#cluster.cliArgs);
     printDiagnostic(
       `\nFinishing the restart of ${id} before exiting. To exit now, press Ctrl+C again, and later run: ${start}`,
     );

@@ -3,7 +3,7 @@
  *
  * SIGINT and SIGTERM shut the node down cleanly within a timeout: it stops accepting requests, finishes those in flight and closes its
  * store with a checkpoint. A second signal makes it exit immediately. After a failed fsync of the write-ahead log, the node exits with code
- * 1, because the page cache may no longer match the disk. SIGHUP reloads certificates and users, and reopens the log file (`hangup.ts`).
+ * 1, because the page cache may no longer match the disk. SIGHUP reloads certificates and users, and reopens the log file (`sighup-handler.ts`).
  */
 
 import { availableParallelism } from 'node:os';
@@ -40,15 +40,15 @@ import {
 import { saveCompileCache } from '../../program/compile-cache.ts';
 import type { RunningNode } from '../../server/compose-node.ts';
 import { describeMemberMismatch, describeSettingsMismatch } from '../../config/record-nodes.ts';
-import { firstFreePort, firstOfFreePorts } from '../../server/local-cluster/free-ports.ts';
+import { findFirstFreePort, findFreePortRange } from '../../server/local-cluster/free-ports.ts';
 import { logPathOf } from '../../server/local-cluster/node-log.ts';
-import { Hangup } from '../../server/hangup.ts';
+import { SighupHandler } from '../../server/sighup-handler.ts';
 import { LogFile } from '../../server/log-file.ts';
 import { createLogObserver, logFormats, logLevels } from '../../server/log-observer.ts';
 import { tuneHeap } from '../../program/process-flags.ts';
 import {
-  serveSettings,
-  type FreeAddresses,
+  resolveServeSettings,
+  type AddressFinder,
   type ServeOptions,
   type ServeSettings,
   type WorkerCount,
@@ -56,7 +56,7 @@ import {
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
 import { describeError } from '../../program/system-error.ts';
 import { printLine } from '../../program/terminal.ts';
-import { openWorkerChannel, tellFailure } from '../../server/worker-channel.ts';
+import { openWorkerChannel, reportFailure } from '../../server/worker-channel.ts';
 import { checkWorkerFolders } from '../../server/worker-folders.ts';
 
 /**
@@ -161,7 +161,7 @@ async function serve(options: ServeOptions): Promise<void> {
   try {
     await runServer(options);
   } catch (error) {
-    if (options.worker !== undefined) await tellFailure(describeError(error));
+    if (options.worker !== undefined) await reportFailure(describeError(error));
     throw error;
   }
 }
@@ -178,9 +178,9 @@ async function runServer(options: ServeOptions): Promise<void> {
     nowMs: Date.now,
     fields,
   });
-  const hangup = new Hangup(log, observer);
-  const context = { observer, hangup };
-  const settings = await serveSettings(options, freeAddresses);
+  const sighup = new SighupHandler(log, observer);
+  const context = { observer, sighup };
+  const settings = await resolveServeSettings(options, freeAddresses);
   // Workers share one log, so each line includes the worker's id.
   if (isWorker) fields['node'] = settings.config.id;
   exitOnUncaughtErrors(observer);
@@ -191,7 +191,7 @@ async function runServer(options: ServeOptions): Promise<void> {
     process.exit(await serveWorkers(settings, context, (address) => printFirstSteps(settings, address)));
   }
   const { dataDirectory, config } = settings;
-  await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
+  await checkWorkerFolders({ dataDirectory, workers: 1, isReplicated: config.quorum.n > 1 });
   // If a node with only one worker is started with `--worker`, it is embedded in an application (`start-node.ts`).
   if (isWorker) return await serveAsWorker(settings, context);
   await runUntilStopped(settings, context, listenForSignals());
@@ -202,7 +202,7 @@ async function runServer(options: ServeOptions): Promise<void> {
 /** The logger and the SIGHUP handler of this process. */
 interface ProcessContext {
   readonly observer: Observer;
-  readonly hangup: Hangup;
+  readonly sighup: SighupHandler;
 }
 
 /**
@@ -218,7 +218,7 @@ async function serveAsWorker(settings: ServeSettings, context: ProcessContext): 
     const { FormerMemberError } = await import('../../replica/node-process.ts');
     if (!(error instanceof FormerMemberError)) throw error;
     context.observer.log('error', 'node.refused', error.message);
-    await tellFailure(error.message);
+    await reportFailure(error.message);
     process.exit(exitCodes.workerRemoved);
   }
   process.exit(exitCodes.ok);
@@ -250,7 +250,7 @@ function listenForSignals(): StopSource {
  * An embedded node ignores signals, and runs until the application stops it or exits. A service manager signals the application and the
  * node at the same time, but the application may still need the node while it shuts down.
  */
-function listenAsWorker({ workers }: ServeSettings, { observer, hangup }: ProcessContext): StopSource {
+function listenAsWorker({ workers }: ServeSettings, { observer, sighup }: ProcessContext): StopSource {
   const isEmbedded = workers === 1;
   const stopRequested = createDeferred<string>();
   let isServing = false;
@@ -260,7 +260,7 @@ function listenAsWorker({ workers }: ServeSettings, { observer, hangup }: Proces
   };
   const channel = openWorkerChannel({
     onStop: () => requestStop('asked to stop'),
-    onReload: () => hangup.handle(),
+    onReload: () => sighup.handle(),
     onOrphaned: () => {
       if (isEmbedded) return requestStop('the application has exited');
       observer.log('error', 'worker.orphaned', "this worker's parent process has exited; exiting");
@@ -273,7 +273,7 @@ function listenAsWorker({ workers }: ServeSettings, { observer, hangup }: Proces
     stopRequested: stopRequested.promise,
     markServing: () => {
       isServing = true;
-      channel.serving();
+      channel.notifyServing();
     },
   };
 }
@@ -281,7 +281,7 @@ function listenAsWorker({ workers }: ServeSettings, { observer, hangup }: Proces
 /** Runs the node; resolves once it has stopped cleanly, on request or because it has left the cluster. */
 async function runUntilStopped(
   settings: ServeSettings,
-  { observer, hangup }: ProcessContext,
+  { observer, sighup }: ProcessContext,
   stopSource: StopSource,
 ): Promise<'requested' | 'removed'> {
   const nodeRef: { running?: RunningNode } = {};
@@ -298,7 +298,7 @@ async function runUntilStopped(
     },
   });
   nodeRef.running = running;
-  hangup.onReload(() => running.reload());
+  sighup.onReload(() => running.reload());
   logStartup(settings, running, observer);
   stopSource.markServing();
   saveCompileCache();
@@ -333,7 +333,7 @@ function logStartup(settings: ServeSettings, running: RunningNode, observer: Obs
     keys: running.node.storage().keys,
   });
   const { record } = running.node.members;
-  const { nodesFile: path, listed: nodes } = settings;
+  const { nodesFile: path, listedNodes: nodes } = settings;
   const difference = nodes && describeMemberMismatch({ path, nodes }, record);
   if (difference !== undefined) observer.log('info', 'members.differ', difference);
   const settingsDiff = describeSettingsMismatch(path, config, record);
@@ -369,7 +369,7 @@ async function exitOnFatalError(
 ): Promise<void> {
   observer.log('error', 'node.failed', `${reason}; exiting. Restart the node to recover its data from disk`);
   setTimeout(() => process.exit(exitCodes.failed), finalRepliesTimeoutMs);
-  await running?.answerLast();
+  await running?.drainRequests();
   process.exit(exitCodes.failed);
 }
 
@@ -384,9 +384,9 @@ function exitOnUncaughtErrors(observer: Observer): void {
   process.on('unhandledRejection', exitHandler('unhandled_rejection'));
 }
 
-const freeAddresses: FreeAddresses = {
+const freeAddresses: AddressFinder = {
   async listen() {
-    const port = await firstFreePort(standalonePortMin, standalonePortMax);
+    const port = await findFirstFreePort(standalonePortMin, standalonePortMax);
     if (port !== undefined) return { host: standaloneHost, port };
     throw new CommandFailure(
       `all ports from ${standalonePortMin} to ${standalonePortMax} are in use: ` +
@@ -394,7 +394,7 @@ const freeAddresses: FreeAddresses = {
     );
   },
   async peerListen(workers) {
-    const port = await firstOfFreePorts(workers);
+    const port = await findFreePortRange(workers);
     if (port !== undefined) return { host: standaloneHost, port };
     throw new CommandFailure(
       `could not find ${workers} consecutive free ports: ` +

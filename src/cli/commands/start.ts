@@ -12,11 +12,11 @@ import { formatNode, findNode } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { addUserOption } from '../../program/api-client/credentials.ts';
 import { checkReadiness } from '../../program/api-client/health-check.ts';
-import { joinHere, type JoiningOptions } from '../../server/local-cluster/join-here.ts';
+import { joinLocalNode, type JoinOptions } from '../../server/local-cluster/join-local-node.ts';
 import { clusterCommand, parseWeight, waitOption, withExamples } from '../options/command-options.ts';
 import {
-  chosenNodes,
-  mainProcessOf,
+  selectNodes,
+  findMainProcess,
   openLocalCluster,
   type ClusterLocation,
   type LocalCluster,
@@ -30,7 +30,7 @@ import { waitUntil } from '../../program/wait-until.ts';
 /** Maximum wait for a started node to become ready. Nodes normally connect to each other within a second. */
 const readyWaitMs = 5_000;
 
-interface StartOptions extends ClusterLocation, JoiningOptions {
+interface StartOptions extends ClusterLocation, JoinOptions {
   readonly join?: boolean;
   readonly wait: number;
 }
@@ -59,9 +59,9 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   const joining = options.join === true ? await joinAll(ids, options) : [];
   const cluster = withRemovedMembers(await openLocalCluster(options), ids);
   cluster.settings.warnings.forEach(printDiagnostic);
-  if (joining.length === 0 && cluster.difference !== undefined) printDiagnostic(cluster.difference);
+  if (joining.length === 0 && cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
   rejectUnknownNodes(cluster, ids);
-  const { started, alreadyRunning } = await bringUp(cluster, chosenNodes(cluster, ids), options.wait).catch(
+  const { started, alreadyRunning } = await bringUp(cluster, selectNodes(cluster, ids), options.wait).catch(
     async (error: unknown) => {
       // Startup failed, so remove the empty folders that were just created. A leftover folder would mark its node as local, although the
       // node may be running from another data directory.
@@ -70,7 +70,7 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
     },
   );
   for (const { node, pid } of started) {
-    const planHint = `. It owns nothing yet. To plan a rebalance: ${formatCommandLine('plan', ...cluster.options)}`;
+    const planHint = `. It owns nothing yet. To plan a rebalance: ${formatCommandLine('plan', ...cluster.cliArgs)}`;
     printLine(`${formatNode(node)} started, pid ${pid}${joining.includes(node.id) ? planHint : ''}`);
   }
   for (const node of alreadyRunning) printLine(`${formatNode(node)} is already running`);
@@ -81,7 +81,7 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
 /** Waits until the nodes see each other as up. The user's next command is `apply`, which assigns data only to members that are up. */
 async function waitForPeers(cluster: LocalCluster): Promise<void> {
   const { nodes } = cluster.settings;
-  const processes = await Promise.all(nodes.map((node) => mainProcessOf(cluster, node)));
+  const processes = await Promise.all(nodes.map((node) => findMainProcess(cluster, node)));
   const running = nodes.filter((_node, index) => processes[index] !== undefined);
   (await waitUntilConnected(running, readyWaitMs)).forEach(printDiagnostic);
 }
@@ -99,14 +99,14 @@ function withRemovedMembers(cluster: LocalCluster, ids: readonly string[]): Loca
 }
 
 /** Rejects an id that is neither a member nor in the nodes file, and suggests `--join`. */
-function rejectUnknownNodes({ settings, file, options }: LocalCluster, ids: readonly string[]): void {
+function rejectUnknownNodes({ settings, file, cliArgs }: LocalCluster, ids: readonly string[]): void {
   const known = new Set<string>([...settings.nodes, ...file.nodes].map((node) => node.id));
   const id = ids.find((candidate) => !known.has(candidate));
   if (id === undefined) return;
   try {
     findNode(settings, id);
   } catch (error) {
-    const join = formatCommandLine('start', id, '--join', ...options);
+    const join = formatCommandLine('start', id, '--join', ...cliArgs);
     throw new UsageFailure(`${errorMessageOf(error)}. To add it as a new node, run: ${join}`);
   }
 }
@@ -135,7 +135,7 @@ async function joinAll(ids: readonly string[], options: StartOptions): Promise<r
   for (const id of new Set(ids)) {
     const cluster = await openLocalCluster(options);
     if (cluster.settings.nodes.some((node) => node.id === id)) continue;
-    await joinHere(cluster, id, options);
+    await joinLocalNode(cluster, id, options);
     joining.push(id);
   }
   return joining;

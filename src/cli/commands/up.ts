@@ -4,7 +4,7 @@ import {
   bringUp,
   defaultStartWaitMs,
   waitUntilConnected,
-  waitUntilGrouped,
+  waitForKeyGroups,
   waitUntilReady,
 } from '../../server/local-cluster/bring-up.ts';
 import { formatUrl } from '../../program/address.ts';
@@ -14,7 +14,7 @@ import { AuthFailure } from '../../program/api-client/reply-fields.ts';
 import { clusterCommand, waitOption, withExamples } from '../options/command-options.ts';
 import {
   openLocalCluster,
-  processOf,
+  findProcess,
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
@@ -41,7 +41,7 @@ export const upCommand = withExamples(
 async function up(options: UpOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
   cluster.settings.warnings.forEach(printDiagnostic);
-  if (cluster.difference !== undefined) printDiagnostic(cluster.difference);
+  if (cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
   const nodes = listMainNodes(cluster.settings);
   const { started, alreadyRunning } = await bringUp(cluster, nodes, options.wait);
   await waitUntilReady(cluster.settings.nodes, options.wait);
@@ -53,9 +53,9 @@ async function up(options: UpOptions): Promise<void> {
   });
   problems.forEach(printDiagnostic);
   if (problems.length > 0)
-    printDiagnostic(`Read their logs: ${formatCommandLine('logs', ...cluster.options)}`);
+    printDiagnostic(`Read their logs: ${formatCommandLine('logs', ...cluster.cliArgs)}`);
   const [first] = nodes;
-  if (first !== undefined && problems.length === 0) await waitUntilGrouped(cluster.settings, first);
+  if (first !== undefined && problems.length === 0) await waitForKeyGroups(cluster.settings, first);
   if (started.length === 0) printLine(`All ${alreadyRunning.length} nodes are already running.`);
   printLine(await formatNodeTable(cluster));
   formatFirstSteps(cluster).forEach(printLine);
@@ -64,7 +64,7 @@ async function up(options: UpOptions): Promise<void> {
 async function formatNodeTable(cluster: LocalCluster): Promise<string> {
   const rows = await Promise.all(
     cluster.settings.nodes.map(async (node) => {
-      const running = await processOf(cluster, node);
+      const running = await findProcess(cluster, node);
       return [node.id, formatAddresses(node), String(running?.pid ?? '-'), 'ready'];
     }),
   );
@@ -76,7 +76,7 @@ function formatFirstSteps(cluster: LocalCluster): readonly string[] {
   const [first, second = first] = nodes;
   if (first === undefined || second === undefined) return [];
   const last = nodes.at(-1) ?? first;
-  const { options } = cluster;
+  const { cliArgs } = cluster;
   const { entries = [] } = cluster.settings.users ?? {};
   const user = entries.find(({ isAdmin }) => isAdmin) ?? entries[0];
   const { ca } = clientAddressOf(first).tls ?? {};
@@ -93,13 +93,13 @@ function formatFirstSteps(cluster: LocalCluster): readonly string[] {
     read,
     '',
     'Reads and writes continue without one of the nodes:',
-    `  ${formatCommandLine('kill', last.id, ...options)}`,
+    `  ${formatCommandLine('kill', last.id, ...cliArgs)}`,
     read,
-    `  ${formatCommandLine('start', last.id, ...options)}`,
+    `  ${formatCommandLine('start', last.id, ...cliArgs)}`,
     '',
     `Watch the cluster in a browser: ${formatUrl(clientAddressOf(first))}`,
     '',
     'Stop all nodes, keeping their data:',
-    `  ${formatCommandLine('down', ...options)}`,
+    `  ${formatCommandLine('down', ...cliArgs)}`,
   ];
 }

@@ -5,21 +5,21 @@
  * parts, or stops calling.
  */
 
-export type Parts<Result> = Generator<undefined, Result, undefined>;
+export type Sliced<Result> = Generator<undefined, Result, undefined>;
 
 /** The result itself if the work was short; otherwise a generator that computes the result in parts. */
-export type MaybeParts<Result> = Result | Parts<Result>;
+export type MaybeSliced<Result> = Result | Sliced<Result>;
 
-export function isInParts<Result>(work: MaybeParts<Result>): work is Parts<Result> {
+export function isSliced<Result>(work: MaybeSliced<Result>): work is Sliced<Result> {
   return work instanceof Object && 'next' in work && Symbol.iterator in work;
 }
 
 /** Passes the result of `work` to `next`: immediately if it is available, otherwise after the last part has run. */
-export function afterParts<Result, Next>(
-  work: MaybeParts<Result>,
+export function mapSliced<Result, Next>(
+  work: MaybeSliced<Result>,
   next: (result: Result) => Next,
-): MaybeParts<Next> {
-  return isInParts(work) ? partsBefore(work, next) : next(work);
+): MaybeSliced<Next> {
+  return isSliced(work) ? runThenMap(work, next) : next(work);
 }
 
 /**
@@ -27,6 +27,6 @@ export function afterParts<Result, Next>(
  * function its own hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object
  * literal has the same effect.
  */
-function* partsBefore<Result, Next>(work: Parts<Result>, next: (result: Result) => Next): Parts<Next> {
+function* runThenMap<Result, Next>(work: Sliced<Result>, next: (result: Result) => Next): Sliced<Next> {
   return next(yield* work);
 }

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 
 import type { Address } from '../address.ts';
-import { freePorts } from '../../server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../server/local-cluster/free-ports.ts';
 import { chooseNode } from './choose-node.ts';
 
 async function node(context: TestContext, answer: (reply: ServerResponse) => void): Promise<Address> {
@@ -23,7 +23,7 @@ test('a node that takes more than a second does not count as down, and an unresp
 
 test('an unhealthy node is better than none, and each unresponsive node is named with its error', async (context) => {
   const full = await node(context, (reply) => reply.writeHead(503).end('DISK_FULL: no space'));
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await findFreePorts(1);
   const down = { host: '127.0.0.1', port };
   assert.deepEqual(await chooseNode([down, full]), { kind: 'found', address: full });
   assert.deepEqual(await chooseNode([down]), {

@@ -32,12 +32,12 @@ import { logDirectory } from '../../storage/log/segment-name.ts';
 import { beginGeneration } from '../../storage/node-files/node-state.ts';
 import { lossReasons, Quarantine, quarantineDirectory } from '../../storage/recovery/quarantine.ts';
 import type { LossReason } from '../../storage/store.ts';
-import { currentFileName, levelRows, type Row } from './leveldb-rows.ts';
+import { currentFileName, readRows, type Row } from './leveldb-rows.ts';
 
 /** The folder of the database in the data directory. */
 export const classicLevelFolder = 'classic-level';
 
-const [floorsKind, doubtKind, digestKind, recordKind] = [0x02, 0x03, 0x64, 0x72];
+const [floorsKind, lossReasonKind, digestKind, recordKind] = [0x02, 0x03, 0x64, 0x72];
 const tokenBytes = 8;
 
 /** Converts the database of a data directory, if there is one. Throws `LOG_CORRUPT` and disk errors. */
@@ -55,7 +55,7 @@ export async function convertClassicLevel(options: LogStoreOptions): Promise<voi
 
 class Conversion {
   readonly #options: LogStoreOptions;
-  #isDamaged = false;
+  #isCorrupt = false;
 
   constructor(options: LogStoreOptions) {
     this.#options = options;
@@ -65,8 +65,8 @@ class Conversion {
   async run(): Promise<boolean> {
     const { disk, observer, random, clock, partitions } = this.#options;
     observer.log('info', 'conversion.started', 'converting the classic-level data to the log');
-    const { floors, doubt } = await this.#readSettings();
-    await this.#joinFloors(floors);
+    const { floors, lossReason } = await this.#readSettings();
+    await this.#mergeFloors(floors);
     // Skip per-write fsyncs, since everything is fsynced at the end. Lift the size limits, since the old store already accepted this data.
     const store = await openLogStore({
       ...this.#options,
@@ -80,7 +80,7 @@ class Conversion {
       for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, false);
       records = await this.#mergeRecords(store);
       await store.sync();
-      await this.#joinDoubt(store, doubt);
+      await this.#mergeLossReason(store, lossReason);
     } finally {
       await store.close();
     }
@@ -94,56 +94,60 @@ class Conversion {
         records,
       },
     );
-    if (!this.#isDamaged) return false;
-    const aside = `${quarantineDirectory}/${classicLevelFolder}-${clock.wallNow()}`;
+    if (!this.#isCorrupt) return false;
+    const quarantinePath = `${quarantineDirectory}/${classicLevelFolder}-${clock.wallNow()}`;
     await disk.makeDirectory(quarantineDirectory);
-    await disk.rename(classicLevelFolder, aside);
+    await disk.rename(classicLevelFolder, quarantinePath);
     await disk.syncDirectory(quarantineDirectory);
     await disk.syncDirectory('');
-    observer.log('error', 'conversion.damage', `the unreadable classic-level data is kept in ${aside}`);
+    observer.log(
+      'error',
+      'conversion.damage',
+      `the unreadable classic-level data is kept in ${quarantinePath}`,
+    );
     return true;
   }
 
-  /** Reads the floors, and the reason (`doubt`) why the database may be missing data. These rows sort before all others. */
+  /** Reads the floors, and the reason (`lossReason`) why the database may be missing data. These rows sort before all others. */
   async #readSettings(): Promise<{
     readonly floors: TombstoneFloors;
-    readonly doubt: false | LossReason;
+    readonly lossReason: false | LossReason;
   }> {
     const { checksum, partitions } = this.#options;
     const floors = new TombstoneFloors({ partitions });
-    // A node writes the `doubtKind` row at its first start, so a database without that row is treated as new.
-    let doubt: false | LossReason = 'fresh';
+    // A node writes the `lossReasonKind` row at its first start, so a database without that row is treated as new.
+    let lossReason: false | LossReason = 'fresh';
     for await (const { key, value } of this.#rows()) {
       if (key[0] === floorsKind) {
         const reason = floors.decode(value, checksum);
         if (reason !== undefined)
-          this.#noteDamage(`cannot read the stability floors (tombstone GC watermarks): ${reason}`);
-      } else if (key[0] === doubtKind) {
-        const word = new TextDecoder().decode(value);
-        doubt = word === 'whole' ? false : (lossReasons.find((cause) => cause === word) ?? 'damaged');
+          this.#reportCorruption(`cannot read the stability floors (tombstone GC watermarks): ${reason}`);
+      } else if (key[0] === lossReasonKind) {
+        const text = new TextDecoder().decode(value);
+        lossReason = text === 'whole' ? false : (lossReasons.find((cause) => cause === text) ?? 'damaged');
       } else if (key[0] === digestKind) break;
     }
-    return { floors, doubt };
+    return { floors, lossReason };
   }
 
   /** Writes the lower of the two stores' floors for each partition. It is idempotent, so it is safe to repeat after a crash. */
-  async #joinFloors(floors: TombstoneFloors): Promise<void> {
+  async #mergeFloors(floors: TombstoneFloors): Promise<void> {
     const { disk, partitions } = this.#options;
-    const isLogThere = (await disk.list(logDirectory)).length > 0;
-    const isKnown = isLogThere || (await disk.list('')).some(({ name }) => name === floorFileName);
+    const hasLog = (await disk.list(logDirectory)).length > 0;
+    const hasFloors = hasLog || (await disk.list('')).some(({ name }) => name === floorFileName);
     const quarantine = new Quarantine(this.#options);
-    const own = isKnown ? await loadFloors({ ...this.#options, quarantine }) : floors;
+    const logFloors = hasFloors ? await loadFloors({ ...this.#options, quarantine }) : floors;
     const raises = Array.from({ length: partitions }, (_, partition) => ({
       partition,
-      floorMs: Math.min(floors.floorOf(partition), own.floorOf(partition)),
+      floorMs: Math.min(floors.floorOf(partition), logFloors.floorOf(partition)),
     }));
     await publishFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises });
   }
 
-  async #joinDoubt(store: LogStore, theirs: false | LossReason): Promise<void> {
-    const ours = store.status().lossReason;
-    const isDamaged = this.#isDamaged || ours === 'damaged' || theirs === 'damaged';
-    const cause = isDamaged ? 'damaged' : ours && theirs;
+  async #mergeLossReason(store: LogStore, legacyReason: false | LossReason): Promise<void> {
+    const logReason = store.status().lossReason;
+    const isCorrupt = this.#isCorrupt || logReason === 'damaged' || legacyReason === 'damaged';
+    const cause = isCorrupt ? 'damaged' : logReason && legacyReason;
     if (cause === false) await store.clearLoss();
     else await store.recordLoss(cause);
   }
@@ -163,7 +167,7 @@ class Conversion {
       if (row.key[0] === digestKind) digests++;
       if (row.key[0] !== recordKind) continue;
       records++;
-      const record = this.#recordOf(row);
+      const record = this.#decodeRow(row);
       if (record === undefined) continue;
       const space = new TextDecoder().decode(row.key.subarray(2, 2 + (row.key[1] ?? 0)));
       merges.push(() => mergeInto(store, space, record));
@@ -171,12 +175,12 @@ class Conversion {
       if (bytes >= storageLimits.conversionBatchBytes) await mergeAll();
     }
     await mergeAll();
-    if (records < digests) this.#noteDamage(`${digests - records} records are missing`);
+    if (records < digests) this.#reportCorruption(`${digests - records} records are missing`);
     return records;
   }
 
   /** Decodes the record in a row. Returns undefined if the row is corrupt. */
-  #recordOf({ key: row, value }: Row): StoredRecord | undefined {
+  #decodeRow({ key: row, value }: Row): StoredRecord | undefined {
     const key = row.subarray(2 + (row[1] ?? 0) + tokenBytes);
     try {
       const record = decodeRecord(value, murmur3);
@@ -184,19 +188,21 @@ class Conversion {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
     }
-    this.#noteDamage(`the record of ${JSON.stringify(new TextDecoder().decode(key))} fails its checksum`);
+    this.#reportCorruption(
+      `the record of ${JSON.stringify(new TextDecoder().decode(key))} fails its checksum`,
+    );
     return undefined;
   }
 
   #rows(): AsyncGenerator<Row> {
-    return levelRows(this.#options.disk, classicLevelFolder, ({ file, offset, reason }) =>
-      this.#noteDamage(`${file}, offset ${offset}: ${reason}`),
+    return readRows(this.#options.disk, classicLevelFolder, ({ file, offset, reason }) =>
+      this.#reportCorruption(`${file}, offset ${offset}: ${reason}`),
     );
   }
 
-  #noteDamage(what: string): void {
-    this.#isDamaged = true;
-    this.#options.observer.log('error', 'conversion.damage', `${what}; the other replicas hold the data`);
+  #reportCorruption(detail: string): void {
+    this.#isCorrupt = true;
+    this.#options.observer.log('error', 'conversion.damage', `${detail}; the other replicas hold the data`);
   }
 }
 

@@ -12,46 +12,53 @@
 import type { DiskFile } from '../../ports/disk.ts';
 
 /** Called for each corrupt part of a file. */
-export type OnDamage = (damage: {
+export type CorruptionHandler = (corruption: {
   readonly file: string;
   readonly offset: number;
   readonly reason: string;
 }) => void;
 
 const blockBytes = 32 * 1024;
-const pieceHeaderBytes = 7;
-const [wholeRecord, recordStart, recordEnd] = [1, 2, 4];
+const fragmentHeaderBytes = 7;
+const [fullType, firstType, lastType] = [1, 2, 4];
 
 /**
  * Yields the records of a log. If a crash truncated the last record, no corruption is reported, because that record was never acknowledged.
  */
-export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGenerator<Uint8Array> {
+export async function* readLogRecords(
+  file: DiskFile,
+  onCorruption: CorruptionHandler,
+): AsyncGenerator<Uint8Array> {
   const size = await file.size();
   const block = new Uint8Array(blockBytes);
-  let pieces: Uint8Array[] | undefined;
+  let fragments: Uint8Array[] | undefined;
   for (let start = 0; start < size; start += blockBytes) {
     const length = await file.read(block, start);
-    for (let at = 0; at + pieceHeaderBytes <= length;) {
-      const dataBytes = (block[at + 4] ?? 0) | ((block[at + 5] ?? 0) << 8);
-      const kind = block[at + 6] ?? 0;
-      const end = at + pieceHeaderBytes + dataBytes;
+    for (let offset = 0; offset + fragmentHeaderBytes <= length;) {
+      const dataBytes = (block[offset + 4] ?? 0) | ((block[offset + 5] ?? 0) << 8);
+      const kind = block[offset + 6] ?? 0;
+      const end = offset + fragmentHeaderBytes + dataBytes;
       // The rest of the block was preallocated but never written.
       if (kind === 0 && dataBytes === 0) break;
       if (end > length && length < blockBytes) return;
-      const isIntact = end <= length && readMasked(block, at) === crc32c(block, at + 6, end);
-      const begins = kind === wholeRecord || kind === recordStart;
-      if (!isIntact || (!begins && pieces === undefined) || (begins && pieces !== undefined)) {
-        onDamage({ file: file.path, offset: start + at, reason: 'a log record is incomplete' });
-        pieces = undefined;
+      const isIntact = end <= length && readMaskedCrc(block, offset) === crc32c(block, offset + 6, end);
+      const isFirstFragment = kind === fullType || kind === firstType;
+      if (
+        !isIntact ||
+        (!isFirstFragment && fragments === undefined) ||
+        (isFirstFragment && fragments !== undefined)
+      ) {
+        onCorruption({ file: file.path, offset: start + offset, reason: 'a log record is incomplete' });
+        fragments = undefined;
       }
       if (!isIntact) break;
-      if (begins) pieces = [];
-      pieces?.push(block.slice(at + pieceHeaderBytes, end));
-      if (pieces !== undefined && (kind === wholeRecord || kind === recordEnd)) {
-        yield joined(pieces);
-        pieces = undefined;
+      if (isFirstFragment) fragments = [];
+      fragments?.push(block.slice(offset + fragmentHeaderBytes, end));
+      if (fragments !== undefined && (kind === fullType || kind === lastType)) {
+        yield concatFragments(fragments);
+        fragments = undefined;
       }
-      at = end;
+      offset = end;
     }
   }
 }
@@ -60,13 +67,13 @@ export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGene
  * Reads and unmasks a checksum. LevelDB masks each CRC (rotates it and adds a constant), because a CRC is weak over data that contains
  * embedded CRCs.
  */
-export function readMasked(bytes: Uint8Array, at: number): number {
-  const turned = (readLittle32(bytes, at) - 0xa282ead8) >>> 0;
-  return ((turned >>> 17) | (turned << 15)) >>> 0;
+export function readMaskedCrc(bytes: Uint8Array, offset: number): number {
+  const rotated = (readUint32LE(bytes, offset) - 0xa282ead8) >>> 0;
+  return ((rotated >>> 17) | (rotated << 15)) >>> 0;
 }
 
-export function readLittle32(bytes: Uint8Array, at: number): number {
-  const [low, second, third, high] = [bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]];
+export function readUint32LE(bytes: Uint8Array, offset: number): number {
+  const [low, second, third, high] = [bytes[offset], bytes[offset + 1], bytes[offset + 2], bytes[offset + 3]];
   return ((low ?? 0) | ((second ?? 0) << 8) | ((third ?? 0) << 16) | ((high ?? 0) << 24)) >>> 0;
 }
 
@@ -79,59 +86,59 @@ const crcTable = Uint32Array.from({ length: 256 }, (_, byte) => {
 /** CRC-32C (Castagnoli) of the bytes from `start` (inclusive) to `end` (exclusive). */
 export function crc32c(bytes: Uint8Array, start: number, end: number): number {
   let remainder = -1;
-  for (let at = start; at < end; at++) {
-    remainder = (crcTable[(remainder ^ (bytes[at] ?? 0)) & 0xff] ?? 0) ^ (remainder >>> 8);
+  for (let offset = start; offset < end; offset++) {
+    remainder = (crcTable[(remainder ^ (bytes[offset] ?? 0)) & 0xff] ?? 0) ^ (remainder >>> 8);
   }
   return ~remainder >>> 0;
 }
 
 /** Reads little-endian integers and byte strings sequentially from a LevelDB record. */
-export class LittleCursor {
+export class LittleEndianReader {
   readonly bytes: Uint8Array;
-  at: number;
+  offset: number;
 
-  constructor(bytes: Uint8Array, at = 0) {
+  constructor(bytes: Uint8Array, offset = 0) {
     this.bytes = bytes;
-    this.at = at;
+    this.offset = offset;
   }
 
   get isAtEnd(): boolean {
-    return this.at >= this.bytes.length;
+    return this.offset >= this.bytes.length;
   }
 
   /** Reads a varint: seven bits per byte, least significant first. The top bit means that another byte follows. */
   varint(): number {
     for (let value = 0, unit = 1; ; unit *= 128) {
-      const byte = this.bytes[this.at++] ?? 0;
+      const byte = this.bytes[this.offset++] ?? 0;
       value += (byte & 0x7f) * unit;
       if (byte < 0x80) return value;
     }
   }
 
   /** Reads a little-endian integer of `length` bytes, at most eight. */
-  little(length: number): number {
+  uintLE(length: number): number {
     return this.take(length).reduceRight((value, byte) => value * 256 + byte, 0);
   }
 
   take(length: number): Uint8Array {
-    this.at += length;
-    return this.bytes.subarray(this.at - length, this.at);
+    this.offset += length;
+    return this.bytes.subarray(this.offset - length, this.offset);
   }
 
   /** Reads a length, then that many bytes. */
-  text(): Uint8Array {
+  lengthPrefixed(): Uint8Array {
     return this.take(this.varint());
   }
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  const [only] = pieces;
-  if (only !== undefined && pieces.length === 1) return only;
-  const whole = new Uint8Array(pieces.reduce((bytes, piece) => bytes + piece.length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    whole.set(piece, at);
-    at += piece.length;
+function concatFragments(fragments: readonly Uint8Array[]): Uint8Array {
+  const [first] = fragments;
+  if (first !== undefined && fragments.length === 1) return first;
+  const record = new Uint8Array(fragments.reduce((bytes, fragment) => bytes + fragment.length, 0));
+  let offset = 0;
+  for (const fragment of fragments) {
+    record.set(fragment, offset);
+    offset += fragment.length;
   }
-  return whole;
+  return record;
 }

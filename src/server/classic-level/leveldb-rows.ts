@@ -9,8 +9,8 @@
 import { compareBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
-import { LittleCursor, logRecords, type OnDamage } from './leveldb-log.ts';
-import { levelEntry, tableBlocks, type LevelEntry } from './leveldb-table.ts';
+import { LittleEndianReader, readLogRecords, type CorruptionHandler } from './leveldb-log.ts';
+import { decodeEntry, readTableBlocks, type LevelEntry } from './leveldb-table.ts';
 
 export interface Row {
   readonly key: Uint8Array;
@@ -21,44 +21,48 @@ export interface Row {
 export const currentFileName = 'CURRENT';
 
 /** Yields all rows of the database in `folder`, in key order. Throws `LOG_CORRUPT` if the database's list of files is unreadable. */
-export async function* levelRows(disk: Disk, folder: string, onDamage: OnDamage): AsyncGenerator<Row> {
+export async function* readRows(
+  disk: Disk,
+  folder: string,
+  onCorruption: CorruptionHandler,
+): AsyncGenerator<Row> {
   const { tables, logs } = await listFiles(disk, folder);
   const inMemory: LevelEntry[] = [];
   for (const path of logs) {
     const file = await disk.open(path, 'read');
-    for await (const record of logRecords(file, onDamage)) {
-      for (const entry of entriesOfBatch(record)) inMemory.push(entry);
+    for await (const record of readLogRecords(file, onCorruption)) {
+      for (const entry of decodeBatch(record)) inMemory.push(entry);
     }
     await file.close();
   }
-  const open = [new EntrySource(blockOf(inMemory.sort(compareEntries)))];
-  await open[0]?.advance();
-  let last: Uint8Array | undefined;
+  const sources = [new EntrySource(singleBlock(inMemory.sort(compareEntries)))];
+  await sources[0]?.advance();
+  let lastKey: Uint8Array | undefined;
   try {
     for (;;) {
-      const least = open.reduce(
-        (found: EntrySource | undefined, each) => (found && !each.isBefore(found) ? found : each),
+      const smallestSource = sources.reduce(
+        (best: EntrySource | undefined, candidate) => (best && !candidate.isBefore(best) ? best : candidate),
         undefined,
       );
       const [table] = tables;
-      const entry = least?.entry;
+      const entry = smallestSource?.entry;
       if (table !== undefined && (entry === undefined || compareBytes(table.smallest, entry.key) <= 0)) {
         tables.shift();
-        const source = new EntrySource(blocksOfTable(disk, table.path, onDamage));
-        open.push(source);
+        const source = new EntrySource(readTableFile(disk, table.path, onCorruption));
+        sources.push(source);
         await source.advance();
         continue;
       }
-      if (least === undefined || entry === undefined) return;
-      if (last === undefined || compareBytes(last, entry.key) !== 0) {
-        last = entry.key;
+      if (smallestSource === undefined || entry === undefined) return;
+      if (lastKey === undefined || compareBytes(lastKey, entry.key) !== 0) {
+        lastKey = entry.key;
         if (entry.value !== undefined) yield { key: entry.key, value: entry.value };
       }
-      if (!least.advanceInBlock()) await least.advance();
-      if (least.entry === undefined) open.splice(open.indexOf(least), 1);
+      if (!smallestSource.advanceInBlock()) await smallestSource.advance();
+      if (smallestSource.entry === undefined) sources.splice(sources.indexOf(smallestSource), 1);
     }
   } finally {
-    for (const source of open) await source.close();
+    for (const source of sources) await source.close();
   }
 }
 
@@ -66,7 +70,7 @@ export async function* levelRows(disk: Disk, folder: string, onDamage: OnDamage)
 class EntrySource {
   readonly #blocks: AsyncGenerator<readonly LevelEntry[]>;
   #block: readonly LevelEntry[] = [];
-  #at = 0;
+  #index = 0;
 
   constructor(blocks: AsyncGenerator<readonly LevelEntry[]>) {
     this.#blocks = blocks;
@@ -74,7 +78,7 @@ class EntrySource {
 
   /** The current entry; undefined at the end. */
   get entry(): LevelEntry | undefined {
-    return this.#block[this.#at];
+    return this.#block[this.#index];
   }
 
   isBefore(other: EntrySource): boolean {
@@ -84,12 +88,12 @@ class EntrySource {
 
   /** Moves to the next entry. Returns false if the current block is exhausted. */
   advanceInBlock(): boolean {
-    return ++this.#at < this.#block.length;
+    return ++this.#index < this.#block.length;
   }
 
   /** Moves to the first entry of the next block that is not empty. */
   async advance(): Promise<void> {
-    this.#at = 0;
+    this.#index = 0;
     do {
       const next: IteratorResult<readonly LevelEntry[], unknown> = await this.#blocks.next();
       this.#block = next.done === true ? [] : next.value;
@@ -107,18 +111,18 @@ function compareEntries(left: LevelEntry, right: LevelEntry): number {
   return compareBytes(left.key, right.key) || right.sequence - left.sequence;
 }
 
-async function* blockOf(entries: readonly LevelEntry[]): AsyncGenerator<readonly LevelEntry[]> {
+async function* singleBlock(entries: readonly LevelEntry[]): AsyncGenerator<readonly LevelEntry[]> {
   yield await Promise.resolve(entries);
 }
 
-async function* blocksOfTable(
+async function* readTableFile(
   disk: Disk,
   path: string,
-  onDamage: OnDamage,
+  onCorruption: CorruptionHandler,
 ): AsyncGenerator<readonly LevelEntry[]> {
   const file = await disk.open(path, 'read');
   try {
-    yield* tableBlocks(file, onDamage);
+    yield* readTableBlocks(file, onCorruption);
   } finally {
     await file.close();
   }
@@ -128,14 +132,14 @@ async function* blocksOfTable(
  * Decodes a write batch from the log. The header is a u64 sequence number of the first entry and a u32 entry count. Each entry is a u8 type
  * (1 put, 0 delete), the key and, for a put, the value.
  */
-function entriesOfBatch(record: Uint8Array): LevelEntry[] {
-  const cursor = new LittleCursor(record);
-  let sequence = cursor.little(8);
+function decodeBatch(record: Uint8Array): LevelEntry[] {
+  const cursor = new LittleEndianReader(record);
+  let sequence = cursor.uintLE(8);
   const entries: LevelEntry[] = [];
-  for (let left = cursor.little(4); left > 0; left--) {
-    const isValue = cursor.little(1) === 1;
-    const key = cursor.text();
-    entries.push({ key, sequence: sequence++, value: isValue ? cursor.text() : undefined });
+  for (let remaining = cursor.uintLE(4); remaining > 0; remaining--) {
+    const isValue = cursor.uintLE(1) === 1;
+    const key = cursor.lengthPrefixed();
+    entries.push({ key, sequence: sequence++, value: isValue ? cursor.lengthPrefixed() : undefined });
   }
   return entries;
 }
@@ -155,20 +159,22 @@ async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
   await current.close();
   const manifest = new TextDecoder().decode(text).trim();
   if (!names.includes(manifest))
-    throw unreadable(folder, `${currentFileName} refers to a manifest file that does not exist`);
+    throw corruptDatabaseError(folder, `${currentFileName} refers to a manifest file that does not exist`);
   const file = await disk.open(`${folder}/${manifest}`, 'read');
   const list = new TableList();
   try {
-    const refuse: OnDamage = ({ reason }) => {
-      throw unreadable(folder, `${manifest}: ${reason}`);
+    const failOnCorruption: CorruptionHandler = ({ reason }) => {
+      throw corruptDatabaseError(folder, `${manifest}: ${reason}`);
     };
-    for await (const change of logRecords(file, refuse)) list.apply(new LittleCursor(change));
+    for await (const edit of readLogRecords(file, failOnCorruption)) list.apply(new LittleEndianReader(edit));
   } finally {
     await file.close();
   }
   const tables = Array.from(list.tables, ([number, smallest]) => {
-    const name = names.find((each) => /\.(ldb|sst)$/.test(each) && Number.parseInt(each, 10) === number);
-    if (name === undefined) throw unreadable(folder, `table ${number} is missing`);
+    const name = names.find(
+      (candidate) => /\.(ldb|sst)$/.test(candidate) && Number.parseInt(candidate, 10) === number,
+    );
+    if (name === undefined) throw corruptDatabaseError(folder, `table ${number} is missing`);
     return { path: `${folder}/${name}`, smallest };
   });
   const logs = names.filter((name) => name.endsWith('.log') && Number.parseInt(name, 10) >= list.firstLog);
@@ -184,28 +190,28 @@ class TableList {
   firstLog = 0;
 
   /** Applies one change, a list of tagged fields (`db/version_edit.cc`). */
-  apply(change: LittleCursor): void {
+  apply(edit: LittleEndianReader): void {
     const added = new Map<number, Uint8Array>();
-    while (!change.isAtEnd) {
-      const tag = change.varint();
-      if (tag === 1) change.text();
-      else if (tag === 2) this.firstLog = change.varint();
+    while (!edit.isAtEnd) {
+      const tag = edit.varint();
+      if (tag === 1) edit.lengthPrefixed();
+      else if (tag === 2) this.firstLog = edit.varint();
       else if (tag === 5) {
-        change.varint();
-        change.text();
+        edit.varint();
+        edit.lengthPrefixed();
       } else if (tag === 6) {
-        change.varint();
-        this.tables.delete(change.varint());
+        edit.varint();
+        this.tables.delete(edit.varint());
       } else if (tag === 7) {
-        change.varint();
-        const number = change.varint();
-        change.varint();
-        added.set(number, levelEntry(change.text(), change.bytes).key);
-        change.text();
+        edit.varint();
+        const number = edit.varint();
+        edit.varint();
+        added.set(number, decodeEntry(edit.lengthPrefixed(), edit.bytes).key);
+        edit.lengthPrefixed();
       } else {
         // The other tags each hold one varint that is not needed here: the next file number, the last sequence number or the previous log
         // number.
-        change.varint();
+        edit.varint();
       }
     }
     // Apply additions last, because a table that moves to another level is both removed and added in the same change.
@@ -213,7 +219,7 @@ class TableList {
   }
 }
 
-function unreadable(folder: string, reason: string): StoreError {
+function corruptDatabaseError(folder: string, reason: string): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
     `the database in ${folder} can't be read: ${reason}. Restore it from a backup, or move the whole data ` +

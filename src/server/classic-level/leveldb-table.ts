@@ -11,7 +11,13 @@
  */
 
 import type { DiskFile } from '../../ports/disk.ts';
-import { crc32c, LittleCursor, readLittle32, readMasked, type OnDamage } from './leveldb-log.ts';
+import {
+  crc32c,
+  LittleEndianReader,
+  readUint32LE,
+  readMaskedCrc,
+  type CorruptionHandler,
+} from './leveldb-log.ts';
 
 /** A version of a key: a value or a deletion. */
 export interface LevelEntry {
@@ -27,29 +33,29 @@ const blockTrailerBytes = 5;
 const sequenceBytes = 8;
 
 /** Yields the entries of a table in order, one block at a time. Corrupt blocks are reported and skipped. */
-export async function* tableBlocks(
+export async function* readTableBlocks(
   file: DiskFile,
-  onDamage: OnDamage,
+  onCorruption: CorruptionHandler,
 ): AsyncGenerator<readonly LevelEntry[]> {
   const size = await file.size();
   const footer = new Uint8Array(footerBytes);
   await file.read(footer, Math.max(0, size - footerBytes));
-  const isTable = readLittle32(footer, 40) === 0x8b80fb57 && readLittle32(footer, 44) === 0xdb477524;
-  if (!isTable) return onDamage({ file: file.path, offset: 0, reason: 'the table footer is missing' });
-  const handles = new LittleCursor(footer);
+  const isTable = readUint32LE(footer, 40) === 0x8b80fb57 && readUint32LE(footer, 44) === 0xdb477524;
+  if (!isTable) return onCorruption({ file: file.path, offset: 0, reason: 'the table footer is missing' });
+  const handles = new LittleEndianReader(footer);
   readHandle(handles);
-  const index = await readBlock(file, readHandle(handles), onDamage);
+  const index = await readBlock(file, readHandle(handles), onCorruption);
   for (const [, value] of index) {
-    const entries = await readBlock(file, readHandle(new LittleCursor(value)), onDamage);
-    yield entries.map(([key, stored]) => levelEntry(key, stored));
+    const entries = await readBlock(file, readHandle(new LittleEndianReader(value)), onCorruption);
+    yield entries.map(([key, stored]) => decodeEntry(key, stored));
   }
 }
 
 /** Builds an entry by splitting a LevelDB internal key into the user key, sequence number and kind. */
-export function levelEntry(internalKey: Uint8Array, value: Uint8Array): LevelEntry {
+export function decodeEntry(internalKey: Uint8Array, value: Uint8Array): LevelEntry {
   const keyBytes = internalKey.length - sequenceBytes;
-  const low = readLittle32(internalKey, keyBytes);
-  const sequence = readLittle32(internalKey, keyBytes + 4) * 2 ** 24 + (low >>> 8);
+  const low = readUint32LE(internalKey, keyBytes);
+  const sequence = readUint32LE(internalKey, keyBytes + 4) * 2 ** 24 + (low >>> 8);
   return {
     key: internalKey.subarray(0, keyBytes),
     sequence,
@@ -65,63 +71,64 @@ interface BlockHandle {
   readonly length: number;
 }
 
-function readHandle(cursor: LittleCursor): BlockHandle {
+function readHandle(cursor: LittleEndianReader): BlockHandle {
   return { offset: cursor.varint(), length: cursor.varint() };
 }
 
 async function readBlock(
   file: DiskFile,
   { offset, length }: BlockHandle,
-  onDamage: OnDamage,
+  onCorruption: CorruptionHandler,
 ): Promise<readonly StoredEntry[]> {
   const stored = new Uint8Array(length + blockTrailerBytes);
   const read = await file.read(stored, offset);
-  if (read < stored.length || readMasked(stored, length + 1) !== crc32c(stored, 0, length + 1)) {
-    onDamage({ file: file.path, offset, reason: 'a block fails its checksum' });
+  if (read < stored.length || readMaskedCrc(stored, length + 1) !== crc32c(stored, 0, length + 1)) {
+    onCorruption({ file: file.path, offset, reason: 'a block fails its checksum' });
     return [];
   }
   const data = stored.subarray(0, length);
-  return blockEntries(stored[length] === 1 ? unpacked(data) : data);
+  return decodeBlock(stored[length] === 1 ? decompressSnappy(data) : data);
 }
 
-function blockEntries(block: Uint8Array): StoredEntry[] {
-  const restarts = readLittle32(block, block.length - 4);
+function decodeBlock(block: Uint8Array): StoredEntry[] {
+  const restarts = readUint32LE(block, block.length - 4);
   const end = block.length - 4 * (restarts + 1);
-  const cursor = new LittleCursor(block);
+  const cursor = new LittleEndianReader(block);
   const entries: StoredEntry[] = [];
-  let before = new Uint8Array(0);
-  while (cursor.at < end) {
+  let previousKey = new Uint8Array(0);
+  while (cursor.offset < end) {
     const shared = cursor.varint();
     const restBytes = cursor.varint();
     const valueBytes = cursor.varint();
     const key = new Uint8Array(shared + restBytes);
-    key.set(before.subarray(0, shared));
+    key.set(previousKey.subarray(0, shared));
     key.set(cursor.take(restBytes), shared);
     entries.push([key, cursor.take(valueBytes)]);
-    before = key;
+    previousKey = key;
   }
   return entries;
 }
 
 /** Decompresses a Snappy block, which consists of literals and back-references to earlier output. */
-function unpacked(packed: Uint8Array): Uint8Array {
-  const cursor = new LittleCursor(packed);
+function decompressSnappy(compressed: Uint8Array): Uint8Array {
+  const cursor = new LittleEndianReader(compressed);
   const bytes = new Uint8Array(cursor.varint());
-  let to = 0;
+  let outputOffset = 0;
   while (!cursor.isAtEnd) {
-    const tag = cursor.little(1);
+    const tag = cursor.uintLE(1);
     const kind = tag & 3;
     if (kind === 0) {
-      const short = tag >>> 2;
-      const length = 1 + (short < 60 ? short : cursor.little(short - 59));
-      bytes.set(cursor.take(length), to);
-      to += length;
+      const inlineLength = tag >>> 2;
+      const length = 1 + (inlineLength < 60 ? inlineLength : cursor.uintLE(inlineLength - 59));
+      bytes.set(cursor.take(length), outputOffset);
+      outputOffset += length;
       continue;
     }
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
-    const back = kind === 1 ? (tag >>> 5) * 256 + cursor.little(1) : cursor.little(kind === 2 ? 2 : 4);
+    const distance = kind === 1 ? (tag >>> 5) * 256 + cursor.uintLE(1) : cursor.uintLE(kind === 2 ? 2 : 4);
     // Copy byte by byte, because the source and destination may overlap.
-    for (const end = to + length; to < end; to++) bytes[to] = bytes[to - back] ?? 0;
+    for (const end = outputOffset + length; outputOffset < end; outputOffset++)
+      bytes[outputOffset] = bytes[outputOffset - distance] ?? 0;
   }
   return bytes;
 }

@@ -7,7 +7,7 @@
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { initialVersion } from '../../core/ring/cluster-record.ts';
-import { hasData, keepJoined, readJoined } from '../joined-node.ts';
+import { hasData, writeJoinFile, readJoinFile } from '../joined-node.ts';
 import {
   formatNode,
   createNodeConfig,
@@ -20,9 +20,9 @@ import { clusterSchema } from '../../frontends/http/openapi/response-schemas.ts'
 import { hasStatus, KeyClient } from '../../program/api-client/key-client.ts';
 import { checkHealth, checkReadiness } from '../../program/api-client/health-check.ts';
 import { AuthFailure } from '../../program/api-client/reply-fields.ts';
-import { foreignDataProblem } from '../foreign-data.ts';
-import { launchNode, portProblem, type Launch } from './launch-node.ts';
-import { dataDirectoryOf, mainProcessOf, type LocalCluster } from './local-cluster.ts';
+import { checkDataOwner } from '../foreign-data.ts';
+import { launchNode, checkPorts, type LaunchedNode } from './launch-node.ts';
+import { dataDirectoryOf, findMainProcess, type LocalCluster } from './local-cluster.ts';
 import { prepareLog } from './node-log.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { waitUntil } from '../../program/wait-until.ts';
@@ -30,8 +30,8 @@ import { waitUntil } from '../../program/wait-until.ts';
 export const defaultStartWaitMs = 60_000;
 const groupsWaitMs = 10_000;
 
-export interface BroughtUp {
-  readonly started: readonly Launch[];
+export interface BringUpResult {
+  readonly started: readonly LaunchedNode[];
   readonly alreadyRunning: readonly ClusterNode[];
 }
 
@@ -40,14 +40,14 @@ export async function bringUp(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
   waitMs: number,
-): Promise<BroughtUp> {
-  await refuseForeignData(cluster, nodes);
+): Promise<BringUpResult> {
+  await checkDataOwners(cluster, nodes);
   const alreadyRunning: ClusterNode[] = [];
   const toStart: ClusterNode[] = [];
   for (const node of nodes) {
-    ((await mainProcessOf(cluster, node)) === undefined ? toStart : alreadyRunning).push(node);
+    ((await findMainProcess(cluster, node)) === undefined ? toStart : alreadyRunning).push(node);
   }
-  const portProblems = (await Promise.all(toStart.map((node) => portProblem(cluster, node)))).filter(
+  const portProblems = (await Promise.all(toStart.map((node) => checkPorts(cluster, node)))).filter(
     (problem) => problem !== undefined,
   );
   if (portProblems.length > 0) throw new CommandFailure(`${portProblems.join('\n')}\nNothing was started.`);
@@ -55,12 +55,12 @@ export async function bringUp(
   // Open all logs before any process starts, so that an unwritable log does not leave the cluster partly started.
   const logStarts = new Map<ClusterNode, number>();
   for (const node of toStart) {
-    await giveRecord(cluster, node);
+    await seedClusterRecord(cluster, node);
     logStarts.set(node, await prepareLog(dataDirectoryOf(cluster, node)));
   }
   const started = toStart.map((node) => launchNode(cluster, node, logStarts.get(node) ?? 0));
   const outcomes = await Promise.all([
-    ...started.map((launch) => launch.waitForAnswer(waitMs)),
+    ...started.map((launch) => launch.waitUntilResponding(waitMs)),
     ...alreadyRunning.map((node) => waitForRunning(cluster, node, waitMs)),
   ]);
   const failures = outcomes.flatMap((outcome) => (outcome.ok ? [] : [outcome.message]));
@@ -73,27 +73,27 @@ export async function bringUp(
  * file lists only the initial members. With that file alone, the member might try to contact members that have left, or bootstrap a new
  * cluster.
  */
-async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<void> {
+async function seedClusterRecord(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   const { record } = cluster;
   const isMember = record?.members.some(({ id }) => id === node.id) === true;
   if (record === undefined || !isMember || record.version === initialVersion) return;
   const dataDirectory = dataDirectoryOf(cluster, node);
-  if ((await hasData(dataDirectory)) || (await readJoined(dataDirectory)) !== undefined) return;
-  await keepJoined(dataDirectory, { settings: {}, record, needsNodesFile: true });
+  if ((await hasData(dataDirectory)) || (await readJoinFile(dataDirectory)) !== undefined) return;
+  await writeJoinFile(dataDirectory, { settings: {}, record, needsNodesFile: true });
 }
 
 /**
  * Throws `CONFIG_INVALID` if a data directory does not match the nodes file. Checks every node of the cluster, because the nodes being
  * started must be compatible with the rest.
  */
-async function refuseForeignData(cluster: LocalCluster, nodes: readonly ClusterNode[]): Promise<void> {
-  const asked = new Set(nodes.flatMap((node) => listWorkers(cluster.settings, node)));
+async function checkDataOwners(cluster: LocalCluster, nodes: readonly ClusterNode[]): Promise<void> {
+  const starting = new Set(nodes.flatMap((node) => listWorkers(cluster.settings, node)));
   const problems: string[] = [];
   for (const node of cluster.settings.nodes) {
     const { id, ...shared } = createNodeConfig(cluster.settings, node.id);
     // Check the node id stored in a data directory only for the nodes that are about to start.
-    const config = asked.has(node) ? { ...shared, id } : shared;
-    const problem = await foreignDataProblem(dataDirectoryOf(cluster, node), config);
+    const config = starting.has(node) ? { ...shared, id } : shared;
+    const problem = await checkDataOwner(dataDirectoryOf(cluster, node), config);
     if (problem !== undefined) problems.push(problem);
   }
   if (problems.length === 0) return;
@@ -108,12 +108,12 @@ export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: numb
   let waiting = new Map<ClusterNode, string>();
   const ready = await waitUntil(
     async () => {
-      const answers = await Promise.all(
-        nodes.map(async (node) => ({ node, answer: await checkReadiness(node.address) })),
+      const results = await Promise.all(
+        nodes.map(async (node) => ({ node, result: await checkReadiness(node.address) })),
       );
       waiting = new Map(
-        answers.flatMap(({ node, answer }) =>
-          answer.kind === 'ok' ? [] : [[node, answer.message] as const],
+        results.flatMap(({ node, result }) =>
+          result.kind === 'ok' ? [] : [[node, result.message] as const],
         ),
       );
       return waiting.size === 0;
@@ -133,17 +133,17 @@ export async function waitUntilConnected(
   nodes: readonly ClusterNode[],
   waitMs: number,
 ): Promise<readonly string[]> {
-  let amiss: readonly string[] = [];
+  let problems: readonly string[] = [];
   await waitUntil(
     async () => {
-      amiss = (await Promise.all(nodes.map((node) => unseenBy(node, nodes)))).filter(
-        (sentence) => sentence !== undefined,
+      problems = (await Promise.all(nodes.map((node) => describeUnseenPeers(node, nodes)))).filter(
+        (problem) => problem !== undefined,
       );
-      return amiss.length === 0;
+      return problems.length === 0;
     },
     { timeoutMs: waitMs },
   );
-  return amiss;
+  return problems;
 }
 
 /**
@@ -151,30 +151,33 @@ export async function waitUntilConnected(
  * stored in one record and change atomically. Groups become active a few seconds after a cluster first starts. The timeout is short,
  * because groups may stay inactive until all members are upgraded.
  */
-export async function waitUntilGrouped(
+export async function waitForKeyGroups(
   { config: { groups = [], upgrade } }: ClusterSettings,
   node: ClusterNode,
 ): Promise<void> {
   if (groups.length === 0 || upgrade === 'manual') return;
-  const haveBegun = async (): Promise<boolean> => {
+  const areGroupsActive = async (): Promise<boolean> => {
     const reply = await new KeyClient(node.address).request('GET', '/cluster');
     // Stop waiting on an error, since the user may not have permission to read `/cluster`.
     if (!hasStatus(reply, 200)) return true;
     return clusterSchema.parse(JSON.parse(reply.body.toString())).settings_agreed.includes('groups');
   };
-  await waitUntil(haveBegun, { timeoutMs: groupsWaitMs });
+  await waitUntil(areGroupsActive, { timeoutMs: groupsWaitMs });
 }
 
 /** Returns a message that lists the nodes that `node` does not see as up, or undefined if it sees them all. */
-async function unseenBy(node: ClusterNode, nodes: readonly ClusterNode[]): Promise<string | undefined> {
-  let seen: readonly string[];
+async function describeUnseenPeers(
+  node: ClusterNode,
+  nodes: readonly ClusterNode[],
+): Promise<string | undefined> {
+  let peersUp: readonly string[];
   try {
-    seen = await new KeyClient(node.address).peersUp();
+    peersUp = await new KeyClient(node.address).peersUp();
   } catch (error) {
     if (error instanceof AuthFailure) throw error;
     return `${formatNode(node)} did not report which peers are up: ${errorMessageOf(error)}`;
   }
-  const unseen = nodes.filter(({ id }) => id !== node.id && !seen.includes(id)).map(({ id }) => id);
+  const unseen = nodes.filter(({ id }) => id !== node.id && !peersUp.includes(id)).map(({ id }) => id);
   if (unseen.length === 0) return undefined;
   return `${formatNode(node)} does not see ${unseen.join(', ')} yet`;
 }
@@ -184,10 +187,10 @@ async function waitForRunning(
   node: ClusterNode,
   waitMs: number,
 ): Promise<{ readonly ok: true } | { readonly ok: false; readonly message: string }> {
-  const answers = await waitUntil(async () => (await checkHealth(node.address)).kind !== 'no-reply', {
+  const isResponding = await waitUntil(async () => (await checkHealth(node.address)).kind !== 'no-reply', {
     timeoutMs: waitMs,
   });
-  if (answers) return { ok: true };
-  const logs = formatCommandLine('logs', node.id, ...cluster.options);
+  if (isResponding) return { ok: true };
+  const logs = formatCommandLine('logs', node.id, ...cluster.cliArgs);
   return { ok: false, message: `${formatNode(node)} is running but not responding. Read its log: ${logs}` };
 }

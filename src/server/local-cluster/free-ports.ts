@@ -7,14 +7,14 @@
 
 import { randomInt } from 'node:crypto';
 
-import { bindErrorOf } from '../bind-error.ts';
+import { tryBind } from '../bind-check.ts';
 
 const portMin = 12_000;
 const portMax = 32_000;
 const attemptsMax = 200;
 
 /** Finds `count` different random ports that can be bound now. */
-export async function freePorts(count: number): Promise<readonly number[]> {
+export async function findFreePorts(count: number): Promise<readonly number[]> {
   const ports = new Set<number>();
   for (let attempt = 0; attempt < attemptsMax && ports.size < count; attempt++) {
     const port = randomInt(portMin, portMax);
@@ -25,7 +25,7 @@ export async function freePorts(count: number): Promise<readonly number[]> {
 }
 
 /** Finds the first port from `min` to `max` that can be bound now; undefined when all are taken. */
-export async function firstFreePort(min: number, max: number): Promise<number | undefined> {
+export async function findFirstFreePort(min: number, max: number): Promise<number | undefined> {
   for (let port = min; port <= max; port++) {
     if (await canBind(port)) return port;
   }
@@ -33,10 +33,10 @@ export async function firstFreePort(min: number, max: number): Promise<number | 
 }
 
 /** Finds the lowest `count` ports at or above `min` that can be bound now. */
-export async function freePortsFrom(min: number, count: number): Promise<readonly number[]> {
+export async function findFreePortsFrom(min: number, count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let port = min; ports.length < count; port++) {
-    const free = await firstFreePort(port, portMax);
+    const free = await findFirstFreePort(port, portMax);
     if (free === undefined)
       throw new Error(`found only ${ports.length} of ${count} free ports at or above ${min}`);
     ports.push((port = free));
@@ -47,7 +47,7 @@ export async function freePortsFrom(min: number, count: number): Promise<readonl
 /**
  * Finds `count` consecutive ports that can be bound now and returns the first; undefined when it finds none.
  */
-export async function firstOfFreePorts(count: number): Promise<number | undefined> {
+export async function findFreePortRange(count: number): Promise<number | undefined> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const first = randomInt(portMin, portMax - count);
     const ports = Array.from({ length: count }, (_, index) => first + index);
@@ -58,5 +58,5 @@ export async function firstOfFreePorts(count: number): Promise<number | undefine
 }
 
 async function canBind(port: number): Promise<boolean> {
-  return (await bindErrorOf({ host: '127.0.0.1', port })) === undefined;
+  return (await tryBind({ host: '127.0.0.1', port })) === undefined;
 }

@@ -10,24 +10,24 @@ import { closeSync, openSync } from 'node:fs';
 
 import { formatAddress } from '../../program/address.ts';
 import { checkHealth } from '../../program/api-client/health-check.ts';
-import { bindErrorOf } from '../bind-error.ts';
+import { tryBind } from '../bind-check.ts';
 import { formatNode, listWorkers } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { childEnvironment } from '../../program/compile-cache.ts';
-import { dataDirectoryOf, mainProcessOf, type LocalCluster } from './local-cluster.ts';
-import { lastLines, logPathOf, sizeOf } from './node-log.ts';
+import { dataDirectoryOf, findMainProcess, type LocalCluster } from './local-cluster.ts';
+import { readLastLines, logPathOf, fileSize } from './node-log.ts';
 import { mainPath } from '../../program/process-flags.ts';
 import { chooseHeapOptions } from '../../program/semi-space.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 /** The number of log lines to show when a node fails to start. */
-const shownLogLines = 15;
+const failureLogLines = 15;
 
-export interface Launch {
+export interface LaunchedNode {
   readonly node: ClusterNode;
   readonly pid: number;
-  /** Resolves when the node responds or exits, or after `boundMs` at the latest. */
-  waitForAnswer(boundMs: number): Promise<LaunchOutcome>;
+  /** Resolves when the node responds or exits, or after `timeoutMs` at the latest. */
+  waitUntilResponding(timeoutMs: number): Promise<LaunchOutcome>;
 }
 
 type LaunchOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
@@ -36,11 +36,14 @@ type LaunchOutcome = { readonly ok: true } | { readonly ok: false; readonly mess
  * Returns an error message if an address of the node or of its workers cannot be bound, or else undefined. The message must include the
  * system error code, because `startCluster` retries on `EADDRINUSE`.
  */
-export async function portProblem(cluster: LocalCluster, node: ClusterNode): Promise<string | undefined> {
-  const own = listWorkers(cluster.settings, node).flatMap((worker) => [worker.address, worker.peerAddress]);
-  for (const address of [node.worker?.sharedAddress, ...own]) {
+export async function checkPorts(cluster: LocalCluster, node: ClusterNode): Promise<string | undefined> {
+  const workerAddresses = listWorkers(cluster.settings, node).flatMap((worker) => [
+    worker.address,
+    worker.peerAddress,
+  ]);
+  for (const address of [node.worker?.sharedAddress, ...workerAddresses]) {
     if (address === undefined) continue;
-    const code = await bindErrorOf(address);
+    const code = await tryBind(address);
     const text = formatAddress(address);
     if (code === undefined) continue;
     const problem =
@@ -53,31 +56,31 @@ export async function portProblem(cluster: LocalCluster, node: ClusterNode): Pro
 }
 
 /** Whether the node and all of its workers respond to a health check. */
-async function allAnswer(cluster: LocalCluster, node: ClusterNode): Promise<boolean> {
-  const answers = await Promise.all(
+async function areAllResponding(cluster: LocalCluster, node: ClusterNode): Promise<boolean> {
+  const results = await Promise.all(
     listWorkers(cluster.settings, node).map(({ address }) => checkHealth(address)),
   );
-  return answers.every(({ kind }) => kind !== 'no-reply');
+  return results.every(({ kind }) => kind !== 'no-reply');
 }
 
 /** Spawns the process of a stopped node. `logStart` is the log offset at which its output begins, as returned by `prepareLog`. */
-export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: number): Launch {
+export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: number): LaunchedNode {
   const dataDirectory = dataDirectoryOf(cluster, node);
   const child = spawnNode(cluster, node, dataDirectory);
   const logPath = logPathOf(dataDirectory);
 
   async function failure(outcome: string): Promise<LaunchOutcome> {
-    const lines = await lastLines(logPath, {
-      count: shownLogLines,
+    const lines = await readLastLines(logPath, {
+      count: failureLogLines,
       since: logStart,
-      until: await sizeOf(logPath),
+      until: await fileSize(logPath),
     });
-    const said = lines.length === 0 ? ['(no output)'] : lines;
+    const output = lines.length === 0 ? ['(no output)'] : lines;
     return {
       ok: false,
       message: [
         `${formatNode(node)} ${outcome}. Last lines of ${logPath}:`,
-        ...said.map((line) => `  ${line}`),
+        ...output.map((line) => `  ${line}`),
       ].join('\n'),
     };
   }
@@ -85,21 +88,22 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
   return {
     node,
     pid: child.pid ?? 0,
-    async waitForAnswer(boundMs) {
-      let answered = false;
+    async waitUntilResponding(timeoutMs) {
+      let isResponding = false;
       await waitUntil(
         async () => {
           if (hasExited(child)) return true;
           // Check the pid too, because another process could be responding on this port.
-          answered =
-            (await mainProcessOf(cluster, node))?.pid === child.pid && (await allAnswer(cluster, node));
-          return answered;
+          isResponding =
+            (await findMainProcess(cluster, node))?.pid === child.pid &&
+            (await areAllResponding(cluster, node));
+          return isResponding;
         },
-        { timeoutMs: boundMs },
+        { timeoutMs },
       );
-      if (answered) return { ok: true };
-      if (hasExited(child)) return failure(`did not start (${endOf(child)})`);
-      const seconds = Math.round(boundMs / 1000);
+      if (isResponding) return { ok: true };
+      if (hasExited(child)) return failure(`did not start (${describeExit(child)})`);
+      const seconds = Math.round(timeoutMs / 1000);
       return failure(`has not answered within ${seconds} s and is still starting (pid ${child.pid ?? 0})`);
     },
   };
@@ -138,7 +142,7 @@ function hasExited(child: ChildProcess): boolean {
   return child.pid === undefined || child.exitCode !== null || child.signalCode !== null;
 }
 
-function endOf(child: ChildProcess): string {
+function describeExit(child: ChildProcess): string {
   if (child.signalCode !== null) return `killed by ${child.signalCode}`;
   return child.exitCode === null ? 'the process could not be spawned' : `exit code ${child.exitCode}`;
 }

@@ -23,7 +23,7 @@ import { readLocalMembers } from '../../config/local-members.ts';
 import { describeMemberMismatch, computeInitialFingerprint } from '../../config/record-nodes.ts';
 import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../../config/default-nodes-file.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
-import { pidFileName, runningProcess, workersPidFileName, type RunningProcess } from '../pid-file.ts';
+import { pidFileName, findRunningProcess, workersPidFileName, type RunningProcess } from '../pid-file.ts';
 import { workerDirectory } from '../worker-folders.ts';
 
 export interface LocalCluster {
@@ -37,12 +37,12 @@ export interface LocalCluster {
    */
   readonly record: ClusterRecord | undefined;
   /** A warning to print if the nodes file differs from the current members. */
-  readonly difference: string | undefined;
+  readonly driftWarning: string | undefined;
   /** The path of the nodes file. It is absolute, because the nodes outlive the command and its working directory. */
   readonly configPath: string;
   readonly dataRoot: string;
   /** Command-line options that select this cluster from any working directory; empty for the default cluster. */
-  readonly options: readonly string[];
+  readonly cliArgs: readonly string[];
 }
 
 export interface ClusterLocation {
@@ -62,10 +62,10 @@ export async function openLocalCluster(location: ClusterLocation): Promise<Local
     settings: { ...file, nodes },
     file,
     record,
-    difference: record && describeMemberMismatch(file, record),
+    driftWarning: record && describeMemberMismatch(file, record),
     configPath,
     dataRoot,
-    options: isDefault ? [] : ['--config', configPath, '--data-dir', dataRoot],
+    cliArgs: isDefault ? [] : ['--config', configPath, '--data-dir', dataRoot],
   };
 }
 
@@ -79,10 +79,10 @@ export function dataDirectoryOf(cluster: LocalCluster, node: ClusterNode): strin
  * Returns the nodes with these ids in the given order, or all nodes if `ids` is empty. Throws `CONFIG_INVALID` for an unknown id. Throws
  * `UsageFailure` for the id of a worker, since workers start and stop only with their node.
  */
-export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): readonly ClusterNode[] {
+export function selectNodes(cluster: LocalCluster, ids: readonly string[]): readonly ClusterNode[] {
   if (ids.length === 0) return listMainNodes(cluster.settings);
   return [...new Set(ids)].map((id) => {
-    const node = localNodeOf(cluster, id);
+    const node = findLocalNode(cluster, id);
     const { worker } = node;
     if (worker === undefined || worker.number === 1) return node;
     throw new UsageFailure(
@@ -92,36 +92,39 @@ export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): read
 }
 
 /** Finds a member by its id. Throws `CONFIG_INVALID` if the id is unknown or the member has left the cluster. */
-export function localNodeOf({ settings, file, dataRoot, options }: LocalCluster, id: string): ClusterNode {
-  const isIn = ({ nodes }: ClusterSettings): boolean => nodes.some((node) => node.id === id);
-  if (isIn(settings) || !isIn(file)) return findNode(settings, id);
+export function findLocalNode({ settings, file, dataRoot, cliArgs }: LocalCluster, id: string): ClusterNode {
+  const isListedIn = ({ nodes }: ClusterSettings): boolean => nodes.some((node) => node.id === id);
+  if (isListedIn(settings) || !isListedIn(file)) return findNode(settings, id);
   throw new StoreError(
     'CONFIG_INVALID',
     `${id} is no longer a member of the cluster. To add it again, move ${join(dataRoot, id)} away, then run: ` +
-      formatCommandLine('start', id, '--join', ...options),
+      formatCommandLine('start', id, '--join', ...cliArgs),
   );
 }
 
 /** The main process of a node: its only process, or the supervisor that started its workers. Signal this process to stop the node. */
-export function mainProcessOf(cluster: LocalCluster, node: ClusterNode): Promise<RunningProcess | undefined> {
-  return runningProcess(
+export function findMainProcess(
+  cluster: LocalCluster,
+  node: ClusterNode,
+): Promise<RunningProcess | undefined> {
+  return findRunningProcess(
     dataDirectoryOf(cluster, node),
     node.worker === undefined ? pidFileName : workersPidFileName,
   );
 }
 
 /** All running processes of a node: the main process first, then its workers. */
-export async function processesOf(
+export async function findProcesses(
   cluster: LocalCluster,
   node: ClusterNode,
 ): Promise<readonly RunningProcess[]> {
-  const main = mainProcessOf(cluster, node);
+  const main = findMainProcess(cluster, node);
   const workers = node.worker === undefined ? [] : listWorkers(cluster.settings, node);
-  const found = await Promise.all([main, ...workers.map((worker) => processOf(cluster, worker))]);
+  const found = await Promise.all([main, ...workers.map((worker) => findProcess(cluster, worker))]);
   return found.filter((running) => running !== undefined);
 }
 
 /** The running process that is using a member's data directory, if any. */
-export function processOf(cluster: LocalCluster, node: ClusterNode): Promise<RunningProcess | undefined> {
-  return runningProcess(dataDirectoryOf(cluster, node));
+export function findProcess(cluster: LocalCluster, node: ClusterNode): Promise<RunningProcess | undefined> {
+  return findRunningProcess(dataDirectoryOf(cluster, node));
 }

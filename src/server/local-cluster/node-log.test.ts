@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 
 import { programLimits } from '../../program/program-limits.ts';
-import { lastLines, logPathOf, newLines, prepareLog, sizeOf } from './node-log.ts';
+import { readLastLines, logPathOf, readNewLines, prepareLog, fileSize } from './node-log.ts';
 
 let folder = '';
 let path = '';
@@ -19,31 +19,31 @@ test('the last lines are those between the start of this run and now', async () 
   await writeFile(path, 'old\n');
   const since = await prepareLog(folder);
   await appendFile(path, 'one\ntwo\nthree\n');
-  const until = await sizeOf(path);
+  const until = await fileSize(path);
   await appendFile(path, 'later\n');
-  assert.deepEqual(await lastLines(path, { count: 10, since, until }), ['one', 'two', 'three']);
-  assert.deepEqual(await lastLines(path, { count: 2, since, until }), ['two', 'three']);
-  assert.deepEqual(await lastLines(path, { count: 0, since, until }), []);
+  assert.deepEqual(await readLastLines(path, { count: 10, since, until }), ['one', 'two', 'three']);
+  assert.deepEqual(await readLastLines(path, { count: 2, since, until }), ['two', 'three']);
+  assert.deepEqual(await readLastLines(path, { count: 0, since, until }), []);
 });
 
 test('a line that begins before the part read is left out', async () => {
   const line = 'x'.repeat(1023);
   await writeFile(path, `${line}\n`.repeat(300));
-  const until = await sizeOf(path);
-  const lines = await lastLines(path, { count: 1_000, since: 0, until });
+  const until = await fileSize(path);
+  const lines = await readLastLines(path, { count: 1_000, since: 0, until });
   assert.ok(lines.length > 200);
   assert.ok(lines.every((shown) => shown === line));
 });
 
 test('following returns whole lines once, and starts over after the log was renamed', async () => {
   await writeFile(path, 'one\ntw');
-  const first = await newLines(path, 0);
+  const first = await readNewLines(path, 0);
   assert.deepEqual(first, { lines: ['one'], offset: 4 });
   await appendFile(path, 'o\nthree\n');
-  const second = await newLines(path, first.offset);
+  const second = await readNewLines(path, first.offset);
   assert.deepEqual(second.lines, ['two', 'three']);
   await writeFile(path, 'new\n');
-  assert.deepEqual((await newLines(path, second.offset)).lines, ['new']);
+  assert.deepEqual((await readNewLines(path, second.offset)).lines, ['new']);
 });
 
 test('a log past its limit is renamed when the node starts', async () => {
@@ -54,6 +54,6 @@ test('a log past its limit is renamed when the node starts', async () => {
 });
 
 test('a log that does not exist is empty', async () => {
-  assert.equal(await sizeOf(path), 0);
-  assert.deepEqual(await newLines(path, 0), { lines: [], offset: 0 });
+  assert.equal(await fileSize(path), 0);
+  assert.deepEqual(await readNewLines(path, 0), { lines: [], offset: 0 });
 });

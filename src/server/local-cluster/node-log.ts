@@ -26,14 +26,14 @@ export async function prepareLog(dataDirectory: string): Promise<number> {
   await mkdir(dataDirectory, { recursive: true });
   const path = logPathOf(dataDirectory);
   await (await open(path, 'a')).close();
-  const size = await sizeOf(path);
+  const size = await fileSize(path);
   if (size <= programLimits.nodeLogBytesMax) return size;
   await rename(path, `${path}.1`);
   return 0;
 }
 
 /** The last `count` lines of a log between two offsets; empty if the log does not exist. */
-export async function lastLines(
+export async function readLastLines(
   path: string,
   range: { readonly count: number; readonly since: number; readonly until: number },
 ): Promise<readonly string[]> {
@@ -47,11 +47,11 @@ export async function lastLines(
 }
 
 /** The complete lines after `offset`, and the offset for the next call. */
-export async function newLines(
+export async function readNewLines(
   path: string,
   offset: number,
 ): Promise<{ readonly lines: readonly string[]; readonly offset: number }> {
-  const size = await sizeOf(path);
+  const size = await fileSize(path);
   // If the file has shrunk, the log was rotated, so read from the start.
   const start = size < offset ? 0 : offset;
   const text = await readRange(path, start, Math.min(size, start + tailBytesMax));
@@ -61,7 +61,7 @@ export async function newLines(
 }
 
 /** The size of a log in bytes; 0 if the file does not exist. */
-export async function sizeOf(path: string): Promise<number> {
+export async function fileSize(path: string): Promise<number> {
   try {
     return (await stat(path)).size;
   } catch (error) {

@@ -2,43 +2,43 @@
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { stillRuns, type RunningProcess } from '../pid-file.ts';
+import { isStillRunning, type RunningProcess } from '../pid-file.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 /** Maximum time to wait after SIGKILL. The kernel terminates a process immediately, unless the process is blocked on a hung disk. */
 const killWaitMs = 5_000;
 
-export type EndOutcome = 'not-running' | 'ended' | 'killed' | 'still-running';
+export type StopOutcome = 'not-running' | 'ended' | 'killed' | 'still-running';
 
 /** Sends SIGKILL to all processes of a node. */
-export async function killNode(running: readonly RunningProcess[]): Promise<EndOutcome> {
+export async function killNode(running: readonly RunningProcess[]): Promise<StopOutcome> {
   return running.length === 0 ? 'not-running' : kill(running);
 }
 
 /**
- * Sends SIGTERM to the main process (the first in `running`), which stops its workers. Processes that are still running after `boundMs` get
+ * Sends SIGTERM to the main process (the first in `running`), which stops its workers. Processes that are still running after `timeoutMs` get
  * SIGKILL.
  */
-export async function stopNode(running: readonly RunningProcess[], boundMs: number): Promise<EndOutcome> {
+export async function stopNode(running: readonly RunningProcess[], timeoutMs: number): Promise<StopOutcome> {
   const [first] = running;
   if (first === undefined) return 'not-running';
   signal(first.pid, 'SIGTERM');
-  if (await goneWithin(running, boundMs)) return 'ended';
+  if (await waitForExit(running, timeoutMs)) return 'ended';
   return kill(running);
 }
 
-async function kill(running: readonly RunningProcess[]): Promise<EndOutcome> {
+async function kill(running: readonly RunningProcess[]): Promise<StopOutcome> {
   for (const { pid } of running) signal(pid, 'SIGKILL');
-  return (await goneWithin(running, killWaitMs)) ? 'killed' : 'still-running';
+  return (await waitForExit(running, killWaitMs)) ? 'killed' : 'still-running';
 }
 
-function goneWithin(running: readonly RunningProcess[], boundMs: number): Promise<boolean> {
+function waitForExit(running: readonly RunningProcess[], timeoutMs: number): Promise<boolean> {
   return waitUntil(
     async () => {
-      const run = await Promise.all(running.map(stillRuns));
-      return !run.includes(true);
+      const areRunning = await Promise.all(running.map(isStillRunning));
+      return !areRunning.includes(true);
     },
-    { timeoutMs: boundMs },
+    { timeoutMs },
   );
 }
 

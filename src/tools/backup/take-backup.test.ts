@@ -14,7 +14,7 @@ import { StoreError } from '../../core/errors.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
-import { freePorts } from '../../server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../server/local-cluster/free-ports.ts';
 import { verifyFiles, describeMissingMembers, readManifest } from './backup-manifest.ts';
 import { openBackup } from './backup-folders.ts';
 import { LongTask } from '../long-task.ts';
@@ -56,7 +56,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
 test('a backup with a node that fails leaves nothing, and names the node', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
-  const [port = 0] = await freePorts(1);
+  const [port = 0] = await findFreePorts(1);
   const down = { name: 'n2', address: { host: '127.0.0.1', port } };
   const backup = join(folder, 'backup');
   await assert.rejects(

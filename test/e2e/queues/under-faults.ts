@@ -17,7 +17,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { openLocalCluster, processesOf } from '../../../src/server/local-cluster/local-cluster.ts';
+import { openLocalCluster, findProcesses } from '../../../src/server/local-cluster/local-cluster.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/test-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 
@@ -166,7 +166,7 @@ async function strike(cluster: TestCluster, run: Run): Promise<void> {
       };
       const local = await openLocalCluster(location);
       const member = local.settings.nodes.find(({ id }) => id === node);
-      const processes = member === undefined ? [] : await processesOf(local, member);
+      const processes = member === undefined ? [] : await findProcesses(local, member);
       for (const { pid } of processes) process.kill(pid, 'SIGSTOP');
       await sleep(faultMs);
       for (const { pid } of processes) process.kill(pid, 'SIGCONT');

@@ -9,7 +9,7 @@
  * one unit. Plain reads and writes use quorums, without Paxos.
  */
 
-import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
@@ -90,7 +90,7 @@ export interface Handlers {
    */
   readonly blocking: (args: readonly Buffer[], keys: readonly Buffer[]) => TakeRequest;
   /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
-  readonly script: (cell: KeyCell, args: readonly Buffer[]) => Parts<Reply>;
+  readonly script: (cell: KeyCell, args: readonly Buffer[]) => Sliced<Reply>;
   /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
   readonly keyless: (context: KeylessContext, args: readonly Buffer[]) => Reply;
   /** Runs a command that acts on the connection, the node, or the whole keyspace. */

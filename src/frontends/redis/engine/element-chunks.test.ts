@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { noOutbox, wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { isInParts } from '../../../core/async/time-slicing.ts';
+import { isSliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import { setCommands } from '../collections/set-commands.ts';
 import { KeyCell } from './key-cell.ts';
@@ -70,7 +70,7 @@ test('many elements are added in parts, which together raise one event', () => {
     const work = command && runOnCell(cell, { command, args: wordsOf(text) });
     assert.ok(work !== undefined);
     let parts = 1;
-    if (isInParts(work)) while (work.next().done !== true) parts++;
+    if (isSliced(work)) while (work.next().done !== true) parts++;
     return { parts, events: cell.events };
   };
   assert.deepEqual(partsOf('sadd', `sadd k ${names.slice(0, 4_000).join(' ')}`), {

@@ -3,7 +3,7 @@
  * clients between the parts, but the command still takes effect atomically.
  */
 
-import type { MaybeParts, Parts } from '../../../core/async/time-slicing.ts';
+import type { MaybeSliced, Sliced } from '../../../core/async/time-slicing.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Call, KeyHandler } from '../command/command.ts';
 import type { KeyCell } from './key-cell.ts';
@@ -17,7 +17,7 @@ export function runInElementChunks(
   cell: KeyCell,
   { command, args }: Call,
   onKey: KeyHandler,
-): MaybeParts<Reply> {
+): MaybeSliced<Reply> {
   const { event, elements = { argsPerElement: 1 } } = command;
   const { argsPerElement, findFirst = () => 2, check } = elements;
   const from = findFirst(args);
@@ -42,7 +42,7 @@ function* runChunks(
   chunks: readonly Args[],
   onKey: KeyHandler,
   replyMode: 'sum' | 'last',
-): Parts<Reply> {
+): Sliced<Reply> {
   const eventsBefore = cell.events.length;
   const replies: Reply[] = [];
   for (const args of chunks) {

@@ -9,7 +9,7 @@
  */
 
 import { append } from '../../../core/append.ts';
-import type { MaybeParts } from '../../../core/async/time-slicing.ts';
+import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
@@ -109,7 +109,7 @@ export interface OperationGroup {
  * A run throws `MissingPagesError` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
  * read from the store.
  */
-export type OperationBody<Result = Reply> = (cell: KeyCell) => MaybeParts<Result>;
+export type OperationBody<Result = Reply> = (cell: KeyCell) => MaybeSliced<Result>;
 
 type ValueOfKind<Kind extends ValueKind> = Extract<RedisValue, { readonly kind: Kind }>;
 

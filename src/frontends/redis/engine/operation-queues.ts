@@ -10,7 +10,7 @@
 
 import { append } from '../../../core/append.ts';
 import { limits } from '../../../core/limits.ts';
-import { afterParts, type MaybeParts } from '../../../core/async/time-slicing.ts';
+import { mapSliced, type MaybeSliced } from '../../../core/async/time-slicing.ts';
 import { ShortLivedMap } from '../../../core/async/short-lived-map.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { currentSpan } from '../command/command-span.ts';
@@ -195,14 +195,14 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     }
   }
 
-  work(cell: KeyCell): MaybeParts<readonly Reply[]> {
+  work(cell: KeyCell): MaybeSliced<readonly Reply[]> {
     const only = this.#sessions.length === 1 ? this.#waiting[0] : undefined;
     // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
-    return only === undefined ? this.#runAll(cell) : afterParts(only.work(cell), asList);
+    return only === undefined ? this.#runAll(cell) : mapSliced(only.work(cell), asList);
   }
 
   /** Runs as many requests as fit into the time slice. */
-  #runAll(cell: KeyCell): MaybeParts<readonly Reply[]> {
+  #runAll(cell: KeyCell): MaybeSliced<readonly Reply[]> {
     const updates = this.#waiting.slice(0, this.#sessions.length);
     const { wallNow, node } = this.#server;
     const deadlineMs = wallNow() + batchCpuMsMax;

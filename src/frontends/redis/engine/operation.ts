@@ -8,7 +8,7 @@
 
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
 import { MissingPagesError } from '../../../core/btree/btree.ts';
-import { afterParts, isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
+import { mapSliced, isSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { noDot, type Dot } from '../../../core/record/dot.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
@@ -232,12 +232,12 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     }
   };
 
-  #run(current: UpdateInput, time: TimeBounds): MaybeParts<OperationDecision<Result>> {
+  #run(current: UpdateInput, time: TimeBounds): MaybeSliced<OperationDecision<Result>> {
     // No request may join once a listing was read, because the listing would be older than that request.
     if (this.listings === undefined) this.#request.beforeRun?.();
     const cells = (this.#cells = new OperationCells(this, current, time));
     const work = this.#request.work(cells.first);
-    return isInParts(work) ? afterParts(work, this.#endRun.bind(this, cells)) : this.#endRun(cells, work);
+    return isSliced(work) ? mapSliced(work, this.#endRun.bind(this, cells)) : this.#endRun(cells, work);
   }
 
   #endRun(cells: OperationCells, answer: Result): OperationDecision<Result> {
@@ -301,9 +301,9 @@ interface WriteSummary {
  */
 export function* runInOrder<Item>(
   items: readonly Item[],
-  run: (item: Item) => MaybeParts<Reply>,
+  run: (item: Item) => MaybeSliced<Reply>,
   afterEach: (reply: Reply) => 'continue' | 'pause' | 'stop',
-): Parts<readonly Reply[]> {
+): Sliced<readonly Reply[]> {
   const replies: Reply[] = [];
   let missingPages: MissingPagesError | undefined;
   for (const item of items) {
@@ -312,7 +312,7 @@ export function* runInOrder<Item>(
       let reply: Reply;
       try {
         const work = run(item);
-        reply = isInParts(work) ? yield* work : work;
+        reply = isSliced(work) ? yield* work : work;
       } catch (error) {
         if (!isCommandRefusal(error)) throw error;
         reply = error.reply;

@@ -1,6 +1,6 @@
 /** Executes the plan (`plan.ts`) of a command call. The call runs locally or in another region, either as one operation or split by key. */
 
-import { afterParts, isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
+import { mapSliced, isSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { isTickOverBudget } from '../../operations/time-slices.ts';
 import { runKeyByKey, runByQuorum } from './split-by-key.ts';
 import { extractKeys, type Call } from '../command/command.ts';
@@ -135,10 +135,10 @@ function withYield(work: OperationBody, meter: OperationMeter): OperationBody {
     meter.isReadOnly && meter.hasRealClient && isTickOverBudget() ? runAfterYield(work, cell) : work(cell);
 }
 
-function* runAfterYield(work: OperationBody, cell: KeyCell): Parts<Reply> {
+function* runAfterYield(work: OperationBody, cell: KeyCell): Sliced<Reply> {
   yield;
   const reply = work(cell);
-  return isInParts(reply) ? yield* reply : reply;
+  return isSliced(reply) ? yield* reply : reply;
 }
 
 /** Runs a read-only command without keys, such as `KEYS`. Its size is known only afterwards, so a reply without memory is discarded. */
@@ -188,7 +188,7 @@ function runWithKeys(
 }
 
 /** Runs a command, given the working copy (`KeyCell`) of its first key. */
-export function runOnCell(cell: KeyCell, call: Call): MaybeParts<Reply> {
+export function runOnCell(cell: KeyCell, call: Call): MaybeSliced<Reply> {
   const { command, args } = call;
   const { onKey, event, elements, script, keyless, name } = command;
   const { meter } = cell.operation;
@@ -199,7 +199,7 @@ export function runOnCell(cell: KeyCell, call: Call): MaybeParts<Reply> {
   }
   const work = script ?? keyless;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
-  return afterParts(work(cell, args), (reply) =>
+  return mapSliced(work(cell, args), (reply) =>
     meter === undefined || isTiny(reply) ? reply : chargeReply(reply, meter),
   );
 }

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
-import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { TimeSlicedOperation } from './time-sliced-operation.ts';
 
 const at = (counter: number) => (): string => `version ${counter}`;
 
 /** Returns `name` after `count` parts. */
-function* inParts(name: string, count = 3): Parts<string> {
+function* inParts(name: string, count = 3): Sliced<string> {
   for (let part = 1; part < count; part++) yield;
   return name;
 }
@@ -52,7 +52,7 @@ test('an operation that takes too long is stopped, and releases its resources', 
   hurryProcessorTime(context);
   for (const versionOf of [at(1), undefined]) {
     let isOver = false;
-    const endless = function* (): Parts<string> {
+    const endless = function* (): Sliced<string> {
       try {
         for (;;) yield;
       } finally {

@@ -7,7 +7,7 @@
  * returns its cached result.
  */
 
-import { isInParts, type MaybeParts, type Parts } from '../../../core/async/time-slicing.ts';
+import { isSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { MissingPagesError } from '../../../core/btree/btree.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError, OperationAbortedError } from '../protocol/reply.ts';
@@ -36,7 +36,7 @@ type VersionGetter = () => string | undefined;
 export class TimeSlicedOperation<Result> {
   /** Identifies the version of the keys on which the current run is based. Undefined until the first time slice has run. */
   #getVersion: VersionGetter | undefined;
-  #generator: Parts<Result> | undefined;
+  #generator: Sliced<Result> | undefined;
   #completed: { readonly result: Result } | undefined;
   /** CPU time used so far, including discarded runs. The first time slice of a run is not counted. */
   #usedCpuMs = 0;
@@ -45,7 +45,7 @@ export class TimeSlicedOperation<Result> {
    * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `OperationAbortedError` once
    * the operation exceeds its CPU limit. If `getVersion` is undefined, runs the whole operation without pausing.
    */
-  runSlice(getVersion: VersionGetter | undefined, begin: () => MaybeParts<Result>): Result | 'unfinished' {
+  runSlice(getVersion: VersionGetter | undefined, begin: () => MaybeSliced<Result>): Result | 'unfinished' {
     if (getVersion === undefined) {
       this.discard();
       return runToCompletion(begin());
@@ -53,7 +53,7 @@ export class TimeSlicedOperation<Result> {
     if (this.#getVersion === undefined || !isSameVersion(this.#getVersion, getVersion)) {
       this.discard();
       const work = begin();
-      if (!isInParts(work)) {
+      if (!isSliced(work)) {
         this.#getVersion = getVersion;
         return (this.#completed = { result: work }).result;
       }
@@ -93,8 +93,8 @@ export class TimeSlicedOperation<Result> {
 }
 
 /** Runs the work to completion without pausing. Throws `OperationAbortedError` if it uses too much CPU time. */
-function runToCompletion<Result>(work: MaybeParts<Result>): Result {
-  if (!isInParts(work)) return work;
+function runToCompletion<Result>(work: MaybeSliced<Result>): Result {
+  if (!isSliced(work)) return work;
   const deadlineMs = operationClock.cpuMs() + clientLimits.uninterruptedMsMax;
   for (;;) {
     const step = work.next();

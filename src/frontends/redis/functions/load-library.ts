@@ -1,6 +1,6 @@
 /** Loads a function library by wrapping its code in a script. The script either lists the registered functions or calls one of them. */
 
-import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import { KeyCell, type CellContext } from '../engine/key-cell.ts';
 import { Outbox } from '../pubsub/outbox.ts';
@@ -37,7 +37,7 @@ export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
 }
 
 /** Runs the script to completion without yielding. This is fast, since a library only has to register its functions. */
-function runToCompletion(work: Parts<Reply>): Reply {
+function runToCompletion(work: Sliced<Reply>): Reply {
   try {
     let step = work.next();
     while (step.done !== true) step = work.next();

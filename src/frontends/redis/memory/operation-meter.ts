@@ -7,7 +7,7 @@
  */
 
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
-import type { MaybeParts } from '../../../core/async/time-slicing.ts';
+import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { ReadMemoryBudget } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -156,7 +156,7 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   /** Starts a run of `work`, unless the operation is deferred. The charges of earlier runs are dropped. */
-  begin<Cell extends MeteredCell>(cell: Cell, work: (cell: Cell) => MaybeParts<Reply>): MaybeParts<Reply> {
+  begin<Cell extends MeteredCell>(cell: Cell, work: (cell: Cell) => MaybeSliced<Reply>): MaybeSliced<Reply> {
     if (this.#shouldDefer()) return deferredReply;
     this.restart();
     cell.operation.meter = this;

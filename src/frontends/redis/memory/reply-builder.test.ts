@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { isInParts } from '../../../core/async/time-slicing.ts';
+import { isSliced } from '../../../core/async/time-slicing.ts';
 import { elementReply, lazyReply } from '../collections/elements.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { ProtocolVersion, Reply } from '../protocol/reply.ts';
@@ -20,7 +20,7 @@ function build(
   protocol: ProtocolVersion = 2,
 ): { readonly reply: Reply; readonly pauses: number } {
   const work = meterReply(lazy, new OperationMeter({ protocol, request: undefined, deferred: [] }));
-  if (!isInParts(work)) return { reply: work, pauses: 0 };
+  if (!isSliced(work)) return { reply: work, pauses: 0 };
   for (let pauses = 0; ; pauses++) {
     const part = work.next();
     if (part.done === true) return { reply: part.value, pauses };

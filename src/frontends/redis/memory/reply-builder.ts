@@ -3,7 +3,7 @@
  * only while it is small. Beyond that it is encoded page by page into buffers outside the heap, and each page is charged to the operation.
  */
 
-import type { MaybeParts, Parts } from '../../../core/async/time-slicing.ts';
+import type { MaybeSliced, Sliced } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import {
@@ -31,7 +31,7 @@ const encoder = new ReplyEncoder();
 type ChunkedReply = Extract<Reply, { readonly kind: 'chunks' }>;
 
 /** Charges the reply of a command to its operation, and returns it in the form in which it is kept until it is sent. */
-export function meterReply(reply: Reply, meter: OperationMeter | undefined): MaybeParts<Reply> {
+export function meterReply(reply: Reply, meter: OperationMeter | undefined): MaybeSliced<Reply> {
   if (reply.kind === 'lazy') return buildLazy(reply, meter);
   return meter === undefined ? reply : chargeReply(reply, meter);
 }
@@ -108,7 +108,7 @@ export class ReplyBuilder {
 }
 
 /** Produces the items of a lazy reply, pausing after each page. Throws `CommandError` if several elements exceed the size limit. */
-function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeParts<Reply> {
+function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeSliced<Reply> {
   const { shape, elements, toItems, expectedBytes } = reply;
   const builder = new ReplyBuilder(shape, meter);
   const iterator = elements[Symbol.iterator]();
@@ -135,7 +135,7 @@ function addPair(builder: ReplyBuilder, [name, value]: readonly [Reply, Reply]):
   return builder.add(value) || isFull;
 }
 
-function* buildPages(nextPage: () => Reply | undefined): Parts<Reply> {
+function* buildPages(nextPage: () => Reply | undefined): Sliced<Reply> {
   for (;;) {
     yield;
     const reply = nextPage();

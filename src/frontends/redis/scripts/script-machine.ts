@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { extractKeys, type Command } from '../command/command.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
@@ -99,7 +99,7 @@ export class ScriptMachine {
   }
 
   /** Runs a script. Throws `CommandError` if the script was aborted. */
-  *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Parts<Reply> {
+  *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Sliced<Reply> {
     const { meter } = cell.operation;
     this.#running = { call, cell };
     this.#protocol = 2;

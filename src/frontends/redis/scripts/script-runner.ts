@@ -5,7 +5,7 @@
  * error of the store, changes nothing. While a long-running script is paused, other scripts run in other VMs.
  */
 
-import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, OperationAbortedError, type Reply } from '../protocol/reply.ts';
@@ -61,7 +61,7 @@ export class ScriptRunner {
    * Runs a script. The result is deterministic, given the same key contents and random numbers. Throws `OperationAbortedError` if the script was
    * aborted.
    */
-  *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
+  *run(call: ScriptCall, cell: KeyCell): Sliced<Reply> {
     const machine = this.#acquire();
     const running = { call, startedAtMs: operationClock.monotonicMs() };
     this.#running.add(running);

@@ -11,7 +11,7 @@ import { multibulk, startRedisHarness } from '../../../../test/support/redis/tes
 import { clientLimits } from '../../client-limits.ts';
 import { KeyCell } from '../engine/key-cell.ts';
 import { lookupCommand } from '../command/command-table.ts';
-import type { Parts } from '../../../core/async/time-slicing.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Mutation } from '../../../replica/requests/api/update-request.ts';
@@ -55,7 +55,7 @@ test('a runaway script is stopped, and none of its changes take effect', async (
   assert.equal(await harness.ask('EVAL', 'return #KEYS', '1', 'key'), ':1\r\n');
 });
 
-function wholeOf<Result>(work: Parts<Result>): Result {
+function wholeOf<Result>(work: Sliced<Result>): Result {
   for (;;) {
     const part = work.next();
     if (part.done === true) return part.value;

@@ -7,7 +7,7 @@ import { withoutLinux } from '../../test/support/skips.ts';
 import { Access } from '../frontends/access/access.ts';
 import { hashToken } from '../frontends/access/password-hash.ts';
 import { silentObserver, type Observer } from '../ports/observer.ts';
-import { UsersWatch } from './users-watch.ts';
+import { UsersWatcher } from './users-watcher.ts';
 
 const nodes = { nodes: [{ id: 'n1', addr: '127.0.0.1:9001' }], n: 1, r: 1, w: 1 };
 const alice = { token: hashToken('a'), write: ['cart/'] };
@@ -16,21 +16,21 @@ const bob = { token: hashToken('b'), admin: true };
 function watchOf(
   context: TestContext,
   nodesFile: string,
-): { readonly watch: UsersWatch; readonly access: Access; readonly logged: readonly string[] } {
+): { readonly watch: UsersWatcher; readonly access: Access; readonly logged: readonly string[] } {
   const logged: string[] = [];
   const observer: Observer = {
     ...silentObserver,
     log: (level, event, message) => void logged.push(`${level} ${event} ${message}`),
   };
   const access = new Access({ observer });
-  // The clock is frozen, so the tests call `look` themselves.
+  // The clock is frozen, so the tests call `check` themselves.
   const clock = {
     wallNow: () => 0,
     monotonicNow: () => 0,
     startTimer: () => () => undefined,
     setImmediate: () => undefined,
   };
-  const watch = new UsersWatch({ nodesFile, access, clock, observer });
+  const watch = new UsersWatcher({ nodesFile, access, clock, observer });
   context.after(() => watch.stop());
   return { watch, access, logged };
 }
@@ -41,7 +41,7 @@ test('changed users apply at the next check, and an invalid file keeps the previ
   const { watch, access, logged } = watchOf(context, join(folder, 'nodes.json'));
   const after = async (text: unknown, file = 'nodes.json'): Promise<readonly string[] | undefined> => {
     await writeFile(join(folder, file), typeof text === 'string' ? text : JSON.stringify(text));
-    await watch.look();
+    await watch.check();
     return access.users?.entries.map(({ name }) => name);
   };
 
@@ -53,7 +53,7 @@ test('changed users apply at the next check, and an invalid file keeps the previ
   assert.deepEqual(await after({ ...nodes, users: 'users.json' }), ['alice']);
   assert.deepEqual(await after({ bob }, 'users.json'), ['bob']);
   assert.deepEqual(await after({ alice, bob }, 'users.json'), ['alice', 'bob']);
-  await watch.look();
+  await watch.check();
   assert.deepEqual(
     logged.map((line) => line.replaceAll(folder, '').replace(/; Add a user.*/, '')),
     [
@@ -79,11 +79,11 @@ test(
     const mounted = await open(path);
     context.after(() => mounted.close());
     const { watch, logged } = watchOf(context, `/proc/self/fd/${mounted.fd}`);
-    await watch.look();
+    await watch.check();
     assert.equal(logged.length, 1, logged.join('\n'));
     await rm(path);
-    await watch.look();
-    await watch.look();
+    await watch.check();
+    await watch.check();
     assert.equal(logged.length, 2, logged.join('\n'));
     assert.match(logged[1] ?? '', /^error users\.not-reloaded .*was replaced outside this container/);
   },

@@ -4,7 +4,7 @@ import { errorMessageOf } from '../core/errors.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { LogFile } from './log-file.ts';
 
-export class Hangup {
+export class SighupHandler {
   readonly #log: LogFile;
   readonly #observer: Observer;
   #reload: (() => void) | undefined;

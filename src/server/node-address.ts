@@ -12,17 +12,17 @@ import { toLocalAddress, parseListenAddress, type Address, type AddressTls } fro
 import { errnoOf } from '../platform/disk/disk-error.ts';
 
 /** Returns the address of the node that runs in `folder`, or undefined if no pid file there has an address. */
-export function addressOfNodeIn(folder: string): Address | undefined {
+export function readNodeAddress(folder: string): Address | undefined {
   for (const name of ['workers.pid', 'node.pid']) {
-    const written = contentOf(join(folder, name));
-    const listen = parseListenAddress(written?.address ?? '');
-    if (listen.ok) return toLocalAddress({ ...listen.address, ...(written?.tls && { tls: written.tls }) });
+    const pidFile = readPidAddress(join(folder, name));
+    const listen = parseListenAddress(pidFile?.address ?? '');
+    if (listen.ok) return toLocalAddress({ ...listen.address, ...(pidFile?.tls && { tls: pidFile.tls }) });
   }
   return undefined;
 }
 
 /** Reads the address from a pid file. Returns undefined if the file is missing, or was left incomplete by a power failure. */
-function contentOf(path: string): { readonly address: string; readonly tls?: AddressTls } | undefined {
+function readPidAddress(path: string): { readonly address: string; readonly tls?: AddressTls } | undefined {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as { readonly address: string };
   } catch (error) {

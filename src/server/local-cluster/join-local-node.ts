@@ -10,21 +10,21 @@ import {
   listWorkers,
 } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { firstFreePort } from './free-ports.ts';
+import { findFirstFreePort } from './free-ports.ts';
 import { dataDirectoryOf, type LocalCluster } from './local-cluster.ts';
 import { checkHealth } from '../../program/api-client/health-check.ts';
 
 const portMax = 65_535;
 
-export interface JoiningOptions {
+export interface JoinOptions {
   readonly zone?: string;
   readonly weight?: number;
 }
 
 /** Adds a node to the cluster's membership, without starting it. Throws `CommandFailure` or `UsageFailure`. */
-export async function joinHere(cluster: LocalCluster, id: string, options: JoiningOptions): Promise<void> {
+export async function joinLocalNode(cluster: LocalCluster, id: string, options: JoinOptions): Promise<void> {
   if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
-  const workers = await newNode(cluster, id, options);
+  const workers = await planNewNode(cluster, id, options);
   const [first] = workers;
   if (first === undefined) return;
   const dataDirectory = dataDirectoryOf(cluster, first);
@@ -36,7 +36,7 @@ export async function joinHere(cluster: LocalCluster, id: string, options: Joini
   const zone = options.zone ?? (first.zone === '' ? undefined : first.zone);
   const certificate = resolvePeerTls(first, cluster.settings.peerTls, {});
   await joinCluster(workers, {
-    through: await someMember(cluster),
+    seed: await findLiveMember(cluster),
     zone,
     dataDirectory,
     certificate,
@@ -45,29 +45,30 @@ export async function joinHere(cluster: LocalCluster, id: string, options: Joini
 }
 
 /** The workers of the new node: from its entry in the nodes file if it has one, or else a single process on the next free port. */
-async function newNode(
+async function planNewNode(
   { file, settings }: LocalCluster,
   id: NodeId,
-  { weight = 1 }: JoiningOptions,
+  { weight = 1 }: JoinOptions,
 ): Promise<readonly ClusterNode[]> {
   const listed = file.nodes.find((node) => node.id === id);
   if (listed !== undefined) return listWorkers(file, listed);
-  const taken = [...file.nodes, ...settings.nodes].flatMap((node) => [
+  const usedPorts = [...file.nodes, ...settings.nodes].flatMap((node) => [
     node.address.port,
     clientAddressOf(node).port,
     node.peerAddress?.port ?? 0,
   ]);
-  const port = await firstFreePort(Math.max(...taken) + 1, portMax);
-  if (port === undefined) throw new CommandFailure(`No port above ${Math.max(...taken)} is free for ${id}.`);
+  const port = await findFirstFreePort(Math.max(...usedPorts) + 1, portMax);
+  if (port === undefined)
+    throw new CommandFailure(`No port above ${Math.max(...usedPorts)} is free for ${id}.`);
   return [
     { id, address: { host: '127.0.0.1', port }, peerAddress: undefined, zone: '', weight, worker: undefined },
   ];
 }
 
-async function someMember({ settings }: LocalCluster): Promise<ClusterNode['address']> {
+async function findLiveMember({ settings }: LocalCluster): Promise<ClusterNode['address']> {
   const nodes = listMainNodes(settings);
-  const answers = await Promise.all(nodes.map(({ address }) => checkHealth(address)));
-  const member = nodes.find((_, index) => answers[index]?.kind !== 'no-reply');
+  const results = await Promise.all(nodes.map(({ address }) => checkHealth(address)));
+  const member = nodes.find((_, index) => results[index]?.kind !== 'no-reply');
   if (member !== undefined) return member.address;
   throw new CommandFailure(
     'No node is responding. A new node can only join a running cluster, so start the other nodes first.',

@@ -7,7 +7,7 @@ import { hostToBind } from '../platform/network/shared-port.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 
 /** Tries to bind the address. Resolves to the system error code, or to undefined on success. */
-export function bindErrorOf(address: Address): Promise<string | undefined> {
+export function tryBind(address: Address): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', (error) => resolve('code' in error ? String(error.code) : error.message));
@@ -22,12 +22,12 @@ export function bindErrorOf(address: Address): Promise<string | undefined> {
  * interface may still be coming up after a boot. The message must include the system error code, because `startCluster` retries on
  * `EADDRINUSE`.
  */
-export async function refuseTaken(address: Address): Promise<void> {
-  const code = await bindErrorOf(address);
+export async function checkBindable(address: Address): Promise<void> {
+  const code = await tryBind(address);
   if (code === undefined) return;
-  const why =
+  const reason =
     code === 'EADDRINUSE'
       ? `is in use: stop the process that uses it, or give this node another address (${code})`
       : `cannot be bound on this machine (${code})`;
-  throw new StoreError('CONFIG_INVALID', `${formatAddress(address)} ${why}`, { retryable: true });
+  throw new StoreError('CONFIG_INVALID', `${formatAddress(address)} ${reason}`, { retryable: true });
 }

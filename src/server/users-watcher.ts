@@ -16,33 +16,33 @@ import { readNodesFile } from '../config/nodes-file.ts';
 import { BackgroundTask } from '../replica/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 
-export interface UsersWatchOptions {
+export interface UsersWatcherOptions {
   readonly nodesFile: string;
   readonly access: Access;
   readonly clock: Clock;
   readonly observer: Observer;
 }
 
-export class UsersWatch {
-  readonly #options: UsersWatchOptions;
+export class UsersWatcher {
+  readonly #options: UsersWatcherOptions;
   readonly #task: BackgroundTask;
   /** The file that defines the users. Until it is known, this is the nodes file. */
   #path: string;
   /** A fingerprint of the files when they were last read, used to detect changes. An empty string forces a reload. */
-  #stamp = '';
+  #fingerprint = '';
   /** The error from the last reload; empty if it succeeded. */
-  #problem = '';
+  #lastError = '';
 
-  constructor(options: UsersWatchOptions) {
+  constructor(options: UsersWatcherOptions) {
     this.#options = options;
     this.#path = options.nodesFile;
-    const pauseMs = programLimits.usersCheckMs;
+    const intervalMs = programLimits.usersCheckMs;
     this.#task = new BackgroundTask({
       ...options,
       name: 'users-watch',
-      initialDelayMs: pauseMs,
-      errorBackoffMs: pauseMs,
-      iterate: () => this.look().then(() => pauseMs),
+      initialDelayMs: intervalMs,
+      errorBackoffMs: intervalMs,
+      iterate: () => this.check().then(() => intervalMs),
     });
     this.#task.start();
   }
@@ -53,34 +53,34 @@ export class UsersWatch {
 
   /** Reloads the users even if the files are unchanged, and logs any error even if it was logged before. Never rejects. */
   async reload(): Promise<void> {
-    this.#stamp = '';
-    this.#problem = '';
-    await this.look();
+    this.#fingerprint = '';
+    this.#lastError = '';
+    await this.check();
   }
 
   /** Reads the users if a file has changed. Never rejects. */
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     const { nodesFile } = this.#options;
-    const stamp = fingerprintFiles([nodesFile, this.#path]);
-    if (stamp === this.#stamp) {
+    const fingerprint = fingerprintFiles([nodesFile, this.#path]);
+    if (fingerprint === this.#fingerprint) {
       const replaced = [nodesFile, this.#path].find(isStaleBindMount);
       if (replaced === undefined) return;
-      return this.#complain(
+      return this.#logError(
         `${replaced} was replaced outside this container, which still sees the old file: ` +
           'restart the container, and mount the folder instead of the file',
       );
     }
     try {
-      this.#take((await readNodesFile(nodesFile)).users);
-      this.#stamp = stamp;
-      this.#problem = '';
+      this.#apply((await readNodesFile(nodesFile)).users);
+      this.#fingerprint = fingerprint;
+      this.#lastError = '';
     } catch (error) {
-      this.#stamp = '';
-      this.#complain(errorMessageOf(error).replaceAll('\n', '; '));
+      this.#fingerprint = '';
+      this.#logError(errorMessageOf(error).replaceAll('\n', '; '));
     }
   }
 
-  #take(users: UsersSettings | undefined): void {
+  #apply(users: UsersSettings | undefined): void {
     const { nodesFile, access, observer } = this.#options;
     if (users === undefined) {
       if (access.users === undefined) return;
@@ -93,13 +93,13 @@ export class UsersWatch {
     observer.log('info', 'users.reloaded', `reloaded the users: ${names}`);
   }
 
-  #complain(problem: string): void {
-    if (problem === this.#problem) return;
-    this.#problem = problem;
+  #logError(message: string): void {
+    if (message === this.#lastError) return;
+    this.#lastError = message;
     this.#options.observer.log(
       'error',
       'users.not-reloaded',
-      `reload failed, keeping the current users: ${problem}`,
+      `reload failed, keeping the current users: ${message}`,
     );
   }
 }
