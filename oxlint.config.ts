@@ -36,7 +36,7 @@ const portable = ['core', 'protocol', 'ports', 'storage', 'replica', 'sim', 'pla
 /** Files to which the rules of their layer don't apply, each with its reason. */
 const exceptions = [
   // Catches code that reaches for the real clock or randomness, so it has to name them.
-  'src/sim/kernel/alarm.ts',
+  'src/sim/kernel/determinism-guard.ts',
   // Lets the real event loop empty the microtask queue between two simulated events.
   'src/sim/kernel/drain.ts',
   // The Redis frontend takes its words as Buffers. No browser loads this file.

@@ -4,7 +4,7 @@
  *   node benchmark/simulation-rate.ts [--rounds 5] [--seeds 40] [--json out.json]
  *
  * It measures two mixes: random plans generated from the seed, as in CI, and five nodes under the ordinary workload
- * (`src/sim/plans/ordinary-plan.ts`). Each round uses different seeds. The table shows the median, slowest and fastest rounds. The targets
+ * (`src/sim/plans/benchmark-plan.ts`). Each round uses different seeds. The table shows the median, slowest and fastest rounds. The targets
  * are 3,000 client operations and 300 simulated seconds per CPU second.
  */
 
@@ -12,8 +12,8 @@ import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
 import { inMacrotask } from '../src/sim/kernel/drain.ts';
-import { ordinaryPlan } from '../src/sim/plans/ordinary-plan.ts';
-import { judgeSeed } from '../src/sim/plans/seed-verdict.ts';
+import { benchmarkPlan } from '../src/sim/plans/benchmark-plan.ts';
+import { runSeed } from '../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../src/sim/plans/swarm-plan.ts';
 import { spreadOf } from './suite/spread.ts';
 
@@ -38,7 +38,7 @@ interface Round {
 
 const mixes: readonly { readonly name: string; readonly plan: SwarmPlan | undefined }[] = [
   { name: 'plans as seeds draw them', plan: undefined },
-  { name: 'five nodes, ordinary workload', plan: ordinaryPlan },
+  { name: 'five nodes, ordinary workload', plan: benchmarkPlan },
 ];
 
 // Warm up the JIT compiler.
@@ -63,8 +63,8 @@ async function play(from: number, count: number, plan: SwarmPlan | undefined): P
   const start = process.cpuUsage();
   let [operations, virtualMicros] = [0, 0];
   for (let seed = from; seed < from + count; seed++) {
-    const verdict = await inMacrotask(() => judgeSeed(seed, { plan }));
-    const [broken] = verdict.broken;
+    const verdict = await inMacrotask(() => runSeed(seed, { plan }));
+    const [broken] = verdict.violations;
     if (broken !== undefined) throw new Error(`seed ${seed} breaks ${broken.guarantee}: ${broken.message}`);
     operations += verdict.operations;
     virtualMicros += verdict.virtualMicros;

@@ -6,7 +6,7 @@
 import { byId, colourClass, setText, svg } from './page.js';
 import { drawRing } from './ring.js';
 
-/** @import { Flight, NodeView, RunReport, Scene } from '../../src/playground/run-report.ts' */
+/** @import { AnimatedMessage, NodeView, RunReport, Scene } from '../../src/playground/run-report.ts' */
 /** @typedef {{ x: number, y: number }} Point */
 
 const picture = byId('ring', SVGSVGElement);
@@ -26,7 +26,7 @@ let positions = new Map();
 let currentKey;
 
 /** @param {RunReport} report the nodes show their copies of `report.key` */
-export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
+export function drawCluster({ nodes, brokenLinks, rings, remoteRegion, partition, key }) {
   currentKey = key;
   const centres = rings.map((_, ring) => ring * ringSpacing);
   positions = new Map(
@@ -41,7 +41,7 @@ export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
   picture.setAttribute('viewBox', `${-halfWidth} ${-halfWidth} ${width} ${2 * halfWidth}`);
   for (const old of picture.querySelectorAll('.partitions, .link, .cut, .node, .far')) old.remove();
   for (const [ring, view] of rings.entries()) drawRing(view, nodes, { x: centres[ring] ?? 0, partition });
-  const isCut = new Set(cuts.map((pair) => pair.join()));
+  const isCut = new Set(brokenLinks.map((pair) => pair.join()));
   const links = rings.flatMap(({ nodes: ids }) =>
     ids.flatMap((id, index) =>
       ids
@@ -51,8 +51,11 @@ export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
         ),
     ),
   );
-  if (far !== undefined)
-    drawRegionLink(far, rings[0]?.nodes.length === cuts.length / (rings[1]?.nodes.length ?? 1));
+  if (remoteRegion !== undefined)
+    drawRegionLink(
+      remoteRegion,
+      rings[0]?.nodes.length === brokenLinks.length / (rings[1]?.nodes.length ?? 1),
+    );
   const nodeCountMax = Math.max(2, ...rings.map(({ nodes: ids }) => ids.length));
   // With two rings each is drawn at half the size, so the nodes need a larger radius.
   picture.classList.toggle('two', rings.length > 1);
@@ -62,18 +65,18 @@ export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
 
 /**
  * Draws the link between two regions, with its latency and the replication lag.
- * @param {NonNullable<RunReport['far']>} far
+ * @param {NonNullable<RunReport['remoteRegion']>} far
  * @param {boolean} isCut
  */
-function drawRegionLink({ distanceMs, behindMs }, isCut) {
+function drawRegionLink({ latencyMs, lagMs }, isCut) {
   const [from, to] = [halfWidth, ringSpacing - halfWidth];
-  const lagText = behindMs === 0 ? 'in sync' : `${(behindMs / 1_000).toFixed(1)} s behind`;
+  const lagText = lagMs === 0 ? 'in sync' : `${(lagMs / 1_000).toFixed(1)} s behind`;
   const middle = (from + to) / 2;
   const link = svg('g', { class: 'far' });
   link.append(
     createLine({ x: from, y: 0 }, { x: to, y: 0 }, isCut ? 'cut' : 'link'),
-    createText(middle, -8, 'kept', isCut ? 'cut' : `${distanceMs} ms`),
-    createText(middle, 10, behindMs === 0 ? 'kept' : 'kept behind', lagText),
+    createText(middle, -8, 'kept', isCut ? 'cut' : `${latencyMs} ms`),
+    createText(middle, 10, lagMs === 0 ? 'kept' : 'kept behind', lagText),
   );
   picture.append(link);
 }
@@ -122,7 +125,7 @@ export function drawStored(stored) {
 
 /**
  * Animates messages, all at the same time. They stay at their destinations until the returned function is called.
- * @param {readonly Flight[]} flights
+ * @param {readonly AnimatedMessage[]} flights
  * @param {number} durationMs
  */
 export function animateMessages(flights, durationMs) {

@@ -1,7 +1,7 @@
 /** Plays the steps of a run in order, at reading pace, and lets virtual time pass when no step is left. */
 
-import { explainAnswer, explainStep } from '../../src/playground/explain-step.ts';
-import { commandOf } from '../../src/sim/stories/story-script.ts';
+import { explainOutput, explainStep } from '../../src/playground/explain-step.ts';
+import { formatCommand } from '../../src/sim/stories/story-script.ts';
 import { byId, setText } from './page.js';
 import { showNodes } from './nodes.js';
 import { drawCluster, drawStored, animateMessages } from './picture.js';
@@ -93,7 +93,7 @@ export class Player {
    */
   runCommand(...args) {
     const isLast = this.script.next === undefined;
-    this.script.insert(commandOf(...args));
+    this.script.insert(formatCommand(...args));
     this.#skipAnimation();
     // After the last step time must keep running, so that messages arrive.
     void this.#run(isLast ? Infinity : Math.max(this.#remainingSteps, 1));
@@ -142,11 +142,11 @@ export class Player {
     const sentence = explainStep(step.text);
     showCaption(sentence);
     const report = await this.#execute(step);
-    if (report.problem !== undefined) return;
-    const { answer } = report;
-    if (answer.length > 0)
-      showCaption(sentence, `→ ${answer.join(' · ')}\n${explainAnswer(step.text, answer)}`);
-    if (this.#remainingSteps > 0) await this.#delay(readingTimeMs(sentence + answer.join(' ')));
+    if (report.error !== undefined) return;
+    const { output } = report;
+    if (output.length > 0)
+      showCaption(sentence, `→ ${output.join(' · ')}\n${explainOutput(step.text, output)}`);
+    if (this.#remainingSteps > 0) await this.#delay(readingTimeMs(sentence + output.join(' ')));
   }
 
   /** @param {Step} step */
@@ -156,9 +156,9 @@ export class Player {
     await this.#showScenes(report);
     this.script.finish(step, report);
     this.#show(report);
-    if (report.problem !== undefined && !this.#isStopped) {
+    if (report.error !== undefined && !this.#isStopped) {
       this.#setRemainingSteps(0);
-      showCaption('This step is not possible.', report.problem, true);
+      showCaption('This step is not possible.', report.error, true);
     }
     return report;
   }
@@ -166,9 +166,9 @@ export class Player {
   /** Advances virtual time. Resolves to true if nothing worth showing happened. */
   async #advanceIdle() {
     const report = await this.#simulator.step(`sleep ${idleMs}ms`);
-    if (report.problem !== undefined) {
+    if (report.error !== undefined) {
       this.#setRemainingSteps(0);
-      showCaption('This run is over.', report.problem, true);
+      showCaption('This run is over.', report.error, true);
       return true;
     }
     this.script.addIdle(idleMs, report);
@@ -180,13 +180,13 @@ export class Player {
 
   /** @param {RunReport} report */
   async #showScenes({ scenes }) {
-    for (const { micros, sentence, flights, stored } of scenes) {
+    for (const { micros, caption, messages, stored } of scenes) {
       if (this.#isSkipping || this.#isStopped || Number(speed.value) === Infinity) return;
-      setText(byId('detail', HTMLElement), sentence);
+      setText(byId('detail', HTMLElement), caption);
       showClock(micros);
       drawStored(stored);
-      const removeDots = animateMessages(flights, readingMs / Number(speed.value));
-      await this.#delay(readingTimeMs(sentence));
+      const removeDots = animateMessages(messages, readingMs / Number(speed.value));
+      await this.#delay(readingTimeMs(caption));
       removeDots();
     }
   }

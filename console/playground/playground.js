@@ -2,7 +2,7 @@
 
 import { firstLesson, lessons } from '../../src/playground/lessons.ts';
 import { formatRunLink, linkLengthMax, parseRunLink } from '../../src/playground/run-link.ts';
-import { storySeed, wordsOf } from '../../src/sim/stories/story-script.ts';
+import { storySeed, splitArgs } from '../../src/sim/stories/story-script.ts';
 import { byId, html, setText } from './page.js';
 import { getSelection } from './nodes.js';
 import { addPointerHandlers } from './picture.js';
@@ -62,7 +62,7 @@ onClick('share', () => void share());
 onSubmit('request', () =>
   player?.runCommand('put', nodeSelect.value, key.value, byId('value', HTMLInputElement).value),
 );
-onSubmit('other', () => player?.runCommand(...wordsOf(byId('command', HTMLInputElement).value)));
+onSubmit('other', () => player?.runCommand(...splitArgs(byId('command', HTMLInputElement).value)));
 addPointerHandlers({ onNode: (id) => player?.killOrStart(id), onSplit: split });
 addEventListener('hashchange', () => void open());
 await open();

@@ -13,20 +13,17 @@ const picture = byId('ring', SVGSVGElement);
  * @param {readonly { id: string, state: string }[]} members the nodes of all rings; their order determines the colours
  * @param {{ x: number, partition: number | undefined }} place
  */
-export function drawRing({ region, nodes, firstOwners }, members, { x, partition }) {
+export function drawRing({ region, nodes, primaries }, members, { x, partition }) {
   const arcs = members.flatMap(({ id, state }, index) => {
     if (!nodes.includes(id)) return [];
     const isDown = state === 'down';
-    const path = svg('path', {
-      class: isDown ? 'down' : colourClass(index),
-      d: buildArcPath(id, firstOwners),
-    });
+    const path = svg('path', { class: isDown ? 'down' : colourClass(index), d: buildArcPath(id, primaries) });
     path.append(svg('title', {}, isDown ? `${id}, down` : id));
     return [path];
   });
   const name = svg('text', { class: 'region', x: '0', y: '0' }, region);
   const ring = svg('g', { class: 'partitions', transform: `translate(${x} 0)` }, ...arcs, name);
-  if (partition !== undefined) ring.append(createMarker(partition, firstOwners.length));
+  if (partition !== undefined) ring.append(createMarker(partition, primaries.length));
   picture.append(ring);
 }
 

@@ -1,6 +1,6 @@
 /** The list of a run's steps: the steps already played, and the remaining steps of the lesson. */
 
-import { explainAnswer, explainStep } from '../../src/playground/explain-step.ts';
+import { explainOutput, explainStep } from '../../src/playground/explain-step.ts';
 import { parseStory } from '../../src/sim/stories/story-script.ts';
 import { byId, html } from './page.js';
 
@@ -38,7 +38,7 @@ export class Script {
   /** The commands that were executed. Rejected commands changed nothing and are left out. */
   get done() {
     return this.#steps.flatMap(({ text, report }) =>
-      report === undefined || report.problem !== undefined ? [] : [{ text, report }],
+      report === undefined || report.error !== undefined ? [] : [{ text, report }],
     );
   }
 
@@ -101,13 +101,12 @@ function renderStep({ kind, text, report }) {
   if (kind === 'prose') return html('li', { class: 'prose' }, text);
   const code = html('code', {}, text);
   // The step was rejected, so do not describe its effect.
-  if (report?.problem !== undefined)
-    return html('li', {}, code, html('p', { class: 'problem' }, report.problem));
+  if (report?.error !== undefined) return html('li', {}, code, html('p', { class: 'problem' }, report.error));
   const item = html('li', {}, explainStep(text), code);
   if (report === undefined) return item;
-  const { answer } = report;
-  if (answer.length > 0) item.append(html('p', { class: 'answer' }, answer.join('\n')));
-  item.append(explainAnswer(text, answer));
+  const { output } = report;
+  if (output.length > 0) item.append(html('p', { class: 'answer' }, output.join('\n')));
+  item.append(explainOutput(text, output));
   return item;
 }
 

@@ -1,12 +1,12 @@
 /** Explains each step of a story (a scripted failure scenario), and the step's output, in one plain sentence each. */
 
-import { commandOf, problemOfWords, wordsOf } from '../sim/stories/story-script.ts';
+import { formatCommand, validateArgs, splitArgs } from '../sim/stories/story-script.ts';
 
-type Explain = (words: readonly string[]) => string;
+type Explainer = (args: readonly string[]) => string;
 
-const steps: Readonly<Record<string, Explain>> = {
+const explainers: Readonly<Record<string, Explainer>> = {
   cluster: ([nodes, ...rest]) => {
-    const [n, r, w] = ['n', 'r', 'w'].map((letter) => countOf(letter, rest));
+    const [n, r, w] = ['n', 'r', 'w'].map((letter) => namedArgument(letter, rest));
     return (
       `${nodes} nodes start. Each key lives on ${n === nodes ? 'all' : n} of them. ` +
       `A write waits for ${w} of them, and a read for ${r}.${rest.includes('strict') ? ' Fallback nodes do not count.' : ''}`
@@ -20,25 +20,27 @@ const steps: Readonly<Record<string, Explain>> = {
       : `From now on ${home} is the home region of keys with the prefix “${prefix}”.`,
   owners: ([key]) => `Which nodes own “${key}”, and which are the fallbacks?`,
   put: ([node, key, value, ...rest]) =>
-    `A client asks ${node} to write “${value}” under “${key}”${quorumOf('w', 'copy on disk', 'copies on disk', rest)}.`,
+    `A client asks ${node} to write “${value}” under “${key}”${describeQuorum('w', 'copy on disk', 'copies on disk', rest)}.`,
   'begin-put': ([node, key, value]) =>
     `A client asks ${node} to write “${value}” under “${key}”. The story continues without waiting for the reply.`,
   delete: ([node, key]) =>
     `A client asks ${node} to delete “${key}”. A delete is a write too: it leaves a tombstone.`,
   get: ([node, key, ...rest]) =>
-    `A client asks ${node} for “${key}”${quorumOf('r', 'answer', 'answers', rest)}.`,
-  add: ([node, key, by = '', ...rest]) => {
-    const least = countOf('least', rest);
-    const amount = by.startsWith('-') ? `subtract ${by.slice(1)} from` : `add ${by.replace('+', '')} to`;
-    return `A client asks ${node} to ${amount} “${key}”${least === undefined ? '' : `, unless the result would be below ${least}`}.`;
+    `A client asks ${node} for “${key}”${describeQuorum('r', 'answer', 'answers', rest)}.`,
+  add: ([node, key, increment = '', ...rest]) => {
+    const min = namedArgument('least', rest);
+    const amount = increment.startsWith('-')
+      ? `subtract ${increment.slice(1)} from`
+      : `add ${increment.replace('+', '')} to`;
+    return `A client asks ${node} to ${amount} “${key}”${min === undefined ? '' : `, unless the result would be below ${min}`}.`;
   },
   cas: ([node, key, expected, value]) =>
     `A client asks ${node} to write “${value}” under “${key}”, but only if the current value is “${expected}”.`,
   lock: ([node, key, holder]) => `${holder} asks ${node} for the lock “${key}”, for ten seconds.`,
-  both: (words) => {
-    const bar = words.indexOf('|');
-    const [left, right] = [words.slice(0, bar), words.slice(bar + 1)].map((step) =>
-      explainStep(commandOf(...step)),
+  both: (args) => {
+    const separatorIndex = args.indexOf('|');
+    const [left, right] = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)].map((step) =>
+      explainStep(formatCommand(...step)),
     );
     return `At the same moment: ${left} ${right}`;
   },
@@ -48,62 +50,65 @@ const steps: Readonly<Record<string, Explain>> = {
   health: ([node]) => `What does ${node} report about its own health?`,
   running: () => 'Which nodes are running?',
   kill: (nodes) =>
-    `${listOf(nodes)} ${nodes.length === 1 ? 'dies' : 'die'} without warning. Data on disk survives.`,
-  'power-loss': ([fate]) =>
-    `All machines lose power at once, and data that was not fsynced is ${fate === 'tear' ? 'torn' : 'lost'}.`,
+    `${formatList(nodes)} ${nodes.length === 1 ? 'dies' : 'die'} without warning. Data on disk survives.`,
+  'power-loss': ([mode]) =>
+    `All machines lose power at once, and data that was not fsynced is ${mode === 'tear' ? 'torn' : 'lost'}.`,
   start: (nodes) =>
-    `${listOf(nodes)} ${nodes.length === 1 && nodes[0] !== 'all' ? 'starts' : 'start'} again.`,
+    `${formatList(nodes)} ${nodes.length === 1 && nodes[0] !== 'all' ? 'starts' : 'start'} again.`,
   pause: (nodes) =>
-    `${listOf(nodes)} ${nodes.length === 1 ? 'stalls' : 'stall'}, as in a long garbage collection.`,
-  resume: (nodes) => `${listOf(nodes)} ${nodes.length === 1 ? 'resumes' : 'resume'}.`,
-  partition: (words) => {
-    const bar = words.indexOf('|');
-    const [left, right] = [listOf(words.slice(0, bar)), listOf(words.slice(bar + 1))];
+    `${formatList(nodes)} ${nodes.length === 1 ? 'stalls' : 'stall'}, as in a long garbage collection.`,
+  resume: (nodes) => `${formatList(nodes)} ${nodes.length === 1 ? 'resumes' : 'resume'}.`,
+  partition: (args) => {
+    const separatorIndex = args.indexOf('|');
+    const [left, right] = [
+      formatList(args.slice(0, separatorIndex)),
+      formatList(args.slice(separatorIndex + 1)),
+    ];
     return `The network splits: ${left} on one side, ${right} on the other. Clients still reach all nodes.`;
   },
   heal: () => 'The network partition heals.',
-  sleep: ([time = '']) => `${timeOf(time)} pass${/^1(\D|000ms)/.test(time) ? 'es' : ''}.`,
+  sleep: ([time = '']) => `${spellDuration(time)} pass${/^1(\D|000ms)/.test(time) ? 'es' : ''}.`,
   clock: ([node, jump = '']) =>
-    `The clock of ${node} is set ${jump.startsWith('-') ? 'back' : 'ahead'} by ${timeOf(jump)}.`,
+    `The clock of ${node} is set ${jump.startsWith('-') ? 'back' : 'ahead'} by ${spellDuration(jump)}.`,
   disk: ([node, state]) =>
     state === 'full'
       ? `The disk of ${node} is full.`
       : state === 'well'
         ? `The disk of ${node} works again.`
         : `Every fsync fails on the disk of ${node}.`,
-  'snapshot-disk': (nodes) => `Somebody copies the disk of ${listOf(nodes)}.`,
-  'roll-back-disk': (nodes) => `${listOf(nodes)} is rolled back to the older copy of its disk.`,
-  'replace-disk': (nodes) => `${listOf(nodes)} gets a new, empty disk.`,
+  'snapshot-disk': (nodes) => `Somebody copies the disk of ${formatList(nodes)}.`,
+  'roll-back-disk': (nodes) => `${formatList(nodes)} is rolled back to the older copy of its disk.`,
+  'replace-disk': (nodes) => `${formatList(nodes)} gets a new, empty disk.`,
   incarnation: ([node]) => `Which incarnation of ${node} is this?`,
   evidence: ([node]) => `Does a “not found” from ${node} count toward a read quorum?`,
 };
 
 /** Explains a step. An invalid step is returned unchanged. */
 export function explainStep(command: string): string {
-  const all = wordsOf(command);
-  const [name = '', ...words] = all;
-  const isStep = Object.hasOwn(steps, name) && problemOfWords(all) === undefined;
-  return isStep ? (steps[name]?.(words) ?? command) : command;
+  const tokens = splitArgs(command);
+  const [name = '', ...args] = tokens;
+  const isValid = Object.hasOwn(explainers, name) && validateArgs(tokens) === undefined;
+  return isValid ? (explainers[name]?.(args) ?? command) : command;
 }
 
 /** Explains a step's output; empty if it needs no explanation. */
-export function explainAnswer(command: string, [answer, ...rest]: readonly string[]): string {
-  if (answer === undefined || /^(?:refused|no answer)\b/.test(answer)) return '';
-  const [name = ''] = wordsOf(command);
-  const [, done, needed] = /: (\d+) of (\d+) /.exec(answer) ?? [];
+export function explainOutput(command: string, [output, ...rest]: readonly string[]): string {
+  if (output === undefined || /^(?:refused|no answer)\b/.test(output)) return '';
+  const [name = ''] = splitArgs(command);
+  const [, done, needed] = /: (\d+) of (\d+) /.exec(output) ?? [];
   if (name === 'put' || name === 'delete') {
-    if (answer === 'stored') return 'Enough nodes have the write on disk, so the client can rely on it.';
-    if (answer.startsWith('unknown'))
+    if (output === 'stored') return 'Enough nodes have the write on disk, so the client can rely on it.';
+    if (output.startsWith('unknown'))
       return `Only ${done} of ${needed} nodes confirmed the write. The write may or may not survive, so the client is told that the outcome is unknown.`;
   }
   if (
     ['add', 'cas', 'lock', 'both'].includes(name) &&
-    [answer, ...rest].some((line) => line.includes('refused: '))
+    [output, ...rest].some((line) => line.includes('refused: '))
   )
     return 'A client that was refused knows that nothing was changed.';
   if (name === 'get') {
-    if (answer === 'nothing') return 'Enough nodes agree that there is no value.';
-    if (answer.startsWith('unavailable'))
+    if (output === 'nothing') return 'Enough nodes agree that there is no value.';
+    if (output.startsWith('unavailable'))
       return done === undefined
         ? ''
         : `Only ${done} of ${needed} required nodes can answer reliably, so the read fails rather than risk a wrong result.`;
@@ -113,26 +118,26 @@ export function explainAnswer(command: string, [answer, ...rest]: readonly strin
 }
 
 /** Describes a per-request quorum such as `w=2`; empty if the step has none. */
-function quorumOf(letter: string, one: string, many: string, words: readonly string[]): string {
-  const count = countOf(letter, words);
+function describeQuorum(letter: string, singular: string, plural: string, args: readonly string[]): string {
+  const count = namedArgument(letter, args);
   if (count === undefined) return '';
-  return `, and waits for ${count} ${count === '1' ? one : many}`;
+  return `, and waits for ${count} ${count === '1' ? singular : plural}`;
 }
 
 /** Spells out a duration: `1s` and `+1s` become `1 second`. */
-function timeOf(text: string): string {
+function spellDuration(text: string): string {
   const [, count = '', unit = ''] = /^[+-]?([\d.]+)([a-z]+)$/.exec(text) ?? [];
-  if (unit === 'ms' && Number(count) >= 1_000) return timeOf(`${Number(count) / 1_000}s`);
+  if (unit === 'ms' && Number(count) >= 1_000) return spellDuration(`${Number(count) / 1_000}s`);
   const name = { ms: 'millisecond', s: 'second', min: 'minute', h: 'hour' }[unit];
   return name === undefined ? text : `${count} ${name}${count === '1' ? '' : 's'}`;
 }
 
 /** The value of a named argument, such as the 2 in `w=2`. */
-function countOf(name: string, words: readonly string[]): string | undefined {
-  return words.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1);
+function namedArgument(name: string, args: readonly string[]): string | undefined {
+  return args.find((arg) => arg.startsWith(`${name}=`))?.slice(name.length + 1);
 }
 
-function listOf(names: readonly string[]): string {
+function formatList(names: readonly string[]): string {
   if (names.length === 1 && names[0] === 'all') return 'All nodes';
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { explainAnswer, explainStep } from './explain-step.ts';
+import { explainOutput, explainStep } from './explain-step.ts';
 import { lessons } from './lessons.ts';
 
 const folder = new URL('../sim/stories/', import.meta.url);
@@ -28,13 +28,13 @@ test('an explanation says what the answer means for the client', () => {
     explainStep('put n1 cart/1 "two apples" w=1'),
     'A client asks n1 to write “two apples” under “cart/1”, and waits for 1 copy on disk.',
   );
-  assert.match(explainAnswer('put n1 a b', ['stored']), /can rely on it/);
+  assert.match(explainOutput('put n1 a b', ['stored']), /can rely on it/);
   assert.match(
-    explainAnswer('put n1 a b', ['unknown, QUORUM_NOT_MET: 1 of 2 acknowledged']),
+    explainOutput('put n1 a b', ['unknown, QUORUM_NOT_MET: 1 of 2 acknowledged']),
     /Only 1 of 2 nodes confirmed the write/,
   );
-  assert.equal(explainAnswer('get n1 a', ['no answer: n1 died']), '');
-  assert.equal(explainAnswer('get n1 a', []), '');
+  assert.equal(explainOutput('get n1 a', ['no answer: n1 died']), '');
+  assert.equal(explainOutput('get n1 a', []), '');
 });
 
 test('an incomplete step has no explanation', () => {

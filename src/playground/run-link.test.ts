@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { commandOf, wordsOf } from '../sim/stories/story-script.ts';
+import { formatCommand, splitArgs } from '../sim/stories/story-script.ts';
 import { formatRunLink, linkLengthMax, parseRunLink } from './run-link.ts';
 
 const hash = '0123456789abcdef';
@@ -13,13 +13,13 @@ test('a run survives the round trip through its link, whatever its keys and valu
   const writes = fc.array(fc.array(word, { maxLength: 3 }), { minLength: 1, maxLength: 4 });
   fc.assert(
     fc.property(fc.nat(4_294_967_295), writes, (seed, writes) => {
-      const steps = writes.map((words) => commandOf('put', 'n1', ...words));
+      const steps = writes.map((words) => formatCommand('put', 'n1', ...words));
       const link = formatRunLink({ seed, steps, traceHash: hash });
       assert.match(link, /^#[\w!()*+,./:;=&%~-]+$/);
       if (link.length > linkLengthMax) return;
       assert.deepEqual(parseRunLink(page + link), { seed, steps, traceHash: hash });
       assert.deepEqual(
-        steps.map((step) => wordsOf(step).slice(2)),
+        steps.map((step) => splitArgs(step).slice(2)),
         writes,
       );
     }),

@@ -26,7 +26,7 @@ const stepsMax = 500;
 
 export function formatRunLink({ seed, story, steps = [], traceHash }: SharedRun): string {
   if (story !== undefined) return `#seed=${seed}&story=${story}`;
-  return `#seed=${seed}&steps=${steps.map(escaped).join(';')}&hash=${traceHash}`;
+  return `#seed=${seed}&steps=${steps.map(escapeStep).join(';')}&hash=${traceHash}`;
 }
 
 /**
@@ -36,40 +36,40 @@ export function formatRunLink({ seed, story, steps = [], traceHash }: SharedRun)
 export function parseRunLink(link: string): SharedRun | undefined {
   const fragment = link.slice(link.indexOf('#') + 1).trim();
   if (!link.includes('#') || fragment === '') return undefined;
-  if (fragment.length > linkLengthMax) throw damaged('it is too long');
+  if (fragment.length > linkLengthMax) throw invalidLink('it is too long');
   const fields = new Map(
     fragment.split('&').map((field) => {
-      const at = field.indexOf('=');
-      return [field.slice(0, at), field.slice(at + 1)];
+      const separatorIndex = field.indexOf('=');
+      return [field.slice(0, separatorIndex), field.slice(separatorIndex + 1)];
     }),
   );
   const seedText = fields.get('seed') ?? '7';
   const seed = Number(seedText);
   if (!/^\d{1,10}$/.test(seedText) || seed > seedMax)
-    throw damaged('its seed must be an integer from 0 to 4294967295');
+    throw invalidLink('its seed must be an integer from 0 to 4294967295');
   const story = fields.get('story');
   if (story !== undefined) {
-    if (!/^[a-z-]{1,40}$/.test(story)) throw damaged('its lesson name is malformed');
+    if (!/^[a-z-]{1,40}$/.test(story)) throw invalidLink('its lesson name is malformed');
     return { seed, story };
   }
   const steps = fields.get('steps');
-  if (steps === undefined) throw damaged('it contains neither a lesson nor steps');
+  if (steps === undefined) throw invalidLink('it contains neither a lesson nor steps');
   const traceHash = fields.get('hash');
-  if (traceHash === undefined || !/^[0-9a-f]{16}$/.test(traceHash)) throw damaged('it is truncated');
-  const texts = steps.split(';').map(unescaped);
-  if (texts.length > stepsMax) throw damaged(`it has more than ${stepsMax} steps`);
+  if (traceHash === undefined || !/^[0-9a-f]{16}$/.test(traceHash)) throw invalidLink('it is truncated');
+  const texts = steps.split(';').map(unescapeStep);
+  if (texts.length > stepsMax) throw invalidLink(`it has more than ${stepsMax} steps`);
   return { seed, steps: texts, traceHash };
 }
 
-function escaped(step: string): string {
-  return encodeURIComponent(step).replaceAll(/%(?:20|2F|3A|3D)|'/g, (code) => otherForms[code] ?? code);
+function escapeStep(step: string): string {
+  return encodeURIComponent(step).replaceAll(/%(?:20|2F|3A|3D)|'/g, (code) => escapeOverrides[code] ?? code);
 }
 
 /**
  * Overrides for `encodeURIComponent`: shorter forms that are valid in a fragment. An apostrophe is percent-encoded, since it would end a
  * quoted link in a shell.
  */
-const otherForms: Readonly<Record<string, string>> = {
+const escapeOverrides: Readonly<Record<string, string>> = {
   '%20': '+',
   '%2F': '/',
   '%3A': ':',
@@ -77,19 +77,19 @@ const otherForms: Readonly<Record<string, string>> = {
   "'": '%27',
 };
 
-function unescaped(text: string): string {
+function unescapeStep(text: string): string {
   let step: string;
   try {
     step = decodeURIComponent(text.replaceAll('+', ' '));
   } catch {
-    throw damaged('it contains an invalid escape sequence');
+    throw invalidLink('it contains an invalid escape sequence');
   }
   // A step must be a single, non-empty line.
   if (step.trim() === '' || /[\p{Cc}\u2028\u2029]/u.test(step))
-    throw damaged('a step is empty or contains a control character');
+    throw invalidLink('a step is empty or contains a control character');
   return step;
 }
 
-function damaged(reason: string): StoreError {
+function invalidLink(reason: string): StoreError {
   return new StoreError('BAD_REQUEST', `This link is invalid: ${reason}.`);
 }

@@ -1,7 +1,7 @@
 /** The report that the simulator's worker sends to the page after each step. It is plain data, so that `postMessage` can copy it. */
 
 /** The purpose of a message between two nodes, as the page shows it. */
-export type Purpose =
+export type MessagePurpose =
   /** A write sent to a replica. */
   | 'write'
   /** A write sent to a fallback node, which keeps it as a hint for an unreachable replica. */
@@ -21,10 +21,10 @@ export type Purpose =
   | 'veto'
   | 'answer';
 
-export interface Flight {
+export interface AnimatedMessage {
   readonly from: string;
   readonly to: string;
-  readonly purpose: Purpose;
+  readonly purpose: MessagePurpose;
   /** Whether the network dropped the message. */
   readonly isLost: boolean;
 }
@@ -33,8 +33,8 @@ export interface Flight {
 export interface Scene {
   /** Virtual time since the start of the run. */
   readonly micros: number;
-  readonly sentence: string;
-  readonly flights: readonly Flight[];
+  readonly caption: string;
+  readonly messages: readonly AnimatedMessage[];
   /** The writes that became durable in this scene. `value` is undefined for a tombstone. */
   readonly stored: readonly {
     readonly node: string;
@@ -44,7 +44,7 @@ export interface Scene {
 }
 
 /** A node's copy of a key. */
-export interface Copy {
+export interface KeyCopy {
   readonly key: string;
   /** Undefined for a tombstone. */
   readonly value: string | undefined;
@@ -56,7 +56,7 @@ export interface NodeView {
   readonly id: string;
   readonly state: 'up' | 'paused' | 'down';
   /** The node's copies of keys. For a node that is down, the copies that it had when it was last up. */
-  readonly copies: readonly Copy[];
+  readonly copies: readonly KeyCopy[];
   /** The number of hints that this node stores for each target node. */
   readonly hints: readonly { readonly target: string; readonly count: number }[];
 }
@@ -67,21 +67,21 @@ export interface RingView {
   readonly region: string;
   readonly nodes: readonly string[];
   /** The primary replica of each partition, in ring order. */
-  readonly firstOwners: readonly string[];
+  readonly primaries: readonly string[];
 }
 
 export interface RunReport {
   /** The output lines of the step. */
-  readonly answer: readonly string[];
+  readonly output: readonly string[];
   /** The error message, if the step could not be executed. */
-  readonly problem: string | undefined;
+  readonly error: string | undefined;
   readonly scenes: readonly Scene[];
   readonly nodes: readonly NodeView[];
   /** Pairs of nodes that can't reach each other. */
-  readonly cuts: readonly (readonly [string, string])[];
+  readonly brokenLinks: readonly (readonly [string, string])[];
   readonly rings: readonly RingView[];
   /** The latency to the other region, and the replication lag of the keys that the run has used. */
-  readonly far: { readonly distanceMs: number; readonly behindMs: number } | undefined;
+  readonly remoteRegion: { readonly latencyMs: number; readonly lagMs: number } | undefined;
   /** The most recently used key, and its partition. */
   readonly key: string | undefined;
   readonly partition: number | undefined;

@@ -6,7 +6,7 @@
  * later scene. Heartbeats, gossip about tombstone GC watermarks, and anti-entropy rounds that find no difference are left out.
  */
 
-import type { Flight, Purpose, Scene } from './run-report.ts';
+import type { AnimatedMessage, MessagePurpose, Scene } from './run-report.ts';
 
 /** The fields of a trace line that matter here (sim/kernel/trace-log.ts). */
 export interface TraceLine {
@@ -30,65 +30,68 @@ export interface TraceLine {
 }
 
 /** After an idle gap of this length, the next event starts a new scene. */
-const silenceMicros = 20_000;
+const sceneGapMicros = 20_000;
 
-export function scenesOf(lines: readonly TraceLine[]): Scene[] {
-  const shots = new Shots();
+export function buildScenes(lines: readonly TraceLine[]): Scene[] {
+  const sequencer = new SceneSequencer();
   /** The purpose of each request shown so far, so that its reply can be shown too. */
-  const asked = new Map<string, Purpose>();
+  const requestPurposes = new Map<string, MessagePurpose>();
   for (const line of lines) {
     const { from = '', to = '', id } = line;
     if (line.kind !== 'frame') {
-      const clause = clauseOfNode(line);
+      const clause = describeNodeEvent(line);
       if (clause === undefined) continue;
       const { node = '', key = '', value } = line;
-      const shot = shots.at(node, line.micros);
-      shot.add(clause);
-      if (clause.name === 'has') shot.stored.push({ node, key, value });
+      const builder = sequencer.builderFor(node, line.micros);
+      builder.add(clause);
+      if (clause.name === 'has') builder.stored.push({ node, key, value });
       continue;
     }
     const name = `${from} ${to} ${id} ${line.request ?? line.reply}`;
     if (line.what === 'arrived') {
-      shots.heard(to, name);
+      sequencer.markReceived(to, name);
       continue;
     }
-    const purpose = purposeOf(line, asked.get(`${to} ${from} ${id}`));
+    const purpose = classifyMessage(line, requestPurposes.get(`${to} ${from} ${id}`));
     if (purpose === undefined) continue;
-    if (line.request !== undefined) asked.set(`${from} ${to} ${id}`, purpose);
-    const shot = shots.at(from, line.micros, name);
+    if (line.request !== undefined) requestPurposes.set(`${from} ${to} ${id}`, purpose);
+    const builder = sequencer.builderFor(from, line.micros, name);
     const isLost = line.what !== 'sent';
-    shot.flights.push({ from, to, purpose, isLost });
-    const clause = isLost ? lost : clauseOfMessage(purpose, line);
-    if (clause !== undefined) shot.add({ ...clause, subject: from, object: to });
+    builder.messages.push({ from, to, purpose, isLost });
+    const clause = isLost ? lostClause : describeMessage(purpose, line);
+    if (clause !== undefined) builder.add({ ...clause, subject: from, object: to });
   }
-  return shots.scenes();
+  return sequencer.build();
 }
 
 /** Groups trace lines into shots (scenes under construction), and tracks the messages that each node has received. */
-class Shots {
-  readonly #shots: Shot[] = [];
+class SceneSequencer {
+  readonly #builders: SceneBuilder[] = [];
   /** For each node, the index of the latest shot from which the node has received a message. */
-  readonly #heard = new Map<string, number>();
-  readonly #sentIn = new Map<string, number>();
+  readonly #lastReceivedScene = new Map<string, number>();
+  readonly #sceneOfMessage = new Map<string, number>();
   #first = 0;
   #lastMicros = 0;
 
   /** Returns the shot to which a node's current action belongs. If the action sends a message, `message` identifies it. */
-  at(node: string, micros: number, message?: string): Shot {
-    if (micros - this.#lastMicros > silenceMicros) this.#first = this.#shots.length;
+  builderFor(node: string, micros: number, message?: string): SceneBuilder {
+    if (micros - this.#lastMicros > sceneGapMicros) this.#first = this.#builders.length;
     this.#lastMicros = micros;
-    const index = Math.max(this.#first, (this.#heard.get(node) ?? -1) + 1);
-    if (message !== undefined) this.#sentIn.set(message, index);
-    return (this.#shots[index] ??= new Shot(micros));
+    const index = Math.max(this.#first, (this.#lastReceivedScene.get(node) ?? -1) + 1);
+    if (message !== undefined) this.#sceneOfMessage.set(message, index);
+    return (this.#builders[index] ??= new SceneBuilder(micros));
   }
 
-  heard(node: string, message: string): void {
-    this.#heard.set(node, Math.max(this.#heard.get(node) ?? -1, this.#sentIn.get(message) ?? -1));
+  markReceived(node: string, message: string): void {
+    this.#lastReceivedScene.set(
+      node,
+      Math.max(this.#lastReceivedScene.get(node) ?? -1, this.#sceneOfMessage.get(message) ?? -1),
+    );
   }
 
-  scenes(): Scene[] {
+  build(): Scene[] {
     // A shot without a caption contains only acknowledgements of earlier writes, and is dropped.
-    return this.#shots.map((shot) => shot.scene()).filter(({ sentence }) => sentence !== '');
+    return this.#builders.map((builder) => builder.build()).filter(({ caption }) => caption !== '');
   }
 }
 
@@ -97,11 +100,11 @@ interface Clause {
   readonly name: string;
   readonly subject: string;
   readonly object?: string;
-  readonly sentence: (subjects: string, objects: string, isOne: boolean) => string;
+  readonly render: (subjects: string, objects: string, isSingular: boolean) => string;
 }
 
-class Shot {
-  readonly flights: Flight[] = [];
+class SceneBuilder {
+  readonly messages: AnimatedMessage[] = [];
   readonly stored: Scene['stored'][number][] = [];
   readonly #micros: number;
   readonly #clauses = new Map<string, Clause[]>();
@@ -114,27 +117,27 @@ class Shot {
     this.#clauses.set(clause.name, [...(this.#clauses.get(clause.name) ?? []), clause]);
   }
 
-  scene(): Scene {
+  build(): Scene {
     const sentences = Array.from(this.#clauses.values(), (clauses) => {
       const subjects = new Set(clauses.map(({ subject }) => subject));
       const objects = new Set(clauses.flatMap(({ object }) => object ?? []));
-      return clauses[0]?.sentence(listOf(subjects), listOf(objects), subjects.size === 1);
+      return clauses[0]?.render(formatList(subjects), formatList(objects), subjects.size === 1);
     });
-    const { flights, stored } = this;
-    return { micros: this.#micros, sentence: sentences.join(' '), flights, stored };
+    const { messages, stored } = this;
+    return { micros: this.#micros, caption: sentences.join(' '), messages, stored };
   }
 }
 
-/** The purpose of a message; undefined if it is not shown. For a reply, `answered` is the purpose of its request. */
-function purposeOf(
+/** The purpose of a message; undefined if it is not shown. For a reply, `requestPurpose` is the purpose of its request. */
+function classifyMessage(
   { request, reply, refused, path, hintFor }: TraceLine,
-  answered: Purpose | undefined,
-): Purpose | undefined {
+  requestPurpose: MessagePurpose | undefined,
+): MessagePurpose | undefined {
   // On the Paxos fast path, one message serves as both prepare and accept, so a successful reply is a vote.
-  if (reply !== undefined && answered === 'claim') return refused === undefined ? 'vote' : 'veto';
+  if (reply !== undefined && requestPurpose === 'claim') return refused === undefined ? 'vote' : 'veto';
   if (request === 'claim' || path === 'change') return 'claim';
   if (reply === 'records') return 'fetch';
-  if (reply !== undefined) return answered === undefined ? undefined : 'answer';
+  if (reply !== undefined) return requestPurpose === undefined ? undefined : 'answer';
   if (request === 'get' || request === 'get-fingerprints' || request === 'get-mixed') return 'read';
   if (request !== 'put') return undefined;
   if (hintFor !== undefined) return 'hint';
@@ -142,85 +145,88 @@ function purposeOf(
   return path === 'read' ? 'repair' : 'write';
 }
 
-const lost = {
+const lostClause = {
   name: 'lost',
-  sentence: (from: string, to: string): string => `Messages from ${from} to ${to} are lost.`,
+  render: (from: string, to: string): string => `Messages from ${from} to ${to} are lost.`,
 };
 
 /** The caption for a message; undefined for a write acknowledgement, since the replica's disk write already has a caption. */
-function clauseOfMessage(
-  purpose: Purpose,
+function describeMessage(
+  purpose: MessagePurpose,
   { from, to, hintFor, reply }: TraceLine,
-): Pick<Clause, 'name' | 'sentence'> | undefined {
+): Pick<Clause, 'name' | 'render'> | undefined {
   switch (purpose) {
     case 'write':
-      return { name: `write ${from}`, sentence: (from, to) => `${from} sends the write to ${to}.` };
+      return { name: `write ${from}`, render: (from, to) => `${from} sends the write to ${to}.` };
     case 'hint':
       return {
         name: `hint ${from} ${hintFor}`,
-        sentence: (from, to) => `${from} asks ${to} to store the write as a hint for ${hintFor}.`,
+        render: (from, to) => `${from} asks ${to} to store the write as a hint for ${hintFor}.`,
       };
     case 'handoff':
       return {
         name: `handoff ${from}`,
-        sentence: (from, to) => `Hinted handoff: ${from} delivers the stored write to ${to}.`,
+        render: (from, to) => `Hinted handoff: ${from} delivers the stored write to ${to}.`,
       };
     case 'repair':
       return {
         name: `repair ${from}`,
-        sentence: (from, to) => `Read repair: ${from} sends the newer version to ${to}.`,
+        render: (from, to) => `Read repair: ${from} sends the newer version to ${to}.`,
       };
     case 'read':
-      return { name: `read ${from}`, sentence: (from, to) => `${from} asks ${to} for the key.` };
+      return { name: `read ${from}`, render: (from, to) => `${from} asks ${to} for the key.` };
     case 'fetch':
       return {
         name: `fetch ${to}`,
-        sentence: (from, to) => `Anti-entropy: ${to} finds a difference and fetches versions from ${from}.`,
+        render: (from, to) => `Anti-entropy: ${to} finds a difference and fetches versions from ${from}.`,
       };
     case 'claim':
       return {
         name: `claim ${from}`,
-        sentence: (from, to) => `${from} asks ${to} to vote for its update.`,
+        render: (from, to) => `${from} asks ${to} to vote for its update.`,
       };
     case 'vote':
       return {
         name: `vote ${to}`,
-        sentence: (from, to, isOne) => `${from} vote${isOne ? 's' : ''} for ${to}.`,
+        render: (from, to, isSingular) => `${from} vote${isSingular ? 's' : ''} for ${to}.`,
       };
     case 'veto':
       return {
         name: `veto ${to}`,
-        sentence: (from, to, isOne) =>
-          `${from} ha${isOne ? 's' : 've'} promised another ballot, so ${to} is refused.`,
+        render: (from, to, isSingular) =>
+          `${from} ha${isSingular ? 's' : 've'} promised another ballot, so ${to} is refused.`,
       };
     case 'answer':
       if (reply === 'stored') return undefined;
-      return { name: `answer ${to}`, sentence: (from, _to, isOne) => `${from} answer${isOne ? 's' : ''}.` };
+      return {
+        name: `answer ${to}`,
+        render: (from, _to, isSingular) => `${from} answer${isSingular ? 's' : ''}.`,
+      };
   }
 }
 
 /** The sentence for an action of a single node. */
-function clauseOfNode({ kind, node: subject = '', event, text = '' }: TraceLine): Clause | undefined {
+function describeNodeEvent({ kind, node: subject = '', event, text = '' }: TraceLine): Clause | undefined {
   if (kind === 'process' && event === 'ends') {
-    return { subject, name: 'ends', sentence: (node) => `${node} shuts itself down.` };
+    return { subject, name: 'ends', render: (node) => `${node} shuts itself down.` };
   }
   if (kind !== 'store') return undefined;
   const [, object] = /^hint .* for (\S+) durable$/.exec(text) ?? [];
   if (object !== undefined) {
     const name = `keeps ${subject}`;
-    return { subject, object, name, sentence: (node, target) => `${node} keeps a hint for ${target}.` };
+    return { subject, object, name, render: (node, target) => `${node} keeps a hint for ${target}.` };
   }
   if (!text.endsWith(' merged and durable: kept')) return undefined;
   return {
     subject,
     name: 'has',
-    sentence: (node, _, isOne) => `${node} ha${isOne ? 's' : 've'} the write on disk.`,
+    render: (node, _, isSingular) => `${node} ha${isSingular ? 's' : 've'} the write on disk.`,
   };
 }
 
 /** Formats names as `n1, n2 and n3`. */
-function listOf(names: ReadonlySet<string>): string {
-  const each = [...names].sort();
-  const last = each.pop() ?? '';
-  return each.length === 0 ? last : `${each.join(', ')} and ${last}`;
+function formatList(names: ReadonlySet<string>): string {
+  const sorted = [...names].sort();
+  const last = sorted.pop() ?? '';
+  return sorted.length === 0 ? last : `${sorted.join(', ')} and ${last}`;
 }

@@ -5,8 +5,8 @@
  * stops a run by terminating the worker.
  */
 
-import { armAlarm } from '../sim/kernel/alarm.ts';
-import { WatchedRun } from './watched-run.ts';
+import { installDeterminismGuard } from '../sim/kernel/determinism-guard.ts';
+import { ObservedRun } from './observed-run.ts';
 
 /** The global scope of a Web Worker. Declared here because the project compiles with Node's types, which lack it. */
 declare const self: {
@@ -15,7 +15,7 @@ declare const self: {
   postMessage(message: unknown): void;
 };
 
-armAlarm();
+installDeterminismGuard();
 
 const { port1, port2 } = new MessageChannel();
 let resume = (): void => undefined;
@@ -23,21 +23,21 @@ port2.addEventListener('message', () => resume());
 port2.start();
 
 /** Yields to the browser's event loop. A `MessageChannel` is the fastest way to do so. */
-function turn(): Promise<void> {
+function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     resume = resolve;
     port1.postMessage(undefined);
   });
 }
 
-let run: WatchedRun | undefined;
+let run: ObservedRun | undefined;
 /** The tail of a promise chain that executes steps sequentially. */
-let last = Promise.resolve();
+let queueTail = Promise.resolve();
 
 self.addEventListener('message', ({ data }) => {
-  if (typeof data === 'number') run = new WatchedRun({ seed: data, turn });
+  if (typeof data === 'number') run = new ObservedRun({ seed: data, nextTick: yieldToEventLoop });
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a worker is no window
-  else last = last.then(async () => self.postMessage(await run?.step(String(data))));
+  else queueTail = queueTail.then(async () => self.postMessage(await run?.step(String(data))));
 });
 // Rethrow, so that the page receives an `error` event from the worker.
 self.addEventListener('unhandledrejection', ({ reason }) => {

@@ -8,7 +8,7 @@ import { noPages, BTree } from '../core/btree/btree.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
 import { createPlacement } from '../core/ring/placement.ts';
 import { partitionOf } from '../core/ring/token.ts';
-import { storeWith } from '../sim/store-with.ts';
+import { withOverrides } from '../sim/with-overrides.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
@@ -88,7 +88,9 @@ test('a replica reports fingerprints only where it vouches', async () => {
 
 test('a replica that starts to vouch during a read does not vouch for the result', async () => {
   const store = await openTestStore(new SimDisk().session());
-  const slow = storeWith(store, { fingerprints: (tokens) => Promise.resolve(store.fingerprints(tokens)) });
+  const slow = withOverrides(store, {
+    fingerprints: (tokens) => Promise.resolve(store.fingerprints(tokens)),
+  });
   let vouches = false;
   const replica = replicaOn(slow, { vouchesFor: () => vouches });
   const fingerprints = replica.reads.fingerprints([1, 1]);

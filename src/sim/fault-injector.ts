@@ -10,12 +10,12 @@ import { errorMessageOf } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import { healthyLink, type LinkConditions } from './network/link-conditions.ts';
-import type { CrashManner, SimNode } from './sim-node.ts';
-import { ordinaryDisk, slowDisk } from './disk/disk-latency.ts';
+import type { CrashMode, SimNode } from './sim-node.ts';
+import { typicalDisk, slowDisk } from './disk/disk-latency.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { FaultKind } from './plans/fault-kinds.ts';
-import { frailAmong, type SwarmPlan } from './plans/swarm-plan.ts';
+import { selectFrailNodes, type SwarmPlan } from './plans/swarm-plan.ts';
 
 /**
  * Maximum number of disk operations and sends before an armed crash fires. An armed crash is scheduled by operation count, so that it
@@ -27,20 +27,20 @@ const restartPollMicros = 20_000;
 const lockedOutPollMicros = 500_000;
 const partitionMicrosMax = 6_000_000;
 const slowLinkMicrosMax = 800_000;
-const slowOwnerMicrosMax = 300_000;
+const slowReplicaMicrosMax = 300_000;
 export const pauseMicrosMax = 3_000_000;
 const readErrorMicrosMax = 4_000_000;
 /** The maximum age of the snapshot to which a disk is rolled back. */
-const oldDiskMicrosMax = 6_000_000;
+const rollbackAgeMicrosMax = 6_000_000;
 /** A clock step fault makes a clock wrong by at least `clockStepMsMin` (an hour) and at most `clockStepMsMax`. */
 const clockStepMsMin = 3_600_000;
 export const clockStepMsMax = 3 * clockStepMsMin;
 const clockStepMicrosMax = 6_000_000;
 export const clockLagMsMax = 3_000;
 /** The time that members need to exchange clock readings over healthy links. */
-const clockHeardMicros = 2_000_000;
+const clockExchangeMicros = 2_000_000;
 /** How long a rolling restart waits for a node to stop or to come back up before it moves on. */
-const rollingWithinMicros = 5_000_000;
+const rollingTimeoutMicros = 5_000_000;
 
 export class FaultInjector {
   readonly #world: World;
@@ -53,7 +53,7 @@ export class FaultInjector {
   /** The number of stepped clocks, including corrected clocks that other nodes may still believe to be wrong. */
   #wrongClocks = 0;
   #hasLagged = false;
-  readonly #endReadErrors = new Map<NodeId, () => void>();
+  readonly #cancelReadErrors = new Map<NodeId, () => void>();
 
   /** `stream` is the label of the random number stream. Give a second cluster a different label, so that it gets different faults. */
   constructor(options: {
@@ -78,29 +78,29 @@ export class FaultInjector {
       kills: () => this.#crashOne({ kind: 'killed', unsynced: 'lose' }),
       powerLosses: () => this.#crashOne(this.#powerLoss()),
       powerLossesOfAll: () => this.#crashAll(),
-      armedCrashes: () => this.#arm(),
+      armedCrashes: () => this.#armCrash(),
       // Torn writes have no loop of their own, because they are injected as part of power losses.
       tornWrites: undefined,
       partitions: () => void this.#partition(),
       oneWayPartitions: () => void this.#blockOneWay(),
       slowLinks: () => void this.#slowLink(),
-      slowOwners: () => void this.#slowOwner(),
+      slowOwners: () => void this.#slowReplica(),
       resets: () => this.#reset(),
       pauses: () => void this.#pause(),
-      slowDisks: () => void this.#slowDown(),
+      slowDisks: () => void this.#slowDisk(),
       diskErrors: () => this.#failDisk(),
       readErrors: () => void this.#failReads(),
       fullDisks: () => void this.#fillDisk(),
-      gracefulRestarts: () => this.#stop(this.#someNode()),
+      gracefulRestarts: () => this.#stop(this.#pickNode()),
       rollingRestarts: () => void this.#restartAll(),
-      clockJumps: () => this.#setClock(this.#someNode()),
+      clockJumps: () => this.#setClock(this.#pickNode()),
       clockSteps: () => void this.#stepClock(),
       clockStepsOfAll: () => void this.#stepAllClocks(),
       clockLags: () => this.#lagClock(),
       // The Redis frontends inject store errors (clients/sim-redis.ts).
       storeErrors: undefined,
-      bitRot: () => this.#rot(),
-      oldDisks: () => void this.#setBackDisk(),
+      bitRot: () => this.#flipBit(),
+      oldDisks: () => void this.#rollBackDisk(),
       emptyDisks: () => this.#emptyDisk(),
       lyingSyncs: undefined,
     };
@@ -110,7 +110,7 @@ export class FaultInjector {
     }
     // With `lyingSyncs`, an fsync reports success without persisting the data. Only the log is affected. If the state file were affected
     // too, the node would refuse to start, and the run would test nothing.
-    if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.lyingFolder = 'log/';
+    if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.ignoredSyncFolder = 'log/';
     void this.#restartLoop();
     void this.#upgradeLockedOut();
   }
@@ -122,11 +122,12 @@ export class FaultInjector {
    */
   async #upgradeLockedOut(): Promise<void> {
     const cluster = this.#cluster;
-    const leftMicros = (this.#plan.upgradedAtMicros ?? 0) - this.#world.scheduler.nowMicros;
+    const remainingMicros = (this.#plan.upgradedAtMicros ?? 0) - this.#world.scheduler.nowMicros;
     const isLockedOut = (): boolean =>
-      cluster.nodes.some(({ isEarlier }) => isEarlier) &&
+      cluster.nodes.some(({ runsEarlierRelease }) => runsEarlierRelease) &&
       cluster.nodes.some(({ api }) => api?.members.record.level === latestLevel);
-    if (await cluster.waitUntil(isLockedOut, leftMicros, lockedOutPollMicros)) await cluster.whenUpgraded(0);
+    if (await cluster.waitUntil(isLockedOut, remainingMicros, lockedOutPollMicros))
+      await cluster.waitForUpgrade(0);
   }
 
   /** Stops all faults: heals the network, corrects the clocks, restores the disks' speed, and starts every node. */
@@ -138,9 +139,9 @@ export class FaultInjector {
     network.conditions = healthyLink;
     for (const node of nodes) {
       node.disarmCrash();
-      node.latency = ordinaryDisk;
+      node.latency = typicalDisk;
       node.disk.clearFaults();
-      node.disk.lyingFolder = undefined;
+      node.disk.ignoredSyncFolder = undefined;
       if (clockSteps || clockStepsOfAll || clockLags) this.#setClock(node);
       if (this.#plan.faults.fullDisks) node.disk.capacityBytes = Number.POSITIVE_INFINITY;
       if (node.scope?.isPaused === true) node.scope.resume();
@@ -149,14 +150,14 @@ export class FaultInjector {
     this.#world.note('the last fault is over');
   }
 
-  async #loop(kind: string, act: () => void): Promise<void> {
+  async #loop(kind: string, inject: () => void): Promise<void> {
     for (;;) {
       await this.#world.sleep(this.#random.skewed(1, 3 * this.#plan.faultPauseMicros));
       if (this.#stopped) return;
       this.#injected += 1;
-      this.#world.sometimes.count(`fault.${kind}`);
+      this.#world.coverage.count(`fault.${kind}`);
       this.#world.traceLog?.add('fault', undefined, { fault: kind });
-      act();
+      inject();
     }
   }
 
@@ -174,36 +175,36 @@ export class FaultInjector {
     }
   }
 
-  #powerLoss(): CrashManner {
+  #powerLoss(): CrashMode {
     const tears = this.#plan.faults.tornWrites && this.#random.below(4) !== 0;
     return { kind: 'powerLost', unsynced: tears ? 'tear' : 'lose' };
   }
 
-  #someNode(): SimNode {
+  #pickNode(): SimNode {
     return this.#random.pick(this.#cluster.nodes);
   }
 
-  #crashOne(manner: CrashManner): void {
-    const node = this.#someNode();
-    for (const each of manner.kind === 'killed' ? [node] : this.#workersBeside(node)) each.crash(manner);
+  #crashOne(mode: CrashMode): void {
+    const node = this.#pickNode();
+    for (const each of mode.kind === 'killed' ? [node] : this.#workersOnSameMachine(node)) each.crash(mode);
   }
 
   #crashAll(): void {
     this.#cluster.powerLoss(this.#powerLoss().unsynced);
   }
 
-  #arm(): void {
-    const manner =
+  #armCrash(): void {
+    const mode =
       this.#random.below(2) === 0 ? this.#powerLoss() : ({ kind: 'killed', unsynced: 'lose' } as const);
-    this.#someNode().armCrash(1 + this.#random.below(armedOperationsMax), manner);
+    this.#pickNode().armCrash(1 + this.#random.below(armedOperationsMax), mode);
   }
 
   #frailNodes(): readonly SimNode[] {
-    return frailAmong(this.#cluster.nodes, this.#plan);
+    return selectFrailNodes(this.#cluster.nodes, this.#plan);
   }
 
   /** The workers of the machine on which `node` runs. */
-  #workersBeside(node: SimNode): readonly SimNode[] {
+  #workersOnSameMachine(node: SimNode): readonly SimNode[] {
     const { nodes } = this.#cluster;
     const { workers } = this.#plan;
     const first = nodes.indexOf(node) - (nodes.indexOf(node) % workers);
@@ -211,7 +212,7 @@ export class FaultInjector {
   }
 
   #emptyDisk(): void {
-    for (const node of this.#workersBeside(this.#random.pick(this.#frailNodes()))) node.replaceDisk();
+    for (const node of this.#workersOnSameMachine(this.#random.pick(this.#frailNodes()))) node.replaceDisk();
   }
 
   #stop(node: SimNode): void {
@@ -229,9 +230,9 @@ export class FaultInjector {
     for (const node of this.#cluster.nodes) {
       if (this.#stopped) break;
       this.#stop(node);
-      await this.#cluster.waitUntil(() => !node.isRunning, rollingWithinMicros);
+      await this.#cluster.waitUntil(() => !node.isRunning, rollingTimeoutMicros);
       this.#cluster.start(node);
-      await this.#cluster.waitUntil(() => node.isServing, rollingWithinMicros);
+      await this.#cluster.waitUntil(() => node.isServing, rollingTimeoutMicros);
     }
     this.#isRolling = false;
   }
@@ -244,7 +245,7 @@ export class FaultInjector {
   }
 
   async #stepClock(): Promise<void> {
-    const node = this.#someNode();
+    const node = this.#pickNode();
     const { nodes } = this.#cluster;
     // Keep the wrong clocks in the minority, or nodes cannot tell which clocks are right. Clusters of one or two nodes are exempt, since
     // any wrong clock would break that rule.
@@ -256,14 +257,14 @@ export class FaultInjector {
     node.hardware.setOffset(offsetMs);
     await this.#world.sleep(this.#random.skewed(0, clockStepMicrosMax));
     if (!this.#stopped) this.#setClock(node);
-    await this.#world.sleep(clockHeardMicros);
+    await this.#world.sleep(clockExchangeMicros);
     this.#wrongClocks -= 1;
   }
 
   #lagClock(): void {
     if (this.#hasLagged) return;
     this.#hasLagged = true;
-    const { id, hardware } = this.#someNode();
+    const { id, hardware } = this.#pickNode();
     const byMs = this.#random.between(1, clockLagMsMax);
     this.#world.note(`the clock of ${id} is set back by ${byMs} ms`);
     hardware.jump(-byMs);
@@ -285,16 +286,16 @@ export class FaultInjector {
     const isLeft = Array.from({ length: Math.ceil(ids.length / workers) }, () => this.#random.below(2) === 0);
     const left = ids.filter((_, at) => isLeft[Math.floor(at / workers)]);
     const right = ids.filter((id) => !left.includes(id));
-    const manner = this.#random.below(2) === 0 ? 'drop' : 'hold';
-    this.#world.note(`partition [${left.join()}] | [${right.join()}] (${manner})`);
-    network.partition(left, right, manner);
+    const mode = this.#random.below(2) === 0 ? 'drop' : 'hold';
+    this.#world.note(`partition [${left.join()}] | [${right.join()}] (${mode})`);
+    network.partition(left, right, mode);
     await this.#world.sleep(this.#random.skewed(0, partitionMicrosMax));
     this.#world.note(`partition [${left.join()}] | [${right.join()}] heals`);
     network.rejoin(left, right);
   }
 
   async #blockOneWay(): Promise<void> {
-    const [from, to] = [this.#someNode().id, this.#someNode().id];
+    const [from, to] = [this.#pickNode().id, this.#pickNode().id];
     this.#world.note(`messages from ${from} to ${to} are blocked`);
     this.#cluster.network.block(from, to);
     await this.#world.sleep(this.#random.skewed(0, partitionMicrosMax));
@@ -303,7 +304,7 @@ export class FaultInjector {
   }
 
   async #slowLink(): Promise<void> {
-    const [from, to] = [this.#someNode().id, this.#someNode().id];
+    const [from, to] = [this.#pickNode().id, this.#pickNode().id];
     const { network } = this.#cluster;
     const delayMicrosMax = this.#random.between(1_000, slowLinkMicrosMax);
     this.#world.note(`messages from ${from} to ${to} take up to ${delayMicrosMax / 1000} ms`);
@@ -316,10 +317,10 @@ export class FaultInjector {
     network.setLink(from, to, undefined);
   }
 
-  async #slowOwner(): Promise<void> {
+  async #slowReplica(): Promise<void> {
     const { network, nodes } = this.#cluster;
-    const slow = this.#someNode().id;
-    const delayMicrosMax = this.#random.between(10_000, slowOwnerMicrosMax);
+    const slow = this.#pickNode().id;
+    const delayMicrosMax = this.#random.between(10_000, slowReplicaMicrosMax);
     const conditions = { ...network.conditions, delayMicrosMin: delayMicrosMax >>> 1, delayMicrosMax };
     this.#world.note(`messages to and from ${slow} take up to ${delayMicrosMax / 1000} ms`);
     for (const { id } of nodes) this.#setBothLinks(slow, id, conditions);
@@ -334,13 +335,13 @@ export class FaultInjector {
 
   #reset(): void {
     const { network } = this.#cluster;
-    const [one, other] = [this.#someNode().id, this.#someNode().id];
+    const [one, other] = [this.#pickNode().id, this.#pickNode().id];
     if (this.#random.below(2) === 0) network.reset(one, other);
     else network.cutNextFrame(one, other);
   }
 
   async #pause(): Promise<void> {
-    const { scope, id } = this.#someNode();
+    const { scope, id } = this.#pickNode();
     if (scope === undefined || scope.isPaused) return;
     this.#world.note(`${id} pauses`);
     scope.pause();
@@ -351,7 +352,7 @@ export class FaultInjector {
 
   /** Makes either the next fsync or the next few writes of a node's log fail. A failed write may be partial. */
   #failDisk(): void {
-    const { disk } = this.#someNode();
+    const { disk } = this.#pickNode();
     const kind = this.#random.below(3);
     if (kind === 0) disk.failNext({ operation: 'sync', pathIncludes: 'log/' });
     else {
@@ -370,25 +371,25 @@ export class FaultInjector {
    * persistent failures affect only nodes that are allowed to lose data (frail nodes), or nodes that have finished starting.
    */
   async #failReads(): Promise<void> {
-    const node = this.#someNode();
+    const node = this.#pickNode();
     const { disk, id } = node;
     const reads = { operation: 'read', pathIncludes: 'log/' } as const;
     if (this.#random.below(2) === 0) {
       // Cancel any read failures that are still pending, since startup tolerates only a few read errors.
-      this.#endReadErrors.get(id)?.();
-      this.#endReadErrors.set(id, disk.failNext({ ...reads, times: this.#random.between(1, 3) }));
+      this.#cancelReadErrors.get(id)?.();
+      this.#cancelReadErrors.set(id, disk.failNext({ ...reads, times: this.#random.between(1, 3) }));
       return;
     }
     this.#world.note(`the disk of ${id} cannot be read`);
     const isFrail = this.#frailNodes().includes(node);
-    const end = disk.failNext({ ...reads, times: Infinity, onlyWhile: () => isFrail || node.isServing });
+    const cancel = disk.failNext({ ...reads, times: Infinity, onlyWhile: () => isFrail || node.isServing });
     await this.#world.sleep(this.#random.skewed(0, readErrorMicrosMax));
     this.#world.note(`the disk of ${id} can be read again`);
-    end();
+    cancel();
   }
 
   /** Simulates bit rot: flips one bit in a log or snapshot file of a frail node. */
-  #rot(): void {
+  #flipBit(): void {
     const { disk, id } = this.#random.pick(this.#frailNodes());
     const paths = disk.paths().filter((path) => /^(?:log|snapshot)\/\d/.test(path));
     if (paths.length === 0) return;
@@ -401,15 +402,15 @@ export class FaultInjector {
   }
 
   /** Takes a snapshot of a disk and restores it later. Writes in between are lost. */
-  async #setBackDisk(): Promise<void> {
+  async #rollBackDisk(): Promise<void> {
     const node = this.#random.pick(this.#frailNodes());
     const snapshot = node.snapshotDisk();
-    await this.#world.sleep(this.#random.skewed(0, oldDiskMicrosMax));
+    await this.#world.sleep(this.#random.skewed(0, rollbackAgeMicrosMax));
     if (!this.#stopped) node.rollBackDisk(snapshot);
   }
 
   async #fillDisk(): Promise<void> {
-    const node = this.#someNode();
+    const node = this.#pickNode();
     this.#world.note(`the disk of ${node.id} is full`);
     node.disk.capacityBytes = node.disk.usedBytes + this.#random.skewed(0, 4_000);
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));
@@ -417,8 +418,8 @@ export class FaultInjector {
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
   }
 
-  async #slowDown(): Promise<void> {
-    const node = this.#someNode();
+  async #slowDisk(): Promise<void> {
+    const node = this.#pickNode();
     node.latency = slowDisk;
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));
     node.latency = this.#plan.disk;

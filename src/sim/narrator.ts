@@ -43,30 +43,30 @@ export class Narrator {
     return this.#lines;
   }
 
-  concerns(key: Uint8Array): boolean {
+  isTracked(key: Uint8Array): boolean {
     return equalBytes(key, this.#key);
   }
 
-  tell(line: string): void {
+  log(line: string): void {
     const micros = this.#scheduler?.nowMicros ?? 0;
     this.#lines.push(`${(micros / 1000).toFixed(3).padStart(12)} ms  ${line}`);
     if (this.#lines.length > linesMax) this.#lines.shift();
   }
 
   /** Adds a line from a node's log, and collapses repeated events. */
-  tellLog(node: NodeId, event: string, message: string): void {
+  logNodeEvent(node: NodeId, event: string, message: string): void {
     const source = `${node} says ${event}`;
     this.#repeats = source === this.#lastSource ? this.#repeats + 1 : 0;
     this.#lastSource = source;
-    if (this.#repeats < repeatsMax) this.tell(`${source}: ${message}`);
-    else if (this.#repeats === repeatsMax) this.tell(`${source} (further repeats omitted)`);
+    if (this.#repeats < repeatsMax) this.log(`${source}: ${message}`);
+    else if (this.#repeats === repeatsMax) this.log(`${source} (further repeats omitted)`);
   }
 
-  tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
+  logFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
     const message = decodeMessage(frame, murmur3);
     const id = `${message.header.incarnation}/${message.header.sequence}`;
     const text = this.#describe(message, `${message.type === 'request' ? from : to}/${id}`);
-    if (text !== undefined) this.tell(`${from} → ${to} ${what}: ${text} (${id})`);
+    if (text !== undefined) this.log(`${from} → ${to} ${event}: ${text} (${id})`);
   }
 
   #describe(message: Message, id: string): string | undefined {
@@ -83,21 +83,21 @@ export class Narrator {
     switch (request.kind) {
       case 'get':
       case 'get-mixed':
-        return request.keys.some((key) => this.concerns(keyOf(key))) ? 'get' : undefined;
+        return request.keys.some((key) => this.isTracked(keyOf(key))) ? 'get' : undefined;
       case 'get-fingerprints': {
         // The lower half of a token is the same for all partitioners.
         const { low } = murmurHash(this.#key);
-        const isAsked = request.tokens.some((word, at) => at % tokenWords === 1 && word === (low | 0));
-        return isAsked ? 'get fingerprint' : undefined;
+        const isRequested = request.tokens.some((word, at) => at % tokenWords === 1 && word === (low | 0));
+        return isRequested ? 'get fingerprint' : undefined;
       }
       case 'put': {
-        const record = request.run.records.find(({ key }) => this.concerns(key));
+        const record = request.run.records.find(({ key }) => this.isTracked(key));
         if (record === undefined) return undefined;
         const target = request.hintFor === undefined ? '' : ` as a hint for ${request.hintFor}`;
         return `put ${describeVersion(record.version)}${target}`;
       }
       case 'claim': {
-        const prepare = request.run.records.find(({ key }) => this.concerns(key));
+        const prepare = request.run.records.find(({ key }) => this.isTracked(key));
         return prepare && `claim ${describeVersion(prepare.version)}`;
       }
       default:
@@ -109,7 +109,9 @@ export class Narrator {
     switch (reply.kind) {
       case 'got':
       case 'got-mixed': {
-        const record = reply.records.find((held) => held !== undefined && this.concerns(held.key));
+        const record = reply.records.find(
+          (candidate) => candidate !== undefined && this.isTracked(candidate.key),
+        );
         return record === undefined ? 'no record' : `record ${describeVersion(record.version)}`;
       }
       case 'stored': {
@@ -118,9 +120,11 @@ export class Narrator {
       }
       case 'claimed': {
         const [refusal] = reply.refusals;
-        const record = reply.records.find((held) => held !== undefined && this.concerns(held.key));
-        const held = record === undefined ? 'no record' : describeVersion(record.version);
-        return refusal === undefined ? `granted on ${held}` : `${refusal.code}: ${refusal.message}`;
+        const record = reply.records.find(
+          (candidate) => candidate !== undefined && this.isTracked(candidate.key),
+        );
+        const candidate = record === undefined ? 'no record' : describeVersion(record.version);
+        return refusal === undefined ? `granted on ${candidate}` : `${refusal.code}: ${refusal.message}`;
       }
       case 'refused':
         return `refused ${reply.code}: ${reply.message}`;

@@ -24,8 +24,8 @@ export interface NodeLoad {
 }
 
 /** Returns the current load of a node, or undefined if the node is not serving. */
-export function loadOf(
-  life: {
+export function measureLoad(
+  incarnation: {
     readonly node: DynamoNode | undefined;
     readonly store: Store | undefined;
     readonly clock: SimClock;
@@ -33,7 +33,7 @@ export function loadOf(
   },
   disk: SimDisk,
 ): NodeLoad | undefined {
-  const { node, store, clock, scope } = life;
+  const { node, store, clock, scope } = incarnation;
   if (node === undefined || store === undefined) return undefined;
   const { segments, queuedBytes } = store.status();
   return {

@@ -118,7 +118,7 @@ describe('a node that comes back with an old disk', () => {
       await stage.start(n3);
       assert.equal(n3.api?.incarnation, 3);
       assert.equal(doubtOf(n3), 'rolled-back');
-      assert.equal(stage.world.sometimes.read('log node.rolled-back'), 1);
+      assert.equal(stage.world.coverage.read('log node.rolled-back'), 1);
       await stage.start(n2);
       const after = await stage.put(n3, 'b', 'two');
       assert.notEqual(after.actor, before.actor);
@@ -173,7 +173,7 @@ describe('a node that comes back with an old disk', () => {
         await stage.start(n3);
         assert.equal(doubtOf(n3), 'rolled-back', `after ${operations} operations`);
       }
-      assert.ok((world.sometimes.read('crash.in-midst-of-code') ?? 0) >= 5);
+      assert.ok((world.coverage.read('crash.in-midst-of-code') ?? 0) >= 5);
     }));
 });
 
@@ -202,7 +202,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
       n3.rollBackDisk(snapshot);
       await stage.start(n1, n2, n3);
       assert.equal(doubtOf(n3), 'rolled-back');
-      assert.equal(world.sometimes.read('log node.rolled-back'), 1, 'n1 and n2 have all that they had');
+      assert.equal(world.coverage.read('log node.rolled-back'), 1, 'n1 and n2 have all that they had');
     }));
 
   test('is noticed after any number of starts without its peers', () =>
@@ -230,7 +230,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
       n3.rollBackDisk(n3.snapshotDisk());
       await stage.start(n3);
       assert.equal(n3.api?.incarnation, 2);
-      assert.equal(world.sometimes.read('log node.rolled-back'), 0);
+      assert.equal(world.coverage.read('log node.rolled-back'), 0);
     }));
 
   test('counts against the node only once: its peers forget the position of the former log', () =>
@@ -241,20 +241,20 @@ describe('a copy of the disk from the most recent incarnation', () => {
       await world.sleep(2 * heartbeatMicros);
       n3.rollBackDisk(snapshot);
       await stage.start(n3);
-      assert.equal(world.sometimes.read('log node.rolled-back'), 1);
+      assert.equal(world.coverage.read('log node.rolled-back'), 1);
       for (let round = 0; round < 5; round++) {
         crash(n3);
         await stage.start(n3);
       }
       assert.equal(n3.api?.incarnation, 8);
-      assert.equal(world.sometimes.read('log node.rolled-back'), 1);
+      assert.equal(world.coverage.read('log node.rolled-back'), 1);
       // The disk may be rolled back again, to an older or a newer copy, and that is noticed too.
       const [again] = [n3.snapshotDisk(), await stage.put(n3, 'b', 'two')];
       await world.sleep(2 * heartbeatMicros);
       for (const [index, copy] of [again, snapshot, again].entries()) {
         n3.rollBackDisk(copy);
         await stage.start(n3);
-        assert.equal(world.sometimes.read('log node.rolled-back'), 2 + index);
+        assert.equal(world.coverage.read('log node.rolled-back'), 2 + index);
       }
     }));
 });
@@ -285,8 +285,8 @@ describe('the position that a log had reached', () => {
       }
       isOver = true;
       await writing;
-      assert.ok((world.sometimes.read('crash.in-midst-of-code') ?? 0) >= 10);
-      assert.equal(world.sometimes.read('log node.rolled-back'), 0);
+      assert.ok((world.coverage.read('crash.in-midst-of-code') ?? 0) >= 10);
+      assert.equal(world.coverage.read('log node.rolled-back'), 0);
     }));
 
   for (const durability of [{ mode: 'never' }, { mode: 'interval', intervalMs: 3_600_000 }] as const) {
@@ -298,12 +298,12 @@ describe('the position that a log had reached', () => {
           await world.sleep(2 * heartbeatMicros);
           n3.crash({ kind: 'killed', unsynced: 'lose' });
           await stage.start(n3);
-          assert.equal(world.sometimes.read('log node.rolled-back'), 0);
+          assert.equal(world.coverage.read('log node.rolled-back'), 0);
           await stage.put(n3, 'b', 'two');
           await world.sleep(2 * heartbeatMicros);
           crash(n3);
           await stage.start(n3);
-          assert.equal(world.sometimes.read('log node.rolled-back'), 1);
+          assert.equal(world.coverage.read('log node.rolled-back'), 1);
           assert.equal(doubtOf(n3), 'rolled-back');
         },
         { durability },
@@ -319,7 +319,7 @@ describe('the position that a log had reached', () => {
       corrupt(n3, 'end');
       await stage.start(n3);
       assert.equal(doubtOf(n3), 'rolled-back');
-      assert.equal(world.sometimes.read('log node.rolled-back'), 1);
+      assert.equal(world.coverage.read('log node.rolled-back'), 1);
     }));
 
   test('is not lost when corruption in the middle of the log is quarantined, which the node detects itself', () =>
@@ -331,7 +331,7 @@ describe('the position that a log had reached', () => {
       corrupt(n3, 'midst');
       await stage.start(n3);
       assert.equal(doubtOf(n3), 'damaged');
-      assert.equal(world.sometimes.read('log node.rolled-back'), 0);
+      assert.equal(world.coverage.read('log node.rolled-back'), 0);
     }));
 });
 
@@ -362,7 +362,7 @@ describe('a node that comes back with an empty disk', () => {
       assert.equal(n3.api?.incarnation, 2, 'after the life that n2 met');
       await stage.start(n1);
       assert.equal(n3.api?.incarnation, 6, 'after the life that n1 met');
-      assert.equal(stage.world.sometimes.read('log node.rolled-back'), 2);
+      assert.equal(stage.world.coverage.read('log node.rolled-back'), 2);
       assert.ok(n3.isServing);
     }));
 });
@@ -377,7 +377,7 @@ test('empty disks of new nodes and ordinary restarts do not count as rolled back
       stage.cluster.nodes.map((node) => node.api?.incarnation),
       [4, 4, 4],
     );
-    assert.equal(stage.world.sometimes.read('log node.rolled-back'), 0);
+    assert.equal(stage.world.coverage.read('log node.rolled-back'), 0);
   }));
 
 test('a restarted peer is admitted even while its previous process still seems connected', () =>
@@ -392,7 +392,7 @@ test('a restarted peer is admitted even while its previous process still seems c
     await world.sleep((2 * limits.peerSilenceMsMax + 2_000) * 1_000);
     assert.equal(n3.isServing, true);
     assert.equal(n3.api?.incarnation, 3);
-    assert.equal(world.sometimes.read('exit.by-itself'), 0);
+    assert.equal(world.coverage.read('exit.by-itself'), 0);
   }));
 
 describe('an old disk never makes an acknowledged write read as missing', () => {
@@ -437,7 +437,7 @@ async function playOldDisk(stage: Stage): Promise<void> {
   if (snapshot === undefined) n3.replaceDisk();
   else n3.rollBackDisk(snapshot);
   stage.cluster.start(n3);
-  const hasMet = (): boolean => stage.world.sometimes.read('log node.rolled-back') > 0 && n3.isServing;
+  const hasMet = (): boolean => stage.world.coverage.read('log node.rolled-back') > 0 && n3.isServing;
   assert.ok(await stage.cluster.waitUntil(hasMet, 10 * second));
   // Two nodes that vouch for nothing must not conclude anything.
   crash(present);

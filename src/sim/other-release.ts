@@ -27,13 +27,13 @@ export const supportedEarlierLevels: readonly number[] = [latestLevel - 2, lates
  * The levels from which a simulated upgrade may start, picked at random. `firstLevel` is included because nodes still support it. The other
  * levels are listed twice, so that they are picked more often.
  */
-export const drawnEarlierLevels: readonly number[] = [
+export const upgradeStartLevels: readonly number[] = [
   firstLevel,
   ...supportedEarlierLevels,
   ...supportedEarlierLevels,
 ];
 
 /** Emulates an earlier release: runs the current code, but advertises compatibility levels only up to `level`. */
-export function presentProgramAt(level: number): OtherRelease {
+export function emulateRelease(level: number): OtherRelease {
   return { level, NodeProcess, openLogStore, StoreCaches, serveCaches: startCaches };
 }

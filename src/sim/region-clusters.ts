@@ -7,10 +7,10 @@ import type { SimNetwork } from './network/sim-network.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
 /** Adds latency to the links between two groups of nodes. Each message takes between `fromMs` and `toMs` milliseconds. */
-export function farApart(
+export function addWanLatency(
   network: SimNetwork,
-  one: readonly NodeId[],
-  other: readonly NodeId[],
+  left: readonly NodeId[],
+  right: readonly NodeId[],
   {
     fromMs,
     toMs,
@@ -18,10 +18,10 @@ export function farApart(
   }: { readonly fromMs: number; readonly toMs: number; readonly link?: LinkConditions },
 ): void {
   const conditions = { ...link, delayMicrosMin: fromMs * 1_000, delayMicrosMax: toMs * 1_000 };
-  for (const near of one) {
-    for (const far of other) {
-      network.setLink(near, far, conditions);
-      network.setLink(far, near, conditions);
+  for (const leftId of left) {
+    for (const rightId of right) {
+      network.setLink(leftId, rightId, conditions);
+      network.setLink(rightId, leftId, conditions);
     }
   }
 }
@@ -30,20 +30,20 @@ export function farApart(
  * Links two clusters as regions, as `mini-dynamo regions add` does. `home` becomes the home region of the keys. `follower` must be empty,
  * and replicates from `home`.
  */
-export async function meet(
+export async function linkRegions(
   home: SimCluster,
   follower: SimCluster,
-  [one, other]: readonly [home: string, follower: string] = ['eu', 'us'],
+  [homeName, followerName]: readonly [home: string, follower: string] = ['eu', 'us'],
 ): Promise<void> {
-  const [there, here] = [home, follower].map(
+  const [homeRegions, followerRegions] = [home, follower].map(
     (cluster) => cluster.nodes.find(({ api }) => api !== undefined)?.api?.members.regions,
   );
-  if (there === undefined || here === undefined)
+  if (homeRegions === undefined || followerRegions === undefined)
     throw new StoreError('INTERNAL', 'each cluster must have a serving node');
-  const [ofHome, ofFollower] = [
-    { name: one, ...there.offer() },
-    { name: other, ...here.offer() },
+  const [homeOffer, followerOffer] = [
+    { name: homeName, ...homeRegions.offer() },
+    { name: followerName, ...followerRegions.offer() },
   ];
-  await here.connect({ here: other, home: one, other: ofHome, isEmpty: true });
-  await there.connect({ here: one, home: one, other: ofFollower, isEmpty: false });
+  await followerRegions.connect({ here: followerName, home: homeName, other: homeOffer, isEmpty: true });
+  await homeRegions.connect({ here: homeName, home: homeName, other: followerOffer, isEmpty: false });
 }

@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 import type { NodeConfig } from '../core/config.ts';
 import { murmurHash } from '../core/ring/token.ts';
 import { inMacrotask } from './kernel/drain.ts';
-import { ordinaryCluster } from './ordinary-cluster.ts';
+import { createDefaultCluster } from './default-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 import { runWorld, type World } from './kernel/simulation.ts';
 
@@ -22,7 +22,7 @@ interface Stage {
 /** Plays on three nodes with small segments and 200 keys. Only anti-entropy brings replicas in sync. */
 function play(settings: Partial<NodeConfig>, story: (stage: Stage) => Promise<void>): Promise<void> {
   const body = async (world: World): Promise<void> => {
-    const cluster = ordinaryCluster(world, {
+    const cluster = createDefaultCluster(world, {
       config: { partitions: 8, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0, ...settings },
       store: { segmentBytesMax: 4_096 },
     });

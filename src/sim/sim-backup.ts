@@ -9,7 +9,7 @@ import { SimClient } from './clients/sim-client.ts';
 import { SimDisk } from './disk/sim-disk.ts';
 import { ProcessScope } from './kernel/process-scope.ts';
 import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
-import type { Stage } from './scenarios/under-faults.ts';
+import type { ScenarioContext } from './scenarios/under-faults.ts';
 import type { SimNode } from './sim-node.ts';
 
 const folder = 'backups/taken';
@@ -19,7 +19,7 @@ export async function takeBackup({
   world,
   cluster,
   plan,
-}: Stage): Promise<readonly StoredRecord[] | undefined> {
+}: ScenarioContext): Promise<readonly StoredRecord[] | undefined> {
   const random = world.random.fork('backup');
   const client = new SimClient({ world, history: new History(), random });
   const copies = (await Promise.all(cluster.nodes.map((node) => copyNode(client, node)))).flatMap(
@@ -58,7 +58,7 @@ async function copyNode(client: SimClient, node: SimNode): Promise<SimDisk | und
 
 /** Writes the records unless the cluster has newer versions. Large collections, which are merged in parts over HTTP, are left out. */
 export async function mergeBackup(
-  { world, cluster }: Stage,
+  { world, cluster }: ScenarioContext,
   records: readonly StoredRecord[],
 ): Promise<void> {
   const random = world.random.fork('merge');

@@ -4,11 +4,11 @@ import type { NodeConfig } from '../core/config.ts';
 import { inMacrotask } from './kernel/drain.ts';
 import { History } from './clients/history.ts';
 import { SimClient } from './clients/sim-client.ts';
-import { ordinaryCluster } from './ordinary-cluster.ts';
+import { createDefaultCluster } from './default-cluster.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 import { runWorld, type World } from './kernel/simulation.ts';
-import { writerOf } from './clients/unique-value.ts';
+import { parseWriterId } from './clients/unique-value.ts';
 
 const second = 1_000_000;
 const key = 'a key';
@@ -28,7 +28,7 @@ function onCluster(
 ): Promise<void> {
   const { nodes, quorumMode } = options;
   const body = async (world: World): Promise<void> => {
-    const cluster = ordinaryCluster(world, { nodes, config: { partitions: 4, quorumMode } });
+    const cluster = createDefaultCluster(world, { nodes, config: { partitions: 4, quorumMode } });
     const client = new SimClient({ world, history: new History(), random: world.random.fork('client') });
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(2 * second);
@@ -60,7 +60,7 @@ describe('SimCluster', () => {
       for (const node of nodes) {
         const { end } = await client.get(node, key);
         assert.ok(end?.outcome.kind === 'found');
-        assert.equal(writerOf(end.outcome.version.value), put.id);
+        assert.equal(parseWriterId(end.outcome.version.value), put.id);
       }
     }));
 
@@ -77,7 +77,7 @@ describe('SimCluster', () => {
       await world.sleep(2 * second);
       const { end } = await client.get(at(nodes, 1), key);
       assert.ok(end?.outcome.kind === 'found');
-      assert.equal(writerOf(end.outcome.version.value), put.id);
+      assert.equal(parseWriterId(end.outcome.version.value), put.id);
     }));
 
   test('a client of a node that dies, or is down, gets the outcome lost or not-sent', () =>

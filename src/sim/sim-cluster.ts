@@ -8,7 +8,7 @@ import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.
 import { computePlacement, type PlacementTable } from '../core/ring/placement.ts';
 import { SimNetwork } from './network/sim-network.ts';
 import type { LinkConditions } from './network/link-conditions.ts';
-import { SimNode, type CrashManner, type OpenStore } from './sim-node.ts';
+import { SimNode, type CrashMode, type OpenStore } from './sim-node.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { OtherRelease } from './other-release.ts';
@@ -38,7 +38,7 @@ export interface ClusterOptions {
    * Starts the nodes' counters and monotonic clocks just below the values at which they wrap, as after months of uptime. Linked regions must
    * use the same setting, and no node may run another release.
    */
-  readonly isAged?: boolean | undefined;
+  readonly startsNearWraparound?: boolean | undefined;
 }
 
 /** The default polling interval of `waitUntil`. */
@@ -82,18 +82,18 @@ export class SimCluster {
         traceLog: world.traceLog,
         ...(conditions === undefined ? {} : { conditions }),
       });
-    this.placement = placementOf(members, config);
-    this.nodes = this.#machinesOf(members);
-    this.#tellNetwork();
+    this.placement = computeInitialPlacement(members, config);
+    this.nodes = this.#resolveMachines(members);
+    this.#updateNetworkMembers();
     const { beforeSend } = this.network;
     this.network.beforeSend = (from, frame) => {
       beforeSend?.(from, frame);
-      this.#machines.get(from)?.beforePortUse();
+      this.#machines.get(from)?.beforeIo();
     };
   }
 
   /** Updates the network's member list with this cluster's nodes, keeping the nodes of any other cluster on the same network. */
-  #tellNetwork(): void {
+  #updateNetworkMembers(): void {
     const others = this.network.members.filter((id) => !this.#machines.has(id));
     this.network.members = [...others, ...this.nodes.map(({ id }) => id)];
   }
@@ -109,13 +109,13 @@ export class SimCluster {
     if (running.length > 0) throw new StoreError('INTERNAL', `${running.join(', ')} must be stopped first`);
     const config = { ...this.#options.config, ...settings };
     this.#options = { ...this.#options, config };
-    this.placement = placementOf(members, config);
-    this.nodes = this.#machinesOf(members);
-    this.#tellNetwork();
+    this.placement = computeInitialPlacement(members, config);
+    this.nodes = this.#resolveMachines(members);
+    this.#updateNetworkMembers();
   }
 
   /** Adds a machine for a member that joined the running cluster. Does not start the node. */
-  addJoined(member: Member, joined: ClusterRecord): SimNode {
+  addJoinedMember(member: Member, joined: ClusterRecord): SimNode {
     // The record may come from a member that runs another release, so it is serialized and parsed again.
     const node = this.#newMachine(
       member.id,
@@ -123,34 +123,34 @@ export class SimCluster {
       parseClusterRecord(serializeClusterRecord(joined)),
     );
     this.nodes = [...this.nodes, node];
-    this.#tellNetwork();
+    this.#updateNetworkMembers();
     return node;
   }
 
   /** Removes the machine of a node that is no longer a member. */
-  forget(id: NodeId): void {
+  removeMachine(id: NodeId): void {
     this.nodes = this.nodes.filter((node) => node.id !== id);
-    this.#tellNetwork();
+    this.#updateNetworkMembers();
   }
 
-  #machinesOf(members: readonly Member[]): SimNode[] {
+  #resolveMachines(members: readonly Member[]): SimNode[] {
     return members.map(({ id }) => {
-      const known = this.#machines.get(id);
-      known?.configure({ ...this.#options.config, id, members });
-      return known ?? this.#newMachine(id, members);
+      const existing = this.#machines.get(id);
+      existing?.configure({ ...this.#options.config, id, members });
+      return existing ?? this.#newMachine(id, members);
     });
   }
 
   #newMachine(id: NodeId, members: readonly Member[], joined?: ClusterRecord): SimNode {
-    const { config, openStore, clockOffsetMs, clockDriftPerMillion, isAged } = this.#options;
+    const { config, openStore, clockOffsetMs, clockDriftPerMillion, startsNearWraparound } = this.#options;
     const machine = new SimNode({
       world: this.#world,
       network: this.network,
       config: { ...config, id, members },
       joined,
       openStore,
-      isAged,
-      pickEarlier: (random) => this.#pickEarlier(id, random),
+      startsNearWraparound,
+      pickEarlierRelease: (random) => this.#pickEarlierRelease(id, random),
       clockOffsetMs: clockOffsetMs?.(id) ?? 0,
       clockDriftPerMillion: clockDriftPerMillion?.(id) ?? 0,
     });
@@ -158,9 +158,9 @@ export class SimCluster {
     return machine;
   }
 
-  #pickEarlier(id: NodeId, random: SimRandom): OtherRelease | undefined {
+  #pickEarlierRelease(id: NodeId, random: SimRandom): OtherRelease | undefined {
     if (!this.#isMixed) return undefined;
-    const isLast = !this.nodes.some((node) => node.id !== id && node.isEarlier);
+    const isLast = !this.nodes.some((node) => node.id !== id && node.runsEarlierRelease);
     return random.below(isLast ? lastUpgradeOneIn : 2) === 0 ? undefined : this.#options.upgrade?.from;
   }
 
@@ -168,15 +168,15 @@ export class SimCluster {
    * Waits until all nodes run the current release and the compatibility level has risen. Resolves to a list of error messages, empty on
    * success. `startJoined` must start members that have joined but have no machine yet, since the level cannot rise without them.
    */
-  async whenUpgraded(withinMicros: number, startJoined?: () => void): Promise<readonly string[]> {
+  async waitForUpgrade(timeoutMicros: number, startJoined?: () => void): Promise<readonly string[]> {
     if (this.#options.upgrade === undefined) return [];
     if (this.#isMixed) this.#endUpgrade();
-    const haveRisen = (): boolean => {
+    const isUpgraded = (): boolean => {
       startJoined?.();
       for (const node of this.nodes) this.start(node);
       return this.nodes.every(({ api }) => api?.members.record.level === latestLevel);
     };
-    if (await this.waitUntil(haveRisen, withinMicros)) return [];
+    if (await this.waitUntil(isUpgraded, timeoutMicros)) return [];
     const levels = this.nodes.map(({ id, api }) => `${id} at level ${api?.members.record.level}`);
     return [`the compatibility level did not rise: ${levels.join(', ')}`];
   }
@@ -184,7 +184,9 @@ export class SimCluster {
   /** Ends the mixed-version phase. Every node that still runs an earlier release is restarted with the current release. */
   #endUpgrade(): void {
     this.#isMixed = false;
-    for (const node of this.nodes.filter(({ isEarlier, isRunning }) => isEarlier && isRunning)) {
+    for (const node of this.nodes.filter(
+      ({ runsEarlierRelease, isRunning }) => runsEarlierRelease && isRunning,
+    )) {
       node.crash({ kind: 'killed', unsynced: 'lose' });
       this.start(node);
     }
@@ -204,39 +206,39 @@ export class SimCluster {
   }
 
   /** Starts `nodes` (all by default) and waits until they are serving. Returns false on timeout. */
-  async startAll(withinMicros: number, nodes?: readonly SimNode[]): Promise<boolean> {
-    const allServe = (): boolean => {
+  async startAll(timeoutMicros: number, nodes?: readonly SimNode[]): Promise<boolean> {
+    const areAllServing = (): boolean => {
       // Retry on every poll, because a node that was still stopping could not be started earlier.
       for (const node of nodes ?? this.nodes) this.start(node);
       return (nodes ?? this.nodes).every((node) => node.isServing);
     };
-    return await this.waitUntil(allServe, withinMicros);
+    return await this.waitUntil(areAllServing, timeoutMicros);
   }
 
   /** Cuts the power of all nodes simultaneously. */
-  powerLoss(unsynced: CrashManner['unsynced']): void {
+  powerLoss(unsynced: CrashMode['unsynced']): void {
     for (const node of this.nodes) {
       if (node.isRunning) node.crash({ kind: 'powerLost', unsynced });
       else node.losePowerWhileDown(unsynced);
     }
   }
 
-  /** Polls `condition` until it holds; resolves to false on timeout. Pass a larger `everyMicros` if the condition is expensive. */
+  /** Polls `condition` until it holds; resolves to false on timeout. Pass a larger `intervalMicros` if the condition is expensive. */
   async waitUntil(
     condition: () => boolean,
-    withinMicros: number,
-    everyMicros = pollMicros,
+    timeoutMicros: number,
+    intervalMicros = pollMicros,
   ): Promise<boolean> {
-    const deadline = this.#world.scheduler.nowMicros + withinMicros;
+    const deadline = this.#world.scheduler.nowMicros + timeoutMicros;
     while (!condition()) {
       if (this.#world.scheduler.nowMicros >= deadline) return false;
-      await this.#world.sleep(everyMicros);
+      await this.#world.sleep(intervalMicros);
     }
     return true;
   }
 }
 
-function placementOf(members: readonly Member[], config: SharedConfig): PlacementTable {
+function computeInitialPlacement(members: readonly Member[], config: SharedConfig): PlacementTable {
   const { partitions, quorum } = config;
   return computePlacement({ members, partitions, replicationFactor: quorum.n, epoch: initialVersion });
 }

@@ -1,5 +1,5 @@
 /**
- * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (`Life`: one run of the process).
+ * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (`Incarnation`: one run of the process).
  *
  * An incarnation is the real node process (`replica/node-process.ts`) over a simulated disk, clock and network. A crash kills it between
  * two events, or in the middle of a disk operation or a send. The kind of crash determines which data the disk loses.
@@ -19,21 +19,21 @@ import type { NodeEnvironment, NodeProcess } from '../replica/node-process.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { clusterFilePath } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
-import { latencyMicros, ordinaryDisk, type DiskLatency } from './disk/disk-latency.ts';
-import { narratedStore } from './narrated-store.ts';
-import { loadOf, type NodeLoad } from './node-load.ts';
-import { powerLossAt, type PowerLoss } from './disk/power-loss.ts';
+import { drawLatencyMicros, typicalDisk, type DiskLatency } from './disk/disk-latency.ts';
+import { withNarration } from './narrated-store.ts';
+import { measureLoad, type NodeLoad } from './node-load.ts';
+import { describePowerLoss, type PowerLoss } from './disk/power-loss.ts';
 import { ProcessScope } from './kernel/process-scope.ts';
 import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
 import { SimDisk, type DiskSnapshot } from './disk/sim-disk.ts';
-import type { UnsyncedFate } from './disk/sim-inode.ts';
+import type { UnsyncedPolicy } from './disk/sim-inode.ts';
 import type { SimNetwork } from './network/sim-network.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
-import { presentProgramAt, type OtherRelease } from './other-release.ts';
+import { emulateRelease, type OtherRelease } from './other-release.ts';
 
 /** The dependencies needed to open a store. */
-interface StoreParts {
+interface StoreDependencies {
   readonly config: NodeConfig;
   readonly disk: Disk;
   readonly clock: Clock;
@@ -47,19 +47,19 @@ interface StoreParts {
   readonly caches?: StoreCaches | undefined;
 }
 
-export type OpenStore = (parts: StoreParts) => Promise<Store>;
+export type OpenStore = (dependencies: StoreDependencies) => Promise<Store>;
 
 /** Picks the earlier release for the next incarnation of a node, or undefined for the current release. */
-type PickEarlier = (random: SimRandom) => OtherRelease | undefined;
+type EarlierReleasePicker = (random: SimRandom) => OtherRelease | undefined;
 
-export interface CrashManner {
+export interface CrashMode {
   /** With `killed`, only the process dies, so the operating system keeps its unsynced data. */
   readonly kind: 'killed' | 'powerLost';
   /** The effect of a power loss on unsynced writes. */
-  readonly unsynced: Exclude<UnsyncedFate, 'keep'>;
+  readonly unsynced: Exclude<UnsyncedPolicy, 'keep'>;
 }
 
-interface Life {
+interface Incarnation {
   readonly clock: SimClock;
   readonly scope: ProcessScope;
   readonly release: OtherRelease;
@@ -71,29 +71,29 @@ interface Life {
 }
 
 /** Where an aged node starts: a few messages, and 16 seconds, before its 32-bit counters and its 16-bit message ticks wrap. */
-const aged = { serialStart: 2 ** 32 - 4, uptimeMs: 2 ** 32 - 16_000 };
+const nearWraparound = { serialStart: 2 ** 32 - 4, uptimeMs: 2 ** 32 - 16_000 };
 
 export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly hardware: SimClockHardware;
-  latency: DiskLatency = ordinaryDisk;
+  latency: DiskLatency = typicalDisk;
   /** Every power loss of this machine, including those while the process was down. */
   readonly powerLosses: PowerLoss[] = [];
   readonly #world: World;
   readonly #network: SimNetwork;
   #config: NodeConfig;
   /** The cluster record that the node received when it joined; undefined for the cluster's initial members. */
-  readonly #joined: ClusterRecord | undefined;
+  readonly #joinRecord: ClusterRecord | undefined;
   readonly #openStore: OpenStore;
-  readonly #pickEarlier: PickEarlier;
+  readonly #pickEarlierRelease: EarlierReleasePicker;
   readonly #random: SimRandom;
   readonly #serialStart: number;
-  #life: Life | undefined;
-  #lives = 0;
-  #isEarlier = false;
+  #incarnation: Incarnation | undefined;
+  #incarnationCount = 0;
+  #runsEarlierRelease = false;
   /** A scheduled ("armed") crash, and the number of disk operations and sends left until it happens; undefined if none is armed. */
-  #crashCountdown: { operations: number; readonly manner: CrashManner } | undefined;
+  #crashCountdown: { operations: number; readonly mode: CrashMode } | undefined;
 
   constructor(options: {
     readonly world: World;
@@ -101,24 +101,24 @@ export class SimNode {
     readonly config: NodeConfig;
     readonly joined?: ClusterRecord | undefined;
     readonly openStore: OpenStore;
-    readonly pickEarlier: PickEarlier;
+    readonly pickEarlierRelease: EarlierReleasePicker;
     readonly clockOffsetMs?: number;
     readonly clockDriftPerMillion?: number;
-    /** See `ClusterOptions.isAged`. */
-    readonly isAged?: boolean | undefined;
+    /** See `ClusterOptions.startsNearWraparound`. */
+    readonly startsNearWraparound?: boolean | undefined;
   }) {
     const { world, config } = options;
     this.id = config.id;
     this.#world = world;
     this.#network = options.network;
     this.#config = config;
-    this.#joined = options.joined;
+    this.#joinRecord = options.joined;
     this.#openStore = options.openStore;
-    this.#pickEarlier = options.pickEarlier;
+    this.#pickEarlierRelease = options.pickEarlierRelease;
     this.#random = world.random.fork(`node ${config.id}`);
-    this.#serialStart = options.isAged === true ? aged.serialStart : 0;
+    this.#serialStart = options.startsNearWraparound === true ? nearWraparound.serialStart : 0;
     this.hardware = new SimClockHardware({
-      uptimeMs: options.isAged === true ? aged.uptimeMs : 0,
+      uptimeMs: options.startsNearWraparound === true ? nearWraparound.uptimeMs : 0,
       scheduler: world.scheduler,
       offsetMs: options.clockOffsetMs ?? 0,
       driftPerMillion: options.clockDriftPerMillion ?? 0,
@@ -127,11 +127,11 @@ export class SimNode {
     const { trace } = world.scheduler;
     this.disk = new SimDisk({
       random: diskRandom.fork('crash'),
-      afterDeath: 'hang',
+      afterCrash: 'hang',
       nowMicros: () => world.scheduler.nowMicros,
       schedule: (operation, bytes, complete) => {
-        const scope = this.#life?.scope;
-        const delay = latencyMicros(this.latency, diskRandom, operation, bytes);
+        const scope = this.#incarnation?.scope;
+        const delay = drawLatencyMicros(this.latency, diskRandom, operation, bytes);
         world.scheduler.after(delay, () => scope?.enter(complete));
       },
       observe: (operation, path, position, bytes) => {
@@ -142,50 +142,53 @@ export class SimNode {
         world.traceLog?.add('disk', this.id, { operation, path, position, bytes });
       },
     });
-    this.disk.beforeOperation = () => this.beforePortUse();
+    this.disk.beforeOperation = () => this.beforeIo();
   }
 
   /** The node's API while it is serving; undefined otherwise. */
   get api(): NodeApi | undefined {
-    return this.#life?.process?.node;
+    return this.#incarnation?.process?.node;
   }
 
   get store(): Store | undefined {
-    return this.#life?.process?.node === undefined ? undefined : this.#life.store;
+    return this.#incarnation?.process?.node === undefined ? undefined : this.#incarnation.store;
   }
 
   /** The evictor that keeps the node's caches within their size limits; undefined if the cluster has no caches. */
   get caches(): CacheTrimmer | undefined {
-    return this.#life?.process?.node === undefined ? undefined : this.#life.caches;
+    return this.#incarnation?.process?.node === undefined ? undefined : this.#incarnation.caches;
   }
 
   /** The running process, if any. */
   get scope(): ProcessScope | undefined {
-    return this.#life?.scope;
+    return this.#incarnation?.scope;
   }
 
   /** The node's load while it serves; undefined otherwise. */
   get load(): NodeLoad | undefined {
-    const life = this.#life;
-    return life && loadOf({ ...life, node: life.process?.node, store: life.store }, this.disk);
+    const incarnation = this.#incarnation;
+    return (
+      incarnation &&
+      measureLoad({ ...incarnation, node: incarnation.process?.node, store: incarnation.store }, this.disk)
+    );
   }
 
   /** Whether the node accepts requests and is not shutting down. */
   get isServing(): boolean {
-    return this.#life?.process?.node !== undefined && !this.#life.isStopping;
+    return this.#incarnation?.process?.node !== undefined && !this.#incarnation.isStopping;
   }
 
   get isStopping(): boolean {
-    return this.#life?.isStopping === true;
+    return this.#incarnation?.isStopping === true;
   }
 
   /** Whether the node's latest incarnation, even if it has exited, was started with an earlier release. */
-  get isEarlier(): boolean {
-    return this.#isEarlier;
+  get runsEarlierRelease(): boolean {
+    return this.#runsEarlierRelease;
   }
 
   get isRunning(): boolean {
-    return this.#life !== undefined;
+    return this.#incarnation !== undefined;
   }
 
   /** Sets the configuration of the next incarnation. */
@@ -195,37 +198,43 @@ export class SimNode {
 
   /** Starts the process. Resolves once it is serving and rejects if startup fails. Never settles if the process crashes during startup. */
   async start(): Promise<void> {
-    if (this.#life !== undefined) throw new StoreError('INTERNAL', `${this.id} is already running`);
+    if (this.#incarnation !== undefined) throw new StoreError('INTERNAL', `${this.id} is already running`);
     const world = this.#world;
-    this.#lives += 1;
-    const scope = new ProcessScope(`${this.id}#${this.#lives}`, world.scheduler);
-    const random = this.#random.fork(`life ${this.#lives}`);
+    this.#incarnationCount += 1;
+    const scope = new ProcessScope(`${this.id}#${this.#incarnationCount}`, world.scheduler);
+    const random = this.#random.fork(`life ${this.#incarnationCount}`);
     const clock = new SimClock({
       hardware: this.hardware,
       scheduler: world.scheduler,
       random: random.fork('clock'),
       scope,
     });
-    const earlier = this.#pickEarlier(random.fork('release'));
+    const earlierRelease = this.#pickEarlierRelease(random.fork('release'));
     // An earlier release cannot start if the disk is already at a compatibility level that the release does not support.
-    const isEarlier = earlier !== undefined && earlier.level >= this.#levelOnDisk;
-    const release = isEarlier ? earlier : presentProgramAt(latestLevel);
-    const life: Life = { scope, clock, release, servingSinceMicros: undefined, isStopping: false };
-    this.#isEarlier = isEarlier;
-    this.#life = life;
-    this.#tell(
+    const runsEarlierRelease = earlierRelease !== undefined && earlierRelease.level >= this.#levelOnDisk;
+    const release = runsEarlierRelease ? earlierRelease : emulateRelease(latestLevel);
+    const incarnation: Incarnation = {
+      scope,
+      clock,
+      release,
+      servingSinceMicros: undefined,
+      isStopping: false,
+    };
+    this.#runsEarlierRelease = runsEarlierRelease;
+    this.#incarnation = incarnation;
+    this.#report(
       'starts',
-      isEarlier ? `starts an earlier release (compatibility level ${release.level})` : 'starts',
+      runsEarlierRelease ? `starts an earlier release (compatibility level ${release.level})` : 'starts',
     );
-    if (isEarlier) {
-      world.sometimes.count('starts.earlier-release');
-      world.sometimes.count(`starts.level-${release.level}`);
+    if (runsEarlierRelease) {
+      world.coverage.count('starts.earlier-release');
+      world.coverage.count(`starts.level-${release.level}`);
     }
     try {
-      life.process = await release.NodeProcess.start(this.#machineOf(life, random));
+      incarnation.process = await release.NodeProcess.start(this.#buildMachine(incarnation, random));
     } catch (error) {
       // Errors of a dead process must not reach any caller.
-      if (this.#life !== life) return await new Promise(() => undefined);
+      if (this.#incarnation !== incarnation) return await new Promise(() => undefined);
       this.#exitNow();
       throw new StoreError('INTERNAL', `${this.id} did not start: ${errorMessageOf(error)}`, {
         cause: error,
@@ -240,14 +249,14 @@ export class SimNode {
   }
 
   /** Builds the simulated environment (disk, clock, network and store) for one incarnation. */
-  #machineOf(life: Life, random: SimRandom): NodeEnvironment {
+  #buildMachine(incarnation: Incarnation, random: SimRandom): NodeEnvironment {
     const config = this.#config;
-    const { clock, scope, release } = life;
-    const speaks = release.level;
-    const observer = hearing(this.id, life, this.#world);
+    const { clock, scope, release } = incarnation;
+    const maxLevel = release.level;
+    const observer = createObserver(this.id, incarnation, this.#world);
     const disk = this.disk.session();
     // Caches were introduced at the same compatibility level as transactions.
-    const hasCaches = config.caches !== undefined && speaks >= levelFor.transactions;
+    const hasCaches = config.caches !== undefined && maxLevel >= levelFor.transactions;
     const caches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
       config,
@@ -256,13 +265,13 @@ export class SimNode {
       random,
       observer,
       checksum: crc32,
-      maxLevel: speaks,
+      maxLevel,
       serialStart: this.#serialStart,
       addressesOf: () => undefined,
-      joinRecord: this.#joined,
+      joinRecord: this.#joinRecord,
       lockDisk: async (opened) => opened.add(await disk.lock()),
       openStore: async () => {
-        const onFailed = (): void => this.#exit(life);
+        const onFailed = (): void => this.#exitAfterSyncFailure(incarnation);
         const opening = this.#openStore({
           config,
           disk,
@@ -275,9 +284,9 @@ export class SimNode {
         });
         const store = await (caches?.open(opening) ?? opening);
         const { narrator, traceLog } = this.#world;
-        const isHeard = narrator !== undefined || traceLog !== undefined;
-        life.store = isHeard ? narratedStore(this.id, store, { narrator, traceLog }) : store;
-        return life.store;
+        const isObserved = narrator !== undefined || traceLog !== undefined;
+        incarnation.store = isObserved ? withNarration(this.id, store, { narrator, traceLog }) : store;
+        return incarnation.store;
       },
       createPorts: ({ self, admission, peers, record }) => ({
         transport: this.#network.attach({
@@ -286,20 +295,20 @@ export class SimNode {
           admission,
           peers: peers.map(({ id }) => id),
           record,
-          speaks,
+          maxLevel,
         }),
         startFrontends: async (node, opened) => {
           if (caches !== undefined)
-            life.caches = await release.serveCaches({ node, caches, config, clock, observer }, opened);
-          life.servingSinceMicros ??= this.#world.scheduler.nowMicros;
-          this.#tell('serves', `serves, incarnation ${self.incarnation}`);
+            incarnation.caches = await release.serveCaches({ node, caches, config, clock, observer }, opened);
+          incarnation.servingSinceMicros ??= this.#world.scheduler.nowMicros;
+          this.#report('serves', `serves, incarnation ${self.incarnation}`);
         },
       }),
       onFatal: (reason) => {
-        this.#world.sometimes.count('exit.by-itself');
-        this.#tell('ends', `exits: ${reason}`);
+        this.#world.coverage.count('exit.by-itself');
+        this.#report('ends', `exits: ${reason}`);
         this.#world.scheduler.after(1, () => {
-          if (this.#life === life) this.#exitNow();
+          if (this.#incarnation === incarnation) this.#exitNow();
         });
       },
     };
@@ -307,14 +316,15 @@ export class SimNode {
 
   /** Shuts the process down cleanly. Rejects if the shutdown fails; the process exits either way. */
   async stop(): Promise<void> {
-    const life = this.#life;
-    if (life?.process?.node === undefined) throw new StoreError('INTERNAL', `${this.id} is not serving`);
-    this.#tell('stops', 'stops');
-    life.isStopping = true;
+    const incarnation = this.#incarnation;
+    if (incarnation?.process?.node === undefined)
+      throw new StoreError('INTERNAL', `${this.id} is not serving`);
+    this.#report('stops', 'stops');
+    incarnation.isStopping = true;
     try {
-      await life.process.stop();
+      await incarnation.process.stop();
     } finally {
-      if (this.#life === life) this.#exitNow();
+      if (this.#incarnation === incarnation) this.#exitNow();
     }
   }
 
@@ -322,30 +332,30 @@ export class SimNode {
   #exitNow(): void {
     this.#world.traceLog?.add('process', this.id, { event: 'exits' });
     this.disk.crash({ unsynced: 'keep' });
-    this.#endLife('killed');
+    this.#endIncarnation('killed');
   }
 
   /** Crashes the process now. */
-  crash(manner: CrashManner): void {
-    if (this.#life === undefined) return;
-    const { sometimes } = this.#world;
-    sometimes.count(`crash.${manner.kind}`);
-    if (this.#life.process === undefined) sometimes.count('crash.while-starting');
-    this.#tell(manner.kind, manner.kind === 'killed' ? 'is killed' : `loses power (${manner.unsynced})`);
-    if (manner.kind === 'powerLost') this.#notePowerLoss();
-    this.disk.crash({ unsynced: manner.kind === 'killed' ? 'keep' : manner.unsynced });
-    this.#endLife(manner.kind);
+  crash(mode: CrashMode): void {
+    if (this.#incarnation === undefined) return;
+    const { coverage } = this.#world;
+    coverage.count(`crash.${mode.kind}`);
+    if (this.#incarnation.process === undefined) coverage.count('crash.while-starting');
+    this.#report(mode.kind, mode.kind === 'killed' ? 'is killed' : `loses power (${mode.unsynced})`);
+    if (mode.kind === 'powerLost') this.#recordPowerLoss();
+    this.disk.crash({ unsynced: mode.kind === 'killed' ? 'keep' : mode.unsynced });
+    this.#endIncarnation(mode.kind);
   }
 
-  #notePowerLoss(): void {
+  #recordPowerLoss(): void {
     const micros = this.#world.scheduler.nowMicros;
-    this.powerLosses.push(powerLossAt(micros, this, this.#life?.servingSinceMicros));
+    this.powerLosses.push(describePowerLoss(micros, this, this.#incarnation?.servingSinceMicros));
   }
 
   /** Cuts the power while the process is down. Unsynced data from an earlier incarnation may be lost. */
-  losePowerWhileDown(unsynced: CrashManner['unsynced']): void {
-    if (this.#life !== undefined) return;
-    this.#notePowerLoss();
+  losePowerWhileDown(unsynced: CrashMode['unsynced']): void {
+    if (this.#incarnation !== undefined) return;
+    this.#recordPowerLoss();
     this.disk.crash({ unsynced });
   }
 
@@ -366,14 +376,14 @@ export class SimNode {
 
   #replaceDisk(event: string, text: string, content?: DiskSnapshot): void {
     this.crash({ kind: 'powerLost', unsynced: 'lose' });
-    this.#world.sometimes.count(event);
-    this.#tell(event, text);
+    this.#world.coverage.count(event);
+    this.#report(event, text);
     this.disk.replace(content);
   }
 
   /** Schedules a crash just before the nth disk operation or send from now, where n is `operations`. */
-  armCrash(operations: number, manner: CrashManner): void {
-    this.#crashCountdown = { operations, manner };
+  armCrash(operations: number, mode: CrashMode): void {
+    this.#crashCountdown = { operations, mode };
   }
 
   disarmCrash(): void {
@@ -381,49 +391,49 @@ export class SimNode {
   }
 
   /** Exits the process after a failed fsync, as `mini-dynamo serve` does. */
-  #exit(life: Life): void {
-    this.#world.sometimes.count('exit.sync-failed');
+  #exitAfterSyncFailure(incarnation: Incarnation): void {
+    this.#world.coverage.count('exit.sync-failed');
     this.#world.scheduler.after(1, () => {
-      if (this.#life === life) this.crash({ kind: 'killed', unsynced: 'lose' });
+      if (this.#incarnation === incarnation) this.crash({ kind: 'killed', unsynced: 'lose' });
     });
   }
 
   /** Called before every disk operation and send of this node. Counts down to the armed crash, if any, and triggers it. */
-  beforePortUse(): void {
+  beforeIo(): void {
     const armed = this.#crashCountdown;
-    if (armed === undefined || this.#life === undefined || --armed.operations > 0) return;
+    if (armed === undefined || this.#incarnation === undefined || --armed.operations > 0) return;
     this.#crashCountdown = undefined;
-    this.#world.sometimes.count('crash.in-midst-of-code');
-    this.crash(armed.manner);
+    this.#world.coverage.count('crash.in-midst-of-code');
+    this.crash(armed.mode);
   }
 
-  #tell(event: string, text: string): void {
-    this.#world.narrator?.tell(`${this.id} ${text}`);
+  #report(event: string, text: string): void {
+    this.#world.narrator?.log(`${this.id} ${text}`);
     this.#world.traceLog?.add('process', this.id, { event, text });
   }
 
-  #endLife(manner: 'killed' | 'powerLost'): void {
-    const compactions = this.#life?.store?.status().compactions ?? 0;
-    if (compactions > 0) this.#world.sometimes.count('store.compacted', compactions);
-    this.#life?.scope.kill();
-    this.#life = undefined;
-    this.#network.lifeEnded(this.id, manner);
+  #endIncarnation(mode: 'killed' | 'powerLost'): void {
+    const compactions = this.#incarnation?.store?.status().compactions ?? 0;
+    if (compactions > 0) this.#world.coverage.count('store.compacted', compactions);
+    this.#incarnation?.scope.kill();
+    this.#incarnation = undefined;
+    this.#network.onProcessExit(this.id, mode);
   }
 }
 
-function hearing(node: NodeId, { scope, release }: Life, world: World): Observer {
-  const { sometimes, narrator, traceLog } = world;
+function createObserver(node: NodeId, { scope, release }: Incarnation, world: World): Observer {
+  const { coverage, narrator, traceLog } = world;
   return {
     log: (level, event, message) => {
       if (!scope.isAlive) return;
-      sometimes.count(`log ${event}`);
+      coverage.count(`log ${event}`);
       traceLog?.add('log', node, { level, event, message });
-      if (level === 'warn' || level === 'error') narrator?.tellLog(node, event, message);
+      if (level === 'warn' || level === 'error') narrator?.logNodeEvent(node, event, message);
     },
     count: (counter, by) => {
       if (!scope.isAlive) return;
-      sometimes.count(counter, by);
-      if (release.level < latestLevel) sometimes.count(`earlier-release ${counter}`, by);
+      coverage.count(counter, by);
+      if (release.level < latestLevel) coverage.count(`earlier-release ${counter}`, by);
     },
   };
 }

@@ -20,15 +20,15 @@ import { defaultTiming, type Timing } from '../core/config.ts';
 import { isError, StoreError } from '../core/errors.ts';
 import { inMacrotask } from './kernel/drain.ts';
 import { History } from './clients/history.ts';
-import { ordinaryCluster } from './ordinary-cluster.ts';
+import { createDefaultCluster } from './default-cluster.ts';
 import { SimClient } from './clients/sim-client.ts';
 import type { SimCluster } from './sim-cluster.ts';
-import { SimulatedCluster } from './simulated-cluster.ts';
+import { SimulatedCluster } from './api/simulated-cluster.ts';
 import { runWorld, type World } from './kernel/simulation.ts';
 import { TraceLog } from './kernel/trace-log.ts';
 
-export type { SimulatedClient, SimulatedRead, SimulatedWrite } from './simulated-client.ts';
-export type { SimulatedCluster } from './simulated-cluster.ts';
+export type { SimulatedClient, SimulatedRead, SimulatedWrite } from './api/simulated-client.ts';
+export type { SimulatedCluster } from './api/simulated-cluster.ts';
 
 /** The configuration of the simulated cluster. Omitted settings have the same defaults as in `nodes.json`. */
 export interface SimulationOptions {
@@ -60,8 +60,8 @@ export interface SimulationOutcome<Result> {
 const nodesMax = 9;
 const dayMs = 86_400_000;
 /** Startup timeout. A restarted node may wait a second, until its wall clock is past any timestamp issued before the restart. */
-const startWithinMicros = 30_000_000;
-const connectWithinMicros = 30_000_000;
+const startTimeoutMicros = 30_000_000;
+const connectTimeoutMicros = 30_000_000;
 
 /**
  * Starts a cluster, waits until its nodes are connected, and runs `story`, the test function. Resolves with the function's result. If the
@@ -72,7 +72,7 @@ export async function simulate<Result>(
   options: SimulationOptions,
   story: (cluster: SimulatedCluster) => Promise<Result>,
 ): Promise<SimulationOutcome<Result>> {
-  const settings = settingsOf(options);
+  const settings = resolveSettings(options);
   const traceLog = options.onTrace === undefined ? undefined : new TraceLog(options.onTrace);
   const body = async (world: World): Promise<Result> => {
     const cluster = await startCluster(world, settings);
@@ -100,7 +100,7 @@ interface Settings {
   readonly timing: Timing;
 }
 
-function settingsOf(options: SimulationOptions): Settings {
+function resolveSettings(options: SimulationOptions): Settings {
   const { nodes = 3, quorumMode = 'sloppy' } = options;
   const n = options.n ?? Math.min(nodes, 3);
   const majority = Math.floor(n / 2) + 1;
@@ -124,12 +124,12 @@ function settingsOf(options: SimulationOptions): Settings {
 
 async function startCluster(world: World, settings: Settings): Promise<SimCluster> {
   const { nodes, ...config } = settings;
-  const cluster = ordinaryCluster(world, { nodes, config });
-  const isUp = await cluster.startAll(startWithinMicros);
+  const cluster = createDefaultCluster(world, { nodes, config });
+  const isUp = await cluster.startAll(startTimeoutMicros);
   // Until a new node has synced with the other nodes, it is in `lossReason`: its "not found" does not count toward a read quorum.
   const isReady = (): boolean =>
     cluster.isConnected && cluster.nodes.every(({ store }) => store?.status().lossReason === false);
-  if (!isUp || !(await cluster.waitUntil(isReady, connectWithinMicros))) {
+  if (!isUp || !(await cluster.waitUntil(isReady, connectTimeoutMicros))) {
     throw new StoreError('INTERNAL', `the cluster did not start: ${cluster.failedStarts.join('; ')}`);
   }
   return cluster;

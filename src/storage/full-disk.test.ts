@@ -122,7 +122,7 @@ describe('a full disk of constant size', () => {
       const random = new SimRandom(cut);
       const full = new FullDisk(new SimDisk({ capacityBytes, random }));
       full.disk.replace(content);
-      full.disk.crashFate = cut % 2 === 0 ? 'tear' : 'keep';
+      full.disk.unsyncedPolicy = cut % 2 === 0 ? 'tear' : 'keep';
       const deleted = new Set<number>();
       const empty = async (store: LogStore): Promise<void> => {
         for (let number = 10; number < count; number++) {

@@ -10,7 +10,7 @@ import { isNodeId, type NodeId } from '../core/config.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { SimulatedCrash } from '../sim/disk/disk-faults.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
-import type { UnsyncedFate } from '../sim/disk/sim-inode.ts';
+import type { UnsyncedPolicy } from '../sim/disk/sim-inode.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
 import { openTestStore, type TestOptions } from '../../test/support/storage/log-store-harness-contract.ts';
 import type { LogStore } from './log-store.ts';
@@ -99,10 +99,10 @@ async function live(disk: SimDisk, guarantees: Guarantees, more: TestOptions): P
 }
 
 /** Cuts the power before disk operation `at` of the workload; returns the number of its operations. */
-async function liveUntil(at: number, fate: UnsyncedFate, more: TestOptions): Promise<number> {
+async function liveUntil(at: number, fate: UnsyncedPolicy, more: TestOptions): Promise<number> {
   const disk = new SimDisk({ random: new SimRandom(at) });
   const guarantees = new Guarantees();
-  disk.crashFate = fate;
+  disk.unsyncedPolicy = fate;
   disk.beforeOperation = (_operation, _path, index) => {
     if (index === at) throw new SimulatedCrash();
   };
@@ -153,7 +153,7 @@ describe('a power cut', () => {
     // The stride is odd, so that lost and torn writes alternate.
     for (let at = 0; at < disk.operations; at += 3) {
       const cut = new SimDisk({ random: new SimRandom(at) });
-      cut.crashFate = at % 2 === 0 ? 'lose' : 'tear';
+      cut.unsyncedPolicy = at % 2 === 0 ? 'lose' : 'tear';
       cut.beforeOperation = (_operation, _path, index) => {
         if (index === at) throw new SimulatedCrash();
       };

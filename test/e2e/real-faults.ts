@@ -18,8 +18,8 @@ import { writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 
-import { historyJson } from '../../src/sim/linearizability/history-json.ts';
-import type { Violation } from '../../src/sim/checkers/broken-promise.ts';
+import { formatHistoryJson } from '../../src/sim/linearizability/history-json.ts';
+import type { Violation } from '../../src/sim/checkers/violation.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { formerProgram } from '../support/releases/former-release.ts';
 import { supportedReleases, type Release } from '../support/releases/release-list.ts';
@@ -136,7 +136,7 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
     }
     load.close();
   } finally {
-    if (values.history !== undefined) writeFileSync(values.history, historyJson(operations));
+    if (values.history !== undefined) writeFileSync(values.history, formatHistoryJson(operations));
   }
   console.log(
     `${story.name}, seed ${seed}: ${operations.length} operations (${summary(load)}), ${counted.summary}, ` +

@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const scenario = 'src/sim/scenarios/agreed-changes.test.ts';
+const scenario = 'src/sim/scenarios/atomic-updates.test.ts';
 const contract = 'src/storage/log-store-contract.test.ts';
 const agreement = 'src/replica/consensus/consensus.test.ts';
 const ownersToBe = 'src/replica/consensus/pending-owners.test.ts';

@@ -13,8 +13,8 @@ import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts
 import { KeyState } from '../../src/replica/consensus/key-state.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
-import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
-import { planOfSeed } from '../../src/sim/plans/seed-verdict.ts';
+import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
+import { derivePlan } from '../../src/sim/plans/run-seed.ts';
 import { mergeBackup, takeBackup } from '../../src/sim/sim-backup.ts';
 import type { SharedConfig, SimCluster } from '../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
@@ -53,7 +53,7 @@ function playOutage(
   const { nodes = 3, seed = 1, before = [], ...config } = options;
   const body = async (world: World): Promise<void> => {
     const store = { segmentBytesMax: 2 ** 16, preallocatedBytes: 0 };
-    const cluster = ordinaryCluster(world, { nodes, config: { timing, ...config }, store });
+    const cluster = createDefaultCluster(world, { nodes, config: { timing, ...config }, store });
     const redis = new SimulatedRedis(world);
     const [first, next, ...others] = cluster.nodes;
     const absent = others.pop();
@@ -215,7 +215,7 @@ test('merging a backup with a stub neither restores the older value of another r
     cluster.network.partition([absent.id], isolated);
     cluster.start(absent);
     await wait(3);
-    const plan = { ...planOfSeed(1), partitions: cluster.placement.partitions, quorum: { n: 3, r: 2, w: 3 } };
+    const plan = { ...derivePlan(1), partitions: cluster.placement.partitions, quorum: { n: 3, r: 2, w: 3 } };
     const records = (await takeBackup({ world, cluster, plan })) ?? assert.fail('no backup');
     assert.equal(records.find((record) => record.hasKey(bytes('k')))?.isStub, true);
     cluster.network.heal();

@@ -9,8 +9,8 @@ import type { NodeApi } from '../../src/replica/node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../../src/replica/requests/api/request-outcomes.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
-import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
-import { storeWith } from '../../src/sim/store-with.ts';
+import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
+import { withOverrides } from '../../src/sim/with-overrides.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { pushedTo, SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import { playOnStage, second, someValue } from '../support/replica/stage-harness-contract.ts';
@@ -69,7 +69,7 @@ function countScanned(): { readonly aroundStore: (store: Store) => Store; readon
   const counts: number[] = [];
   return {
     aroundStore: (store) =>
-      storeWith(store, {
+      withOverrides(store, {
         readTokens: (tokens, bytesMax) => {
           counts.push(tokens.length);
           return store.readTokens(tokens, bytesMax);
@@ -193,7 +193,7 @@ async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
 
 /** Writes and deletes in rounds, each of which ends with a power loss. The compatibility level rises half way. */
 async function listThroughUpgrade(world: World): Promise<void> {
-  const cluster = ordinaryCluster(world, {
+  const cluster = createDefaultCluster(world, {
     nodes: 5,
     config: { foundingLevel: levelFor.keyFilters - 1, upgrade: 'manual', partitions: 16 },
     store: {

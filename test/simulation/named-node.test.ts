@@ -8,7 +8,7 @@ import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
-import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
+import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
 import type { SimCluster } from '../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { pushedTo, SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
@@ -70,11 +70,13 @@ class Stage {
   }
 }
 
-type Options = NonNullable<Parameters<typeof ordinaryCluster>[1]> & { readonly members?: readonly Member[] };
+type Options = NonNullable<Parameters<typeof createDefaultCluster>[1]> & {
+  readonly members?: readonly Member[];
+};
 
 async function play(options: Options, story: (stage: Stage, named: NodeId) => Promise<void>): Promise<void> {
   const body = async (world: World): Promise<void> => {
-    const cluster = ordinaryCluster(world, options);
+    const cluster = createDefaultCluster(world, options);
     if (options.members !== undefined) cluster.changeMembers(options.members);
     assert.ok(await cluster.startAll(60e6));
     const stage = new Stage(world, cluster);
@@ -172,7 +174,7 @@ test('a node is still named when two of nine are down, and so none is ready', as
 
 test('a node without a quorum disconnects its clients, but only where Sentinel is used', async () => {
   const body = async (world: World): Promise<void> => {
-    const cluster = ordinaryCluster(world);
+    const cluster = createDefaultCluster(world);
     assert.ok(await cluster.startAll(60e6));
     const stage = new Stage(world, cluster);
     const hungUp = new Set<string>();

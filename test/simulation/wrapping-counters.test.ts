@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld } from '../../src/sim/kernel/simulation.ts';
-import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
+import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { pushedTo, SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
@@ -14,7 +14,7 @@ import { playInRegions } from '../support/sim/two-regions.ts';
 test('messages, new subscriptions and invalidations keep flowing when message and connection numbers wrap', () =>
   inMacrotask(() => {
     runWorld({ seed: 3 }, async (world) => {
-      const cluster = ordinaryCluster(world, { isAged: true });
+      const cluster = createDefaultCluster(world, { startsNearWraparound: true });
       assert.ok(await cluster.startAll(10 * second));
       const [from, to] = cluster.nodes;
       assert.ok(from !== undefined && to !== undefined);

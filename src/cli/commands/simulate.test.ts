@@ -9,7 +9,7 @@ import { after, before, describe, test } from 'node:test';
 
 import { healthyLink } from '../../sim/network/link-conditions.ts';
 import { inMacrotask } from '../../sim/kernel/drain.ts';
-import { judgeSeed, planOfSeed } from '../../sim/plans/seed-verdict.ts';
+import { runSeed, derivePlan } from '../../sim/plans/run-seed.ts';
 import { noFaults } from '../../sim/plans/fault-kinds.ts';
 import { toExitCode, exitCodes } from '../../program/command-failure.ts';
 import { formatScenario, parseScenario } from '../simulate/scenario-file.ts';
@@ -35,7 +35,7 @@ before(() => {
   folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-simulate-'));
   // The plan is tiny except for the parts that --shrink should remove, since each attempt costs up to eight
   // runs.
-  const drawn = planOfSeed(7);
+  const drawn = derivePlan(7);
   const plan = {
     ...drawn,
     nodes: 3,
@@ -103,13 +103,13 @@ describe('mini-dynamo simulate', () => {
     assert.match(why ?? '', /^breaks [a-z-]+$/);
     assert.deepEqual([plan.workload.operationsPerClient, plan.workload.clients], [1, 1]);
     assert.deepEqual([...new Set(Object.values(plan.faults))], [false]);
-    const { broken } = await inMacrotask(() => judgeSeed(seed, { plan }));
-    assert.ok(broken.length > 0, 'it fails by itself');
+    const { violations } = await inMacrotask(() => runSeed(seed, { plan }));
+    assert.ok(violations.length > 0, 'it fails by itself');
   });
 
   test('a printed scenario equals the plan of its seed, and can be traced', () => {
     const printed = simulate('--seed', '1183', '--print');
-    assert.deepEqual(parseScenario(printed.stdout, 'stdout'), { seed: 1183, plan: planOfSeed(1183) });
+    assert.deepEqual(parseScenario(printed.stdout, 'stdout'), { seed: 1183, plan: derivePlan(1183) });
     const files = ['--trace', 'run.jsonl', '--history', 'run.json'];
     const traced = simulate('--seed', '1183', ...files);
     assert.equal(traced.status, 0, traced.stderr);

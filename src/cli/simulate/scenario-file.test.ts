@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
-import { judgeSeed, planOfSeed } from '../../sim/plans/seed-verdict.ts';
+import { runSeed, derivePlan } from '../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { formatScenario, parseScenario } from './scenario-file.ts';
 
-const plan = planOfSeed(7);
+const plan = derivePlan(7);
 
 function refusalOf(change: (plan: SwarmPlan) => unknown): string {
   const text = JSON.stringify({ seed: 7, plan: change(plan) });
@@ -22,15 +22,15 @@ function refusalOf(change: (plan: SwarmPlan) => unknown): string {
 describe('a scenario file', () => {
   test('holds any plan that a seed draws, and returns it unchanged', () => {
     for (let seed = 1; seed <= 200; seed++) {
-      const scenario = { seed, plan: planOfSeed(seed) };
+      const scenario = { seed, plan: derivePlan(seed) };
       assert.deepEqual(parseScenario(formatScenario(scenario), 'plan.json'), scenario);
     }
   });
 
   test('runs as its seed does', async () => {
     const { seed, plan: read } = parseScenario(formatScenario({ seed: 7, plan }), 'plan.json');
-    const drawn = await inMacrotask(() => judgeSeed(7));
-    const given = await inMacrotask(() => judgeSeed(seed, { plan: read }));
+    const drawn = await inMacrotask(() => runSeed(7));
+    const given = await inMacrotask(() => runSeed(seed, { plan: read }));
     assert.equal(given.traceHash, drawn.traceHash);
   });
 

@@ -108,7 +108,7 @@ export class SeedRunner {
 function createAbortedReport(seed: number, message: string): SeedReport {
   return {
     seed,
-    broken: [{ guarantee: 'the-run-ends-well', key: undefined, message }],
+    violations: [{ guarantee: 'the-run-ends-well', key: undefined, message }],
     operations: 0,
     acknowledged: 0,
     faults: 0,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { ordinaryPlan } from '../../sim/plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../../sim/plans/benchmark-plan.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
 import { sweepSeeds, type SweepOptions, type SweepResult } from './seed-sweep.ts';
 
@@ -23,7 +23,7 @@ function ruled(judge: (seed: number) => Partial<SeedReport>): NonNullable<SweepO
       for (let turn = 0; turn < (task.from === 1 ? 50 : 1); turn++) await Promise.resolve();
       for (let seed = task.from; seed < task.from + task.count; seed++) {
         const nothing = {
-          broken: [],
+          violations: [],
           operations: 0,
           acknowledged: 0,
           faults: 0,
@@ -40,9 +40,9 @@ function ruled(judge: (seed: number) => Partial<SeedReport>): NonNullable<SweepO
 describe('sweeping over seeds', () => {
   test('the answer is the same with any number of threads, and counts every seed once', async () => {
     // A fraction of a second each.
-    const { workload } = ordinaryPlan;
+    const { workload } = benchmarkPlan;
     const plan = {
-      ...ordinaryPlan,
+      ...benchmarkPlan,
       nodes: 3,
       workload: { ...workload, clients: 2, operationsPerClient: 10 },
     };
@@ -58,8 +58,8 @@ describe('sweeping over seeds', () => {
   });
 
   test('the lowest failing seed is reported, and no block begins after a failure', async () => {
-    const broken = [{ guarantee: 'p', key: undefined, message: '' }];
-    const createRunner = ruled((seed) => (seed === 5 || seed === 12 ? { broken } : {}));
+    const violations = [{ guarantee: 'p', key: undefined, message: '' }];
+    const createRunner = ruled((seed) => (seed === 5 || seed === 12 ? { violations } : {}));
     const { failure, totals } = await sweep({ seeds: 10_000, jobs: 2, createRunner });
     assert.equal(failure?.seed, 5);
     assert.ok(totals.seeds < 100, `${totals.seeds} seeds`);
@@ -76,7 +76,7 @@ describe('sweeping over seeds', () => {
   test('a seed whose two runs differ counts as a violation', async () => {
     const createRunner = ruled((seed) => ({ secondTraceHash: seed === 3 ? 'b' : 'a' }));
     const { failure } = await sweep({ createRunner });
-    assert.deepEqual([failure?.seed, failure?.broken[0]?.guarantee], [3, 'one-seed-is-one-history']);
+    assert.deepEqual([failure?.seed, failure?.violations[0]?.guarantee], [3, 'one-seed-is-one-history']);
   });
 
   test('no block begins after the deadline', async () => {
@@ -91,7 +91,7 @@ describe('sweeping over seeds', () => {
     for (let round = 0; round < 2; round++) await runner.run(task, (report) => reports.push(report));
     await runner.stop();
     assert.deepEqual(
-      reports.map(({ seed, broken }) => [seed, broken[0]?.guarantee, broken[0]?.message]),
+      reports.map(({ seed, violations }) => [seed, violations[0]?.guarantee, violations[0]?.message]),
       [14, 14].map((seed) => [seed, 'the-run-ends-well', 'the run did not finish within 0.001 s']),
     );
     assert.ok(reports.every(({ isTimedOut }) => isTimedOut));

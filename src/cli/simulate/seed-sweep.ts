@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 
-import { Sometimes } from '../../sim/sometimes.ts';
+import { Coverage } from '../../sim/coverage.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
 
@@ -37,7 +37,7 @@ export interface SweepTotals {
   virtualMicros: number;
   /** The number of seeds that were run twice to check determinism. */
   repeated: number;
-  readonly sometimes: Sometimes;
+  readonly sometimes: Coverage;
 }
 
 export interface SweepResult {
@@ -64,7 +64,7 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
     faults: 0,
     virtualMicros: 0,
     repeated: 0,
-    sometimes: new Sometimes(),
+    sometimes: new Coverage(),
   };
   const hashes = new Map<number, string>();
   const end = options.from + options.seeds;
@@ -75,7 +75,7 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
     add(totals, report);
     if (report.seed < end) hashes.set(report.seed, report.traceHash);
     const checked = checkDeterminism(report);
-    if (checked.broken.length > 0 && report.seed < (failure?.seed ?? Infinity)) failure = checked;
+    if (checked.violations.length > 0 && report.seed < (failure?.seed ?? Infinity)) failure = checked;
     options.onProgress?.(totals);
   };
   const blockSeeds = Math.min(blockSeedsMax, Math.ceil(options.seeds / (4 * options.jobs)));
@@ -113,12 +113,12 @@ function add(totals: SweepTotals, report: SeedReport): void {
 
 /** Adds a violation if two runs of one seed differ, because one seed must always give the same history. */
 function checkDeterminism(report: SeedReport): SeedReport {
-  const { traceHash, secondTraceHash, broken } = report;
+  const { traceHash, secondTraceHash, violations } = report;
   if (secondTraceHash === undefined || secondTraceHash === traceHash) return report;
   const message = `two runs produced different traces (${traceHash} and ${secondTraceHash}): the simulation is not deterministic`;
   return {
     ...report,
-    broken: [...broken, { guarantee: 'one-seed-is-one-history', key: undefined, message }],
+    violations: [...violations, { guarantee: 'one-seed-is-one-history', key: undefined, message }],
   };
 }
 

@@ -8,7 +8,7 @@
 import { parentPort } from 'node:worker_threads';
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
-import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
+import { runSeed } from '../../sim/plans/run-seed.ts';
 import type { SeedMessage, SeedTask } from './seed-runner.ts';
 
 const port = parentPort;
@@ -18,12 +18,12 @@ port.on('message', (task: SeedTask) => void runSeeds(task, (message) => port.pos
 async function runSeeds(task: SeedTask, post: (message: SeedMessage) => void): Promise<void> {
   const { plan } = task;
   for (let seed = task.from; seed < task.from + task.count; seed++) {
-    const { sometimes, ...result } = await inMacrotask(() => judgeSeed(seed, { plan }));
-    const shouldRerun = task.twiceOneIn > 0 && seed % task.twiceOneIn === 0 && result.broken.length === 0;
-    const second = shouldRerun ? await inMacrotask(() => judgeSeed(seed, { plan })) : undefined;
+    const { coverage, ...result } = await inMacrotask(() => runSeed(seed, { plan }));
+    const shouldRerun = task.twiceOneIn > 0 && seed % task.twiceOneIn === 0 && result.violations.length === 0;
+    const second = shouldRerun ? await inMacrotask(() => runSeed(seed, { plan })) : undefined;
     post({
       kind: 'report',
-      report: { ...result, counts: sometimes.entries(), secondTraceHash: second?.traceHash },
+      report: { ...result, counts: coverage.entries(), secondTraceHash: second?.traceHash },
     });
   }
   post({ kind: 'done' });

@@ -5,7 +5,7 @@
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { Narrator } from '../../sim/narrator.ts';
-import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
+import { runSeed } from '../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import type { SeedReport } from './seed-runner.ts';
@@ -21,17 +21,17 @@ export async function describeFailure(parameters: {
   readonly options: { readonly key?: string; readonly scenario?: string };
 }): Promise<string> {
   const { failure, plan, options } = parameters;
-  const { seed, broken, traceHash } = failure;
-  const first = broken[0];
-  const key = options.key ?? broken.find((violation) => violation.key !== undefined)?.key;
+  const { seed, violations, traceHash } = failure;
+  const first = violations[0];
+  const key = options.key ?? violations.find((violation) => violation.key !== undefined)?.key;
   const source = options.scenario === undefined ? '' : ` under ${options.scenario}`;
   const keySuffix = first?.key === undefined ? '' : ` for ${first.key}`;
   const lines = [`\n✘ seed ${seed}${source} breaks ${first?.guarantee}${keySuffix}: ${first?.message}`];
-  if (broken.length > 1) lines.push(`  and ${broken.length - 1} more`);
+  if (violations.length > 1) lines.push(`  and ${violations.length - 1} more`);
   // Don't rerun a seed that timed out, because it would hang this thread too.
   if (failure.isTimedOut !== true) {
     const narrator = new Narrator(new TextEncoder().encode(key ?? ''));
-    const rerun = await inMacrotask(() => judgeSeed(seed, { plan, narrator }));
+    const rerun = await inMacrotask(() => runSeed(seed, { plan, narrator }));
     lines.push(`\nEvent log of ${key ?? 'the nodes'} (last ${eventLogLines} lines):`);
     lines.push(...narrator.lines.slice(-eventLogLines));
     if (rerun.traceHash !== traceHash) {

@@ -4,8 +4,8 @@ import { closeSync, openSync, writeFileSync, writeSync } from 'node:fs';
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { History } from '../../sim/clients/history.ts';
-import { historyJson } from '../../sim/linearizability/history-json.ts';
-import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
+import { formatHistoryJson } from '../../sim/linearizability/history-json.ts';
+import { runSeed } from '../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { TraceLog } from '../../sim/kernel/trace-log.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -41,7 +41,7 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
       chunk += `${line}\n`;
       if (chunk.length >= chunkLength) flush();
     });
-    await inMacrotask(() => judgeSeed(seed, { plan, traceLog }));
+    await inMacrotask(() => runSeed(seed, { plan, traceLog }));
     flush();
     if (failure !== undefined) throw writeFailure(path, failure);
     return lines;
@@ -55,8 +55,8 @@ export async function writeHistory(path: string, { seed, plan }: RecordedSeed): 
   const file = openForWriting(path);
   try {
     const history = new History();
-    await inMacrotask(() => judgeSeed(seed, { plan, history }));
-    const text = historyJson(history.operations);
+    await inMacrotask(() => runSeed(seed, { plan, history }));
+    const text = formatHistoryJson(history.operations);
     try {
       writeFileSync(file, text);
     } catch (error) {

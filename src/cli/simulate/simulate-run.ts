@@ -7,7 +7,7 @@
 import { availableParallelism } from 'node:os';
 
 import { scenarios } from '../../sim/scenarios/scenario-list.ts';
-import { planOfSeed } from '../../sim/plans/seed-verdict.ts';
+import { derivePlan } from '../../sim/plans/run-seed.ts';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatScenario, readScenarioFile, type Scenario } from './scenario-file.ts';
@@ -93,7 +93,7 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
 }
 
 function resolveScenario(seed: number, loaded: Scenario | undefined): Scenario {
-  return { ...loaded, seed, plan: loaded?.plan ?? planOfSeed(seed) };
+  return { ...loaded, seed, plan: loaded?.plan ?? derivePlan(seed) };
 }
 
 function resolveSeedCount(options: SimulateOptions): number {

@@ -28,7 +28,7 @@ export async function shrinkFailure(options: {
   readonly file: string | true;
 }): Promise<void> {
   const { failure, scenario, file } = options;
-  const guarantee = failure.broken[0]?.guarantee ?? '';
+  const guarantee = failure.violations[0]?.guarantee ?? '';
   const deadlineMs = performance.now() + shrinkMsMax;
   printDiagnostic(
     `\nLooking for a smaller scenario that breaks ${guarantee}, for ${shrinkMsMax / 1000} s at most:`,
@@ -37,8 +37,9 @@ export async function shrinkFailure(options: {
   const shrunk = await shrinkPlan({
     plan: scenario.plan,
     seed: scenario.seed,
-    failingSeed: (plan, firstSeed) => findFailingSeed({ runners, plan, firstSeed, guarantee, deadlineMs }),
-    isOver: () => performance.now() > deadlineMs,
+    findFailingSeed: (plan, firstSeed) =>
+      findFailingSeed({ runners, plan, firstSeed, guarantee, deadlineMs }),
+    shouldStop: () => performance.now() > deadlineMs,
     onKept: (reduction) => printDiagnostic(`  ${reduction}`),
   });
   await Promise.all(runners.map((runner) => runner.stop()));
@@ -74,7 +75,7 @@ async function findFailingSeed(options: {
   let next = firstSeed;
   let found: number | undefined;
   const onReport = (report: SeedReport): void => {
-    const isViolated = report.broken.some((violation) => violation.guarantee === guarantee);
+    const isViolated = report.violations.some((violation) => violation.guarantee === guarantee);
     if (isViolated && report.seed < (found ?? Infinity)) found = report.seed;
   };
   const runSeeds = async (runner: SeedRunner): Promise<void> => {

@@ -16,7 +16,7 @@ import {
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { UpdateOutcome } from '../requests/api/update-request.ts';
 
@@ -67,7 +67,7 @@ test('an update without a reply is looked up, and not applied twice', () => {
     {
       timing: { requestTimeoutMs: 1_000 },
       aroundStore: (store, clock) =>
-        storeWith(store, {
+        withOverrides(store, {
           mergeRun: async (run, path) => {
             const results = await store.mergeRun(run, path);
             if (delayMs > 0 && path === 'change') await sleep(clock, delayMs);
@@ -175,7 +175,7 @@ test('the first update of a key is promised on disk before it is sent, and later
   return playOnStage(
     {
       aroundStore: (store) =>
-        storeWith(store, {
+        withOverrides(store, {
           prepare: async (prepares) => {
             const results = await store.prepare(prepares);
             steps.push('prepare');

@@ -103,7 +103,7 @@ test('members leave and rejoin with empty disks, and no increment is lost', () =
       await until(stage, () => members.record.members.length === 3);
       for (const number of leaving) {
         cluster.nodes.find((node) => node.id === id(number))?.crash({ kind: 'killed', unsynced: 'lose' });
-        cluster.forget(id(number));
+        cluster.removeMachine(id(number));
       }
     };
     let count = 0;

@@ -9,13 +9,13 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 
 test('the cluster record changes immediately, even while a replica fails to clear a promise', () => {
   let isRefusing = false;
   const aroundStore = (store: Store): Store =>
-    storeWith(store, {
+    withOverrides(store, {
       prepare: async (prepares) =>
         isRefusing
           ? prepares.map(() => new StoreError('OVERLOADED', 'not now'))

@@ -73,7 +73,7 @@ test('a partition that is given away and regained brings back nothing from the o
     await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
     await apply(stage);
     await until(stage, () => !stage.machine(4).isRunning);
-    stage.cluster.forget(id(4));
+    stage.cluster.removeMachine(id(4));
     stage.cluster.powerLoss('lose');
     assert.ok(await stage.cluster.startAll(10 * second));
     await stage.world.sleep(10 * second);
@@ -147,7 +147,7 @@ test('a joining node may leave before it has everything', () =>
     await members.wish(leave);
     await members.apply({ version: members.plan().version, acceptLoss: false });
     await until(stage, () => !stage.machine(4).isRunning);
-    stage.cluster.forget(id(4));
+    stage.cluster.removeMachine(id(4));
     await assertOneCluster(stage, ['n1', 'n2', 'n3']);
     assert.deepEqual(heldBy(stage), { n1: keys, n2: keys, n3: keys });
   }));
@@ -183,7 +183,7 @@ test('a node that leaves under a new address is no member under the old one', ()
   playOnStage({}, async (stage) => {
     const at = (address: string) => ({ ...newMember(4), address });
     const { members } = stage.node(1);
-    stage.cluster.start(stage.cluster.addJoined(newMember(4), await members.join([at('old:9001')])));
+    stage.cluster.start(stage.cluster.addJoinedMember(newMember(4), await members.join([at('old:9001')])));
     await until(stage, () => stage.machine(4).isServing);
     await stage.world.sleep(second);
     await apply(stage);
@@ -198,7 +198,7 @@ test('a node that leaves under a new address is no member under the old one', ()
     await members.wish(new Map([[id(4), { go: 'leave' }]]));
     await apply(stage);
     await until(stage, () => !stage.machine(4).isRunning);
-    stage.cluster.forget(id(4));
+    stage.cluster.removeMachine(id(4));
     await assertOneCluster(stage, ['n1', 'n2', 'n3']);
   }));
 
@@ -252,7 +252,7 @@ test('a mistyped new member has no vote, and can be removed', () =>
 test('a dead node is replaced by one of the same name', () =>
   playWritten({ nodes: 4 }, async (stage) => {
     stage.machine(4).crash(powerLost);
-    stage.cluster.forget(id(4));
+    stage.cluster.removeMachine(id(4));
     await stage.world.sleep(4 * second);
     const { members } = stage.node(1);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
@@ -274,7 +274,7 @@ test('a node that lost its disk has a vote again before the next one dies', () =
       await stage.world.sleep(30 * second);
     }
     stage.machine(4).crash(powerLost);
-    stage.cluster.forget(id(4));
+    stage.cluster.removeMachine(id(4));
     await stage.world.sleep(4 * second);
     const { members } = stage.node(3);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));

@@ -6,7 +6,7 @@ import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { sleep } from '../../ports/clock.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 import {
   apply,
@@ -126,7 +126,7 @@ test('a node that has left joins again under its name with an empty disk', () =>
       await apply(stage);
       await until(stage, () => stage.node(1).members.record.members.length === 3);
       stage.machine(4).crash({ kind: 'killed', unsynced: 'lose' });
-      stage.cluster.forget(id(4));
+      stage.cluster.removeMachine(id(4));
       assert.deepEqual(heldBy(stage), { n1: keys, n2: keys, n3: keys }, `round ${round}`);
     }
   }));
@@ -161,7 +161,7 @@ function noting(merges: Map<Store | undefined, Merging>): (store: Store, clock: 
       merging.finished++;
       return outcomes;
     };
-    const noted = storeWith(store, { mergeRun });
+    const noted = withOverrides(store, { mergeRun });
     merges.set(noted, merging);
     return noted;
   };
@@ -278,7 +278,7 @@ test('nodes that join at the same moment all get in, however slow the members ar
 test('a failure to save the vouched partitions stops neither a membership change nor a node', () => {
   let refusals = 0;
   const refusing = (store: Store): Store =>
-    storeWith(store, {
+    withOverrides(store, {
       clearLoss: () =>
         refusals++ < 8 ? Promise.reject(new StoreError('DISK_FULL', 'no space left')) : store.clearLoss(),
     });

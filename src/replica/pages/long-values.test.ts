@@ -7,10 +7,10 @@ import { playOnStage, second, type Stage } from '../../../test/support/replica/s
 import { apply, id, join, until } from '../../../test/support/replica/members-stage.ts';
 import { noPages, BTree } from '../../core/btree/btree.ts';
 import type { Entry } from '../../core/btree/page.ts';
-import { treesOf } from '../../sim/checkers/trees-are-whole.ts';
-import { ordinaryDisk } from '../../sim/disk/disk-latency.ts';
+import { inspectBTrees } from '../../sim/checkers/btree-integrity.ts';
+import { typicalDisk } from '../../sim/disk/disk-latency.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -81,9 +81,9 @@ async function disk(
 ): Promise<{ pages: number; torn: number; wasteful: number }> {
   const { store } = machine(number);
   assert.ok(store !== undefined);
-  const { torn, wasteful } = await treesOf(store.pages, partitions);
+  const { incomplete, bloated } = await inspectBTrees(store.pages, partitions);
   const pages = store.pages.stored().reduce((sum, held) => sum + held.pages, 0);
-  return { pages, torn: torn.length, wasteful: wasteful.length };
+  return { pages, torn: incomplete.length, wasteful: bloated.length };
 }
 
 test('an owner that was away gets the pages that it missed, and only those', () =>
@@ -104,7 +104,7 @@ test('an owner that was away gets the pages that it missed, and only those', () 
 test('an owner with a slow disk waits for its own pages, and fetches none of them', () =>
   playOnStage({}, async ({ node, machine, world }) => {
     await append(node(1), numbersFrom(0, 1_000));
-    machine(3).latency = { ...ordinaryDisk, syncMicrosMin: 4_000, syncMicrosMax: 8_000 };
+    machine(3).latency = { ...typicalDisk, syncMicrosMin: 4_000, syncMicrosMax: 8_000 };
     for (let count = 0; count < 30; count++) await append(node(1), numbersFrom(20 * count, 20));
     await world.sleep(5 * second);
     assert.equal(node(3).counters()['pages.fetched'] ?? 0, 0);
@@ -211,7 +211,7 @@ test('a list is read through an owner that still fetches what it missed', () => 
       await sleep(clock, 20);
       return await store.pages.get(...page);
     };
-    return storeWith(store, { pages: pagesWith(store.pages, get) });
+    return withOverrides(store, { pages: pagesWith(store.pages, get) });
   };
   return playOnStage({ aroundStore: slowly }, async (stage) => {
     const { node, machine, cluster, world } = stage;

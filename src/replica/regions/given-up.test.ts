@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { meet } from '../../sim/region-clusters.ts';
+import { linkRegions } from '../../sim/region-clusters.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import { bytes, keyOf, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import {
@@ -39,13 +39,13 @@ async function replaceAll(cluster: SimCluster, { until }: Pick<TwoRegions, 'unti
   });
   const { members } = first(cluster);
   const joined = await members.join(joining);
-  const nodes = joining.map((member) => cluster.addJoined(member, joined));
+  const nodes = joining.map((member) => cluster.addJoinedMember(member, joined));
   for (const node of nodes) cluster.start(node);
   await until(() => nodes.every(({ api }) => api?.readiness().read === true));
   await members.wish(new Map([...successors].map(([id, replacedBy]) => [id, { replacedBy }])));
   await members.apply({ version: members.plan().version, acceptLoss: false });
   await until(() => cluster.nodes.every(({ id, isRunning }) => isRunning !== former.includes(id)));
-  for (const id of former) cluster.forget(id);
+  for (const id of former) cluster.removeMachine(id);
 }
 
 describe('a region that another region has removed', () => {
@@ -96,7 +96,7 @@ describe('a region that another region has removed', () => {
         () => eu.isConnected && eu.nodes.every(({ store }) => store?.status().lossReason === false),
       );
       await regions.world.sleep(second);
-      await meet(us, eu, ['us', 'eu']);
+      await linkRegions(us, eu, ['us', 'eu']);
       await regions.filled(eu);
       await until(() => isFree(eu));
       for (const region of [eu, us]) {

@@ -161,7 +161,7 @@ describe('a home region', () => {
       assert.equal(await sumIn(us), 2);
       assert.equal(await sumIn(us), 3);
       await world.sleep(second);
-      const node = eu.addJoined(joining, await api.members.join([joining]));
+      const node = eu.addJoinedMember(joining, await api.members.join([joining]));
       eu.start(node);
       await until(() => node.api?.readiness().write === true);
       await world.sleep(second);

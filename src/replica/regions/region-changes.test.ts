@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { meet } from '../../sim/region-clusters.ts';
+import { linkRegions } from '../../sim/region-clusters.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import { bytes, keyOf, someValue, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import { areInSync, first, playInRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
@@ -45,7 +45,7 @@ describe('a region that follows, while things change', () => {
       assert.ok(await eu.startAll(10 * second));
       await until(() => areInSync(regions));
       const joining = { id: 'e4' as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
-      eu.start(eu.addJoined(joining, await first(eu).members.join([joining])));
+      eu.start(eu.addJoinedMember(joining, await first(eu).members.join([joining])));
       await until(() => first(us).members.regions.status()[0]?.up.includes(joining.id) === true);
     }));
 
@@ -67,7 +67,7 @@ describe('a region that follows, while things change', () => {
       );
       // By then they have reported to each other that they are in sync.
       await regions.world.sleep(second);
-      await meet(us, eu, ['us', 'eu']);
+      await linkRegions(us, eu, ['us', 'eu']);
       await regions.filled(eu);
       await until(() => areInSync(regions));
       assert.equal(textOf(await first(eu).get({ key: keyOf(3) })), 'new');

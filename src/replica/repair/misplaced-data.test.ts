@@ -7,7 +7,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
-import { memberNamed } from '../../sim/plans/planned-cluster.ts';
+import { createMember } from '../../sim/plans/planned-cluster.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { World } from '../../sim/kernel/simulation.ts';
@@ -160,7 +160,7 @@ test('a promise at a remaining owner does not keep new owners from voting for ev
     await Promise.all(keys.map((key) => node(2).put({ key, value: key })));
     await world.sleep(3 * second);
     cluster.powerLoss('lose');
-    cluster.changeMembers(Array.from({ length: 7 }, (_, at) => memberNamed(`n${at + 1}`)));
+    cluster.changeMembers(Array.from({ length: 7 }, (_, at) => createMember(`n${at + 1}`)));
     assert.equal(await cluster.startAll(10 * second), true);
     const touchAll = (): Promise<readonly { readonly kind: string }[]> =>
       Promise.all(

@@ -14,7 +14,7 @@ import {
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { decodeLedger, isLedgerKey, ledgerKey } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
 import { withPages } from '../pages/tree-pages.ts';
@@ -109,7 +109,7 @@ function playWithSlowLedgers(
   let stores = 0;
   const aroundStore = (store: Store, clock: Parameters<typeof sleep>[0]): Store => {
     const isFirst = stores++ === 0;
-    return storeWith(store, {
+    return withOverrides(store, {
       get: (key, token) => {
         if (!isFirst || delayMs === 0 || !isLedgerKey(keyBytes(key))) return store.get(key, token);
         const own = key.slice();

@@ -7,7 +7,7 @@ import { bytes, playOnStage, second, textOf } from '../../../test/support/replic
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { UpdateOutcome, MultiKeyUpdateRequest, KeyValues } from '../requests/api/update-request.ts';
 
@@ -97,7 +97,7 @@ test('each request finds its own transaction after a round with an unknown outco
     {
       timing: { requestTimeoutMs: 1_000 },
       aroundStore: (store, clock) =>
-        storeWith(store, {
+        withOverrides(store, {
           mergeRun: async (run, path) => {
             const results = await store.mergeRun(run, path);
             if (delayMs > 0 && run.records.some((record) => isLedgerKey(record))) await sleep(clock, delayMs);

@@ -17,7 +17,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, isLedgerKey, ledgerKey } from '../../core/transactions/ledger.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
-import { storeWith } from '../../sim/store-with.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 
 const keys = [keyOf(1), keyOf(2)] as const;
@@ -90,7 +90,7 @@ for (const isAborted of [false, true])
   test(`a read that finds ${isAborted ? 'an abort' : 'no record'} in the ledger may be late, and reads the key again`, () => {
     let onLedger: (() => Promise<void>) | undefined;
     const aroundStore = (store: Store): Store =>
-      storeWith(store, {
+      withOverrides(store, {
         get: async (key, token) => {
           if (isLedgerKey(keyBytes(key))) await onLedger?.();
           return await store.get(key, token);

@@ -111,7 +111,7 @@ test('a conversion that is cut short anywhere loses nothing and doubles nothing'
   // Every third operation, with unsynced data alternately kept and lost.
   for (let at = 0; at < whole.operations; at += 3) {
     const disk = await diskOf('n1');
-    disk.crashFate = at % 2 === 0 ? 'lose' : 'tear';
+    disk.unsyncedPolicy = at % 2 === 0 ? 'lose' : 'tear';
     await endsBeforeCut(disk, at, () => openConverted(disk));
     const store = await openConverted(disk);
     await assertHolds(store, held.n1);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { MarkingTransaction } from '../clients/marking-transactions.ts';
-import { allOrNothing } from './all-or-nothing.ts';
+import { checkAllOrNothing } from './all-or-nothing.ts';
 
 function judge(
   outcome: MarkingTransaction['outcome'],
@@ -11,7 +11,7 @@ function judge(
 ): string {
   const marks = new Map(['a', 'b'].map((key) => [key, new Set(marked.includes(key) ? [1] : [])]));
   const transactions = [{ id: 1, keys: ['a', 'b', 'unread'], outcome }];
-  const [violation] = allOrNothing({ transactions, reads: [{ marks, isSettled: when === 'after' }] });
+  const [violation] = checkAllOrNothing({ transactions, reads: [{ marks, isSettled: when === 'after' }] });
   return violation?.message.replace(/.*\) /, '') ?? 'fine';
 }
 

@@ -4,14 +4,14 @@
  */
 
 import type { MarkingTransaction, MarksRead } from '../clients/marking-transactions.ts';
-import type { Violation } from './broken-promise.ts';
+import type { Violation } from './violation.ts';
 
-export function allOrNothing(evidence: {
+export function checkAllOrNothing(input: {
   readonly transactions: readonly MarkingTransaction[];
   readonly reads: readonly MarksRead[];
 }): Violation[] {
-  return evidence.transactions.flatMap((transaction) => {
-    const problem = evidence.reads.map((read) => findProblem(transaction, read)).find(Boolean);
+  return input.transactions.flatMap((transaction) => {
+    const problem = input.reads.map((read) => findProblem(transaction, read)).find(Boolean);
     if (problem === undefined) return [];
     const { id, outcome, keys } = transaction;
     const message = `transaction #${id} on ${keys.join(', ')} (${outcome}) ${problem}`;

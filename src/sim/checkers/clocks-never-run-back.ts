@@ -5,37 +5,37 @@
 
 import { formatDot } from '../../core/record/dot.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
-import { mintedDot, type Operation } from '../clients/history.ts';
-import { grouped, type Violation } from './broken-promise.ts';
-import { VersionFloor } from './version-floor.ts';
+import { assignedDot, type Operation } from '../clients/history.ts';
+import { groupBy, type Violation } from './violation.ts';
+import { VersionTimeline } from './version-timeline.ts';
 
 const guarantee = 'clocks-never-run-back';
 
-export function clocksNeverRunBack(evidence: { readonly history: readonly Operation[] }): Violation[] {
-  const broken: Violation[] = [];
+export function checkClocksMonotonic(input: { readonly history: readonly Operation[] }): Violation[] {
+  const violations: Violation[] = [];
   const byDot = new Map<string, Operation>();
-  const stamped = evidence.history.filter((operation) => mintedDot(operation) !== undefined);
-  for (const [actor, operations] of grouped(stamped, (operation) => mintedDot(operation)?.actor)) {
-    const floor = new VersionFloor(operations, mintedDot);
+  const timestamped = input.history.filter((operation) => assignedDot(operation) !== undefined);
+  for (const [actor, operations] of groupBy(timestamped, (operation) => assignedDot(operation)?.actor)) {
+    const timeline = new VersionTimeline(operations, assignedDot);
     for (const operation of operations) {
-      const dot = mintedDot(operation);
+      const dot = assignedDot(operation);
       if (dot === undefined) continue;
       const name = formatDot(dot);
-      const twin = byDot.get(name);
-      if (twin !== undefined) {
-        broken.push({
+      const duplicate = byDot.get(name);
+      if (duplicate !== undefined) {
+        violations.push({
           guarantee,
           key: operation.key,
-          message: `#${twin.id} and #${operation.id} have the same version id ${name}`,
+          message: `#${duplicate.id} and #${operation.id} have the same version id ${name}`,
         });
       }
       byDot.set(name, operation);
       // Overlapping writes may get their timestamps in either order, so only finished writes constrain the next write.
-      const before = floor.before(operation.startMicros);
-      if (before === undefined || compareTimes(dot, before.dot) > 0) continue;
-      const message = `${actor} gave #${operation.id} the timestamp ${name}, although it had already given #${before.operation.id} the timestamp ${formatDot(before.dot)}`;
-      broken.push({ guarantee, key: operation.key, message });
+      const previous = timeline.newestBefore(operation.startMicros);
+      if (previous === undefined || compareTimes(dot, previous.dot) > 0) continue;
+      const message = `${actor} gave #${operation.id} the timestamp ${name}, although it had already given #${previous.operation.id} the timestamp ${formatDot(previous.dot)}`;
+      violations.push({ guarantee, key: operation.key, message });
     }
   }
-  return broken;
+  return violations;
 }

@@ -1,31 +1,31 @@
 /** Checks that, once repair has finished, a record is stored on each of its N replicas and on no other node. */
 
 import type { NodeId } from '../../core/config.ts';
-import { byKey, type Violation } from './broken-promise.ts';
+import { groupByKey, type Violation } from './violation.ts';
 
 /** The keys that a node stores as a replica, excluding hints. */
-export interface KeysOfNode {
+export interface NodeKeys {
   readonly node: NodeId;
   readonly keys: readonly string[];
 }
 
-export function copiesAreExactlyN(evidence: {
-  readonly holdings: readonly KeysOfNode[];
-  readonly ownersOf: (key: string) => readonly NodeId[];
+export function checkReplicaCount(input: {
+  readonly nodeKeys: readonly NodeKeys[];
+  readonly replicasOf: (key: string) => readonly NodeId[];
 }): Violation[] {
-  const copies = evidence.holdings.flatMap(({ node, keys }) => keys.map((key) => ({ key, node })));
-  return [...byKey(copies)].flatMap(([key, held]) => {
-    const nodes = held.map(({ node }) => node);
-    const owners = evidence.ownersOf(key);
-    const missing = owners.filter((owner) => !nodes.includes(owner));
-    const strangers = nodes.filter((node) => !owners.includes(node));
-    if (missing.length === 0 && strangers.length === 0) return [];
-    const text = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
+  const copies = input.nodeKeys.flatMap(({ node, keys }) => keys.map((key) => ({ key, node })));
+  return [...groupByKey(copies)].flatMap(([key, keyCopies]) => {
+    const nodes = keyCopies.map(({ node }) => node);
+    const replicas = input.replicasOf(key);
+    const missing = replicas.filter((replica) => !nodes.includes(replica));
+    const extras = nodes.filter((node) => !replicas.includes(node));
+    if (missing.length === 0 && extras.length === 0) return [];
+    const formatIds = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     return [
       {
         guarantee: 'copies-are-exactly-n',
         key,
-        message: `the replicas are ${text(owners)}; missing on: ${text(missing)}; extra copies on: ${text(strangers)}`,
+        message: `the replicas are ${formatIds(replicas)}; missing on: ${formatIds(missing)}; extra copies on: ${formatIds(extras)}`,
       },
     ];
   });

@@ -6,40 +6,40 @@
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
-import { showsDelete } from '../clients/forgotten-deletes.ts';
-import { dotRead, isWrite, mintedDot, type Operation, type ReadOperation } from '../clients/history.ts';
-import { byKey, type Violation } from './broken-promise.ts';
+import { isDeleteOrExpiring } from '../clients/purged-deletes.ts';
+import { returnedDot, isWrite, assignedDot, type Operation, type ReadOperation } from '../clients/history.ts';
+import { groupByKey, type Violation } from './violation.ts';
 
-export function followersNeverGoBack(evidence: {
+export function checkFollowerMonotonicReads(input: {
   readonly reads: readonly Operation[];
   /** The operations in the region that accepts writes. */
   readonly writes: readonly Operation[];
 }): Violation[] {
-  const deletes = byKey(evidence.writes.filter((write) => isWrite(write) && showsDelete(write)));
-  return [...byKey(evidence.reads)].flatMap(([key, operations]) => {
-    const reads = operations.filter((read) => !isWrite(read)).filter(hasFoundOut);
+  const deletes = groupByKey(input.writes.filter((write) => isWrite(write) && isDeleteOrExpiring(write)));
+  return [...groupByKey(input.reads)].flatMap(([key, operations]) => {
+    const reads = operations.filter((read) => !isWrite(read)).filter(hasResult);
     return reads.flatMap((read) => {
-      const seen = dotRead(read);
-      const before = reads.find((earlier) => {
-        const shown = dotRead(earlier);
-        if (shown === undefined || (earlier.end?.micros ?? Infinity) > read.startMicros) return false;
-        if (seen !== undefined) return compareDots(shown, seen) > 0;
-        const isGone = (write: Operation): boolean => {
-          const dot = isWrite(write) ? mintedDot(write) : undefined;
-          return dot === undefined || compareDots(dot, shown) >= 0;
+      const readDot = returnedDot(read);
+      const newerRead = reads.find((earlier) => {
+        const earlierDot = returnedDot(earlier);
+        if (earlierDot === undefined || (earlier.end?.micros ?? Infinity) > read.startMicros) return false;
+        if (readDot !== undefined) return compareDots(earlierDot, readDot) > 0;
+        const mayHaveDeleted = (write: Operation): boolean => {
+          const dot = isWrite(write) ? assignedDot(write) : undefined;
+          return dot === undefined || compareDots(dot, earlierDot) >= 0;
         };
-        return deletes.get(key)?.some(isGone) !== true;
+        return deletes.get(key)?.some(mayHaveDeleted) !== true;
       });
-      const shown = before && dotRead(before);
-      if (before === undefined || shown === undefined) return [];
+      const earlierDot = newerRead && returnedDot(newerRead);
+      if (newerRead === undefined || earlierDot === undefined) return [];
       const message =
-        `read #${before.id} returned ${formatDot(shown)}, but the later read #${read.id} at ${read.node} ` +
-        `returned ${seen === undefined ? 'nothing' : formatDot(seen)}`;
+        `read #${newerRead.id} returned ${formatDot(earlierDot)}, but the later read #${read.id} at ${read.node} ` +
+        `returned ${readDot === undefined ? 'nothing' : formatDot(readDot)}`;
       return [{ guarantee: 'followers-never-go-back', key, message }];
     });
   });
 }
 
-function hasFoundOut({ end }: ReadOperation): boolean {
+function hasResult({ end }: ReadOperation): boolean {
   return end?.outcome.kind === 'found' || end?.outcome.kind === 'missing';
 }

@@ -1,15 +1,15 @@
 /** Checks that every hint is delivered after the last fault, so that no node has hints left. */
 
 import type { HintSummary } from '../../storage/store.ts';
-import type { Violation } from './broken-promise.ts';
+import type { Violation } from './violation.ts';
 
-export interface HintsOfNode {
+export interface NodeHints {
   readonly node: string;
   readonly hints: readonly HintSummary[];
 }
 
-export function hintsDrain(evidence: { readonly hints: readonly HintsOfNode[] }): Violation[] {
-  return evidence.hints.flatMap(({ node, hints }) =>
+export function checkHintsDrained(input: { readonly hints: readonly NodeHints[] }): Violation[] {
+  return input.hints.flatMap(({ node, hints }) =>
     hints
       .filter((hint) => hint.count > 0)
       .map((hint) => ({

@@ -3,30 +3,30 @@
  * alone.
  */
 
-import type { Violation } from './broken-promise.ts';
+import type { Violation } from './violation.ts';
 
 /** A node's index in a fixed order, with one line for each version or hint. */
-export interface IndexOfNode {
+export interface NodeIndex {
   readonly node: string;
   readonly lines: readonly string[];
 }
 
-export function indexSurvivesRestarts(evidence: {
-  readonly before: readonly IndexOfNode[];
-  readonly after: readonly IndexOfNode[];
+export function checkIndexSurvivesRestarts(input: {
+  readonly before: readonly NodeIndex[];
+  readonly after: readonly NodeIndex[];
   /** The source from which the nodes rebuilt their indexes, such as the log. Used in the violation message. */
   readonly startedFrom: string;
 }): Violation[] {
-  const broken: Violation[] = [];
-  for (const { node, lines } of evidence.before) {
-    const now = evidence.after.find((index) => index.node === node)?.lines ?? [];
-    const gone = lines.filter((line) => !now.includes(line));
-    const come = now.filter((line) => !lines.includes(line));
-    if (gone.length + come.length === 0) continue;
+  const violations: Violation[] = [];
+  for (const { node, lines } of input.before) {
+    const current = input.after.find((index) => index.node === node)?.lines ?? [];
+    const removed = lines.filter((line) => !current.includes(line));
+    const added = current.filter((line) => !lines.includes(line));
+    if (removed.length + added.length === 0) continue;
     const message =
-      `after a restart from ${evidence.startedFrom}, the index of ${node} ` +
-      `lost [${gone.join(', ')}] and gained [${come.join(', ')}]`;
-    broken.push({ guarantee: 'index-survives-restarts', key: undefined, message });
+      `after a restart from ${input.startedFrom}, the index of ${node} ` +
+      `lost [${removed.join(', ')}] and gained [${added.join(', ')}]`;
+    violations.push({ guarantee: 'index-survives-restarts', key: undefined, message });
   }
-  return broken;
+  return violations;
 }

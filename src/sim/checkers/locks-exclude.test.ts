@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { LockGrant } from '../clients/mixed-history.ts';
-import { locksExclude } from './locks-exclude.ts';
+import type { LockAcquisition } from '../clients/mixed-history.ts';
+import { checkMutualExclusion } from './locks-exclude.ts';
 
-function grant(id: number, startMs: number, endMs: number): LockGrant {
+function grant(id: number, startMs: number, endMs: number): LockAcquisition {
   return { id, key: 'lock', ttlMs: 1_000, startMicros: startMs * 1_000, endMicros: endMs * 1_000 };
 }
 
-function judge(...grants: LockGrant[]): string[] {
-  return locksExclude({ grants, driftPerMillion: 0 }).map(({ message }) => message);
+function judge(...acquisitions: LockAcquisition[]): string[] {
+  return checkMutualExclusion({ acquisitions, driftPerMillion: 0 }).map(({ message }) => message);
 }
 
 test('a second holder within the TTL violates the guarantee', () => {

@@ -3,23 +3,23 @@
  * of the holder's request. This holds for any clock skew, unless a clock jumps forward.
  */
 
-import type { LockGrant } from '../clients/mixed-history.ts';
-import { byKey, type Violation } from './broken-promise.ts';
+import type { LockAcquisition } from '../clients/mixed-history.ts';
+import { groupByKey, type Violation } from './violation.ts';
 
 /** Tolerance for rounding: clocks and expiry times have a resolution of one millisecond. */
 const roundingMicros = 1_000;
 
-export function locksExclude(evidence: {
-  readonly grants: readonly LockGrant[];
+export function checkMutualExclusion(input: {
+  readonly acquisitions: readonly LockAcquisition[];
   /** The maximum drift of a node's clock, in microseconds per second. */
   readonly driftPerMillion: number;
 }): Violation[] {
-  const heldUntil = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockGrant): number => {
-    const ttlMicros = ttlMs * 1_000 - (ttlMs * evidence.driftPerMillion) / 1_000 - roundingMicros;
+  const heldUntil = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockAcquisition): number => {
+    const ttlMicros = ttlMs * 1_000 - (ttlMs * input.driftPerMillion) / 1_000 - roundingMicros;
     return Math.min(startMicros + ttlMicros, releasedMicros);
   };
-  return [...byKey(evidence.grants)].flatMap(([key, grants]) => {
-    const ordered = grants.toSorted((left, right) => left.endMicros - right.endMicros);
+  return [...groupByKey(input.acquisitions)].flatMap(([key, acquisitions]) => {
+    const ordered = acquisitions.toSorted((left, right) => left.endMicros - right.endMicros);
     return ordered.flatMap((second, index) => {
       // A reply may be delayed, so the grant that was acknowledged second may have been issued first.
       const first = ordered

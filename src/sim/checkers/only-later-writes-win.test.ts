@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { MixedOperation } from '../clients/mixed-history.ts';
-import { onlyLaterWritesWin } from './only-later-writes-win.ts';
+import { checkOnlyLaterWritesWin } from './only-later-writes-win.ts';
 
 type Step = readonly [kind: MixedOperation['kind'], atMs: number, fields?: Partial<MixedOperation>];
 
@@ -15,22 +15,22 @@ function judge(steps: readonly Step[], key = 'key'): string {
     const times = { startMicros: atMs * 1_000, endMicros: (atMs + 10) * 1_000 };
     return { id: index + 1, key, kind, ...times, outcome: 'acknowledged', ...fields };
   });
-  const broken = onlyLaterWritesWin({
+  const violations = checkOnlyLaterWritesWin({
     operations,
     skewMicros: skewMs * 1_000,
     isEvictable: (name) => name === 'cached',
   });
-  return broken.map(({ message }) => message).join('\n');
+  return violations.map(({ message }) => message).join('\n');
 }
 
-function atLast(...seen: number[]): Step {
-  return ['check', 9_000, { seen, isSettled: true }];
+function atLast(...observedList: number[]): Step {
+  return ['check', 9_000, { observedList, isSettled: true }];
 }
 
 describe('a weak write', () => {
   test('must not lose to an older value, even if that value was rewritten since', () => {
     assert.match(
-      judge([['set', 0], ['set', 1_000, weak], ['check', 2_000, { seen: [1] }], atLast(1)]),
+      judge([['set', 0], ['set', 1_000, weak], ['check', 2_000, { observedList: [1] }], atLast(1)]),
       /loss of #2/,
     );
     assert.match(judge([['set', 0], ['expire', 500], ['delete', 1_000, weak], atLast(1)]), /loss of #3/);
@@ -38,7 +38,10 @@ describe('a weak write', () => {
   });
 
   test('may take effect late', () => {
-    assert.equal(judge([['set', 0], ['set', 1_000, weak], ['check', 2_000, { seen: [1] }], atLast(2)]), '');
+    assert.equal(
+      judge([['set', 0], ['set', 1_000, weak], ['check', 2_000, { observedList: [1] }], atLast(2)]),
+      '',
+    );
   });
 
   test('may lose to a later update that never saw it, but not to an update that failed or is never observed', () => {
@@ -46,7 +49,7 @@ describe('a weak write', () => {
       ['set', 0],
       ['delete', 1_000, weak],
     ];
-    assert.equal(judge([...first, ['append', 2_000, { seen: [1] }], atLast(1, 3)]), '');
+    assert.equal(judge([...first, ['append', 2_000, { observedList: [1] }], atLast(1, 3)]), '');
     assert.match(judge([...first, ['append', 2_000, { outcome: 'refused' }], atLast(1)]), /loss of #2/);
     assert.match(judge([...first, ['append', 2_000, { outcome: 'unknown' }], atLast(1)]), /loss of #2/);
   });
@@ -60,7 +63,7 @@ describe('a weak write', () => {
     const update = (atMs: number): Step[] => [
       ['set', 0],
       ['set', 1_000, weak],
-      ['append', atMs, { seen: [1] }],
+      ['append', atMs, { observedList: [1] }],
       atLast(2),
     ];
     assert.equal(judge(update(1_000 + skewMs)), '');
@@ -70,11 +73,11 @@ describe('a weak write', () => {
   test('takes effect at most once', () => {
     const twice: Step[] = [
       ['set', 0, weak],
-      ['append', 20, { seen: [1] }],
+      ['append', 20, { observedList: [1] }],
     ];
     assert.match(judge([...twice, atLast(1)]), /loss of #2/);
-    assert.match(judge([...twice, ['append', 21, { seen: [1] }]]), /both #2 and #3 updated/);
-    assert.match(judge([['set', 0, weak], ['remove', 20, { seen: [1] }], atLast(1)]), /loss of #2/);
+    assert.match(judge([...twice, ['append', 21, { observedList: [1] }]]), /both #2 and #3 updated/);
+    assert.match(judge([['set', 0, weak], ['remove', 20, { observedList: [1] }], atLast(1)]), /loss of #2/);
   });
 });
 
@@ -84,7 +87,7 @@ describe('a write that a quorum acknowledged', () => {
       judge([
         ['set', 0],
         ['set', 1_000],
-        ['append', 1_020, { seen: [1] }],
+        ['append', 1_020, { observedList: [1] }],
       ]),
       /loss of #2/,
     );
@@ -108,7 +111,7 @@ describe('atomic updates and quorum reads', () => {
     const lists: Step[] = [
       ['set', 0],
       ['append', 20, unknown],
-      ['read', 40, { seen: [1, 2] }],
+      ['read', 40, { observedList: [1, 2] }],
       ['set', 60],
     ];
     assert.match(judge([...lists, atLast(4, 2)]), /#2 took effect twice/);
@@ -118,12 +121,12 @@ describe('atomic updates and quorum reads', () => {
     const writes: Step[] = [
       ['set', 0, weak],
       ['set', 0, weak],
-      ['read', 20, { seen: [1] }],
-      ['read', 40, { seen: [2] }],
+      ['read', 20, { observedList: [1] }],
+      ['read', 40, { observedList: [2] }],
     ];
     assert.equal(judge(writes), '');
-    assert.match(judge([...writes, ['read', 60, { seen: [1] }]]), /loss of/);
-    assert.equal(judge([...writes, ['read', 60, { seen: [1], ...weak }]]), '');
+    assert.match(judge([...writes, ['read', 60, { observedList: [1] }]]), /loss of/);
+    assert.equal(judge([...writes, ['read', 60, { observedList: [1], ...weak }]]), '');
   });
 
   test('show no write that was refused or not yet sent', () => {
@@ -131,7 +134,7 @@ describe('atomic updates and quorum reads', () => {
     assert.match(
       judge([
         ['set', 100],
-        ['read', 0, { seen: [1], ...weak }],
+        ['read', 0, { observedList: [1], ...weak }],
       ]),
       /#1 cannot appear/,
     );
@@ -141,10 +144,10 @@ describe('atomic updates and quorum reads', () => {
     const writes: Step[] = [
       ['set', 0],
       ['delete', 20, { outcome: 'unknown' }],
-      ['check', 500, { seen: [1] }],
+      ['check', 500, { observedList: [1] }],
     ];
     assert.equal(judge([...writes, atLast()]), '');
-    assert.match(judge([...writes, ['check', 600, { seen: [] }], atLast(1)]), /loss of #4/);
+    assert.match(judge([...writes, ['check', 600, { observedList: [] }], atLast(1)]), /loss of #4/);
   });
 });
 
@@ -157,9 +160,9 @@ describe('an absent key', () => {
   });
 
   test('needs no explanation in a cache, where a deleted value still must not come back', () => {
-    assert.equal(judge([['set', 0], ['read', 20, { seen: [] }], atLast(1)], 'cached'), '');
+    assert.equal(judge([['set', 0], ['read', 20, { observedList: [] }], atLast(1)], 'cached'), '');
     assert.match(
-      judge([['set', 0], ['remove', 5_000], ['read', 5_020, { seen: [1] }], atLast()], 'cached'),
+      judge([['set', 0], ['remove', 5_000], ['read', 5_020, { observedList: [1] }], atLast()], 'cached'),
       /loss of #2/,
     );
   });

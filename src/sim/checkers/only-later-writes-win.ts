@@ -18,9 +18,9 @@
  */
 
 import type { MixedOperation } from '../clients/mixed-history.ts';
-import { byKey, type Violation } from './broken-promise.ts';
+import { groupByKey, type Violation } from './violation.ts';
 
-export interface MixedEvidence {
+export interface MixedCheckInput {
   readonly operations: readonly MixedOperation[];
   /** The maximum clock skew between two nodes; `Infinity` if the run steps clocks. */
   readonly skewMicros: number;
@@ -28,9 +28,9 @@ export interface MixedEvidence {
   readonly isEvictable: (key: string) => boolean;
 }
 
-export function onlyLaterWritesWin(evidence: MixedEvidence): Violation[] {
-  return [...byKey(evidence.operations)].flatMap(([key, operations]) => {
-    const history = new KeyHistory(operations, evidence.skewMicros, evidence.isEvictable(key));
+export function checkOnlyLaterWritesWin(input: MixedCheckInput): Violation[] {
+  return [...groupByKey(input.operations)].flatMap(([key, operations]) => {
+    const history = new KeyHistory(operations, input.skewMicros, input.isEvictable(key));
     const impossible = history.findImpossibleValues();
     const messages = impossible.length > 0 ? impossible : [...history.findForks(), ...history.findLosses()];
     return messages.map((message) => ({ guarantee: 'only-later-writes-win', key, message }));
@@ -39,7 +39,7 @@ export function onlyLaterWritesWin(evidence: MixedEvidence): Violation[] {
 
 /** A value that the key had at some moment during a linearizable operation. */
 interface Observation {
-  readonly by: MixedOperation;
+  readonly observer: MixedOperation;
   readonly list: readonly number[];
 }
 
@@ -62,15 +62,18 @@ class KeyHistory {
     const effective = operations.filter(({ outcome }) => outcome !== 'refused');
     this.#operations = new Map(effective.map((operation) => [operation.id, operation]));
     this.#writes = effective.filter(({ kind }) => kind !== 'read' && kind !== 'check');
-    this.#observations = effective.flatMap(observationsOf);
+    this.#observations = effective.flatMap(extractObservations);
     this.#skewMicros = skewMicros;
     this.#isEvictable = isEvictable;
-    for (const { by, list } of this.#observations) {
+    for (const { observer, list } of this.#observations) {
       const [head] = list;
       if (head === undefined) continue;
-      this.#currentAtMicros.set(head, Math.max(by.startMicros, this.#currentAtMicros.get(head) ?? -Infinity));
+      this.#currentAtMicros.set(
+        head,
+        Math.max(observer.startMicros, this.#currentAtMicros.get(head) ?? -Infinity),
+      );
       for (const id of list) {
-        const byMicros = Math.min(by.endMicros, this.#observed.get(id)?.byMicros ?? Infinity);
+        const byMicros = Math.min(observer.endMicros, this.#observed.get(id)?.byMicros ?? Infinity);
         this.#observed.set(id, { byMicros, head });
       }
     }
@@ -79,16 +82,18 @@ class KeyHistory {
   /** Finds values that no sequence of writes can have produced. This is the only check for weak reads. */
   findImpossibleValues(): string[] {
     return [...this.#operations.values()].flatMap((reader) => {
-      const { seen = [] } = reader;
-      const wrong = seen.find((id, index) => {
+      const { observedList = [] } = reader;
+      const invalidId = observedList.find((id, index) => {
         const write = this.#operations.get(id);
         if (write === undefined || write === reader || write.startMicros > reader.endMicros) return true;
         const mayBegin = index === 0 && (write.kind === 'set' || write.kind === 'replace');
-        return !(mayBegin || write.kind === 'append') || seen.indexOf(id) !== index;
+        return !(mayBegin || write.kind === 'append') || observedList.indexOf(id) !== index;
       });
-      return wrong === undefined
+      return invalidId === undefined
         ? []
-        : [`${describeOperation(reader)} saw ${show(seen)}, but #${wrong} cannot appear at that position`];
+        : [
+            `${describeOperation(reader)} saw ${formatList(observedList)}, but #${invalidId} cannot appear at that position`,
+          ];
     });
   }
 
@@ -97,7 +102,7 @@ class KeyHistory {
     const previous = new Map<number, number | undefined>();
     const next = new Map<number, number>();
     const messages = new Set<string>();
-    const noteNext = (id: number, successor: number): void => {
+    const recordSuccessor = (id: number, successor: number): void => {
       const other = next.get(id) ?? successor;
       if (other !== successor)
         messages.add(`both #${other} and #${successor} updated the value written by #${id}`);
@@ -108,13 +113,13 @@ class KeyHistory {
         const before = list[index - 1];
         if (previous.has(id) && previous.get(id) !== before) messages.add(`#${id} took effect twice`);
         previous.set(id, before);
-        if (before !== undefined) noteNext(before, id);
+        if (before !== undefined) recordSuccessor(before, id);
       }
     }
-    for (const { id, kind, outcome, seen } of this.#writes) {
-      const last = seen?.at(-1);
+    for (const { id, kind, outcome, observedList } of this.#writes) {
+      const last = observedList?.at(-1);
       const endsList = outcome === 'acknowledged' && (kind === 'replace' || kind === 'remove');
-      if (endsList && last !== undefined) noteNext(last, id);
+      if (endsList && last !== undefined) recordSuccessor(last, id);
     }
     return [...messages];
   }
@@ -122,52 +127,56 @@ class KeyHistory {
   /** Finds lost writes: a reply lacks a write that had taken effect, and no later write can have overwritten that write. */
   findLosses(): string[] {
     return this.#observations.flatMap((observation) => {
-      const { by, list } = observation;
+      const { observer, list } = observation;
       const lost =
-        this.#writes.find((write) => this.#isLost(write, observation)) ?? this.#absenceBefore(observation);
+        this.#writes.find((write) => this.#isLost(write, observation)) ??
+        this.#findEarlierAbsence(observation);
       if (lost === undefined) return [];
       return [
-        `${describeOperation(by)} saw ${show(list)}, but no later write explains the loss of ${describeOperation(lost)}`,
+        `${describeOperation(observer)} saw ${formatList(list)}, but no later write explains the loss of ${describeOperation(lost)}`,
       ];
     });
   }
 
-  #isLost(write: MixedOperation, { by, list }: Observation): boolean {
+  #isLost(write: MixedOperation, { observer, list }: Observation): boolean {
     if (write.kind === 'expire' || list.includes(write.id)) return false;
     // Removing an absent key may write nothing.
-    if (write.kind === 'remove' && write.seen?.length === 0) return false;
-    const hadTakenEffect = this.#effectiveByMicros(write) < by.startMicros;
-    if (!hadTakenEffect && !(by.isSettled === true && isAcknowledgedBefore(write, by))) return false;
+    if (write.kind === 'remove' && write.observedList?.length === 0) return false;
+    const hadTakenEffect = this.#effectiveByMicros(write) < observer.startMicros;
+    if (!hadTakenEffect && !(observer.isSettled === true && isAcknowledgedBefore(write, observer)))
+      return false;
     const head = this.#operations.get(list[0] ?? 0);
-    if (head === undefined) return !this.#mayBeAbsent(write, by);
+    if (head === undefined) return !this.#mayBeAbsent(write, observer);
     if (hadTakenEffect) return !this.#mayReplace(head, write);
     // A weak write that no request has observed loses to any write with a later timestamp. The exception is a weak delete, which does not
     // lose to an update that only sets an expiry.
     const updates = this.#writes.filter(
       ({ id, kind }) => list.includes(id) || (kind === 'expire' && write.kind === 'set'),
     );
-    return !updates.some((update) => update.startMicros <= by.endMicros && this.#mayBeLater(update, write));
+    return !updates.some(
+      (update) => update.startMicros <= observer.endMicros && this.#mayBeLater(update, write),
+    );
   }
 
   /** Finds a request that saw the key as absent after this list was created and before this observation of it. */
-  #absenceBefore({ by, list }: Observation): MixedOperation | undefined {
+  #findEarlierAbsence({ observer, list }: Observation): MixedOperation | undefined {
     const head = this.#operations.get(list[0] ?? 0);
     if (head === undefined) return undefined;
-    return this.#observations.find(({ by: earlier, list: seen }) => {
-      if (seen.length > 0 || earlier.endMicros >= by.startMicros) return false;
+    return this.#observations.find(({ observer: earlier, list: seen }) => {
+      if (seen.length > 0 || earlier.endMicros >= observer.startMicros) return false;
       // An eviction or expiry does not take effect on all nodes simultaneously, so the key may be absent on only some of them.
       if (this.#isEvictable || this.#writes.some((write) => this.#mayHaveExpired(write, earlier)))
         return false;
       return this.#effectiveByMicros(head) < earlier.startMicros;
-    })?.by;
+    })?.observer;
   }
 
   /** Whether `reader` may legitimately find the key absent, although `write` preceded it. */
   #mayBeAbsent(write: MixedOperation, reader: MixedOperation): boolean {
     if (this.#isEvictable || isDeletion(write)) return true;
-    const begun = this.#writes.filter(({ startMicros }) => startMicros <= reader.endMicros);
-    const hasExpiry = begun.some((other) => this.#mayHaveExpired(other, reader));
-    return begun.some((other) => {
+    const startedWrites = this.#writes.filter(({ startMicros }) => startMicros <= reader.endMicros);
+    const hasExpiry = startedWrites.some((other) => this.#mayHaveExpired(other, reader));
+    return startedWrites.some((other) => {
       if (isDeletion(other)) return this.#mayReplace(other, write);
       // An append keeps the TTL of its key.
       const mayExpire = this.#mayHaveExpired(other, reader) || (other.kind === 'append' && hasExpiry);
@@ -185,7 +194,7 @@ class KeyHistory {
    */
   #mayReplace(winner: MixedOperation, write: MixedOperation): boolean {
     const head = this.#observed.get(write.id)?.head;
-    if (head === winner.id || write.seen?.[0] === winner.id) return false;
+    if (head === winner.id || write.observedList?.[0] === winner.id) return false;
     const currentAtMicros = Math.max(
       this.#currentAtMicros.get(head ?? 0) ?? -Infinity,
       isPlain(write) ? -Infinity : write.startMicros,
@@ -209,12 +218,14 @@ class KeyHistory {
 }
 
 /** The values before and after an operation, as far as its reply reveals them. */
-function observationsOf(by: MixedOperation): Observation[] {
-  const { id, kind, outcome, seen, isWeak } = by;
+function extractObservations(observer: MixedOperation): Observation[] {
+  const { id, kind, outcome, observedList, isWeak } = observer;
   if (outcome !== 'acknowledged' || isWeak === true) return [];
-  const before = seen === undefined ? [] : [{ by, list: seen }];
-  if (kind === 'replace') return [...before, { by, list: [id] }];
-  return kind === 'append' && seen !== undefined ? [...before, { by, list: [...seen, id] }] : before;
+  const before = observedList === undefined ? [] : [{ observer, list: observedList }];
+  if (kind === 'replace') return [...before, { observer, list: [id] }];
+  return kind === 'append' && observedList !== undefined
+    ? [...before, { observer, list: [...observedList, id] }]
+    : before;
 }
 
 function isAcknowledgedBefore(write: MixedOperation, reader: MixedOperation): boolean {
@@ -229,7 +240,7 @@ function isDeletion({ kind }: MixedOperation): boolean {
   return kind === 'delete' || kind === 'remove';
 }
 
-function show(list: readonly number[]): string {
+function formatList(list: readonly number[]): string {
   return list.length === 0 ? 'no value' : `[${list.join(' ')}]`;
 }
 

@@ -8,33 +8,33 @@
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
-import { acknowledgedDot, dotRead, isWrite, type Operation } from '../clients/history.ts';
-import { byKey, type Violation } from './broken-promise.ts';
-import { VersionFloor } from './version-floor.ts';
+import { acknowledgedDot, returnedDot, isWrite, type Operation } from '../clients/history.ts';
+import { groupByKey, type Violation } from './violation.ts';
+import { VersionTimeline } from './version-timeline.ts';
 
 const guarantee = 'reads-never-go-back';
 
-export function readsNeverGoBack(evidence: {
+export function checkMonotonicReads(input: {
   readonly history: readonly Operation[];
   /** Whether any two read quorums share a replica. */
-  readonly readQuorumsMeet: boolean;
+  readonly readQuorumsIntersect: boolean;
 }): Violation[] {
-  const broken: Violation[] = [];
-  for (const [key, operations] of byKey(evidence.history)) {
-    const shown = (operation: Operation): Dot | undefined =>
-      acknowledgedDot(operation) ?? (evidence.readQuorumsMeet ? dotRead(operation) : undefined);
-    const known = new VersionFloor(operations, shown);
+  const violations: Violation[] = [];
+  for (const [key, operations] of groupByKey(input.history)) {
+    const observedDot = (operation: Operation): Dot | undefined =>
+      acknowledgedDot(operation) ?? (input.readQuorumsIntersect ? returnedDot(operation) : undefined);
+    const timeline = new VersionTimeline(operations, observedDot);
     for (const read of operations) {
       const outcome = read.end?.outcome;
       if (isWrite(read) || (outcome?.kind !== 'found' && outcome?.kind !== 'missing')) continue;
-      const floor = known.before(read.startMicros);
-      const seen = dotRead(read);
-      if (floor === undefined || (seen !== undefined && compareDots(seen, floor.dot) >= 0)) continue;
+      const newest = timeline.newestBefore(read.startMicros);
+      const readDot = returnedDot(read);
+      if (newest === undefined || (readDot !== undefined && compareDots(readDot, newest.dot) >= 0)) continue;
       const message =
-        `#${floor.operation.id} (${floor.operation.kind}) returned ${formatDot(floor.dot)}, but the later ` +
-        `read #${read.id} at ${read.node} returned ${seen === undefined ? 'nothing' : formatDot(seen)}`;
-      broken.push({ guarantee, key, message });
+        `#${newest.operation.id} (${newest.operation.kind}) returned ${formatDot(newest.dot)}, but the later ` +
+        `read #${read.id} at ${read.node} returned ${readDot === undefined ? 'nothing' : formatDot(readDot)}`;
+      violations.push({ guarantee, key, message });
     }
   }
-  return broken;
+  return violations;
 }

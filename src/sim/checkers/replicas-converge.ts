@@ -1,7 +1,7 @@
 /**
  * Checks convergence: some time after the last fault all replicas of a key hold the same bytes, even without reads.
  *
- * The checker compares both the bytes and the Merkle hashes (`sums`) that anti-entropy uses. Comparing only hashes could miss a bug in the
+ * The checker compares both the bytes and the Merkle hashes (`hashes`) that anti-entropy uses. Comparing only hashes could miss a bug in the
  * hashing. Comparing only bytes could miss hashes that differ for equal data, which would keep anti-entropy busy forever.
  */
 
@@ -9,40 +9,44 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { describeVersion } from '../narrator.ts';
 import { equalHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
-import type { Violation } from './broken-promise.ts';
+import type { Violation } from './violation.ts';
 
-export interface CopiesOfKey {
+export interface KeyCopies {
   readonly key: string;
   /** The copy on each replica's own disk. */
   readonly copies: readonly { readonly node: string; readonly record: StoredRecord | undefined }[];
 }
 
-export interface SumsOfPartition {
+export interface PartitionHashes {
   readonly partition: number;
   /** The partition's Merkle root hash on each replica. */
-  readonly sums: readonly { readonly node: string; readonly sum: RangeHash }[];
+  readonly hashes: readonly { readonly node: string; readonly hash: RangeHash }[];
 }
 
-export function replicasConverge(evidence: {
-  readonly copies: readonly CopiesOfKey[];
-  readonly sums?: readonly SumsOfPartition[];
+export function checkReplicasConverge(input: {
+  readonly copies: readonly KeyCopies[];
+  readonly hashes?: readonly PartitionHashes[];
 }): Violation[] {
-  const broken: Violation[] = (evidence.sums ?? []).flatMap(({ partition, sums }) => {
-    const [first] = sums;
-    if (first === undefined || sums.every(({ sum }) => equalHashes(sum, first.sum))) return [];
-    const counts = sums.map(({ node, sum }) => `${node}: ${sum.count} versions`).join(', ');
+  const violations: Violation[] = (input.hashes ?? []).flatMap(({ partition, hashes }) => {
+    const [first] = hashes;
+    if (first === undefined || hashes.every(({ hash }) => equalHashes(hash, first.hash))) return [];
+    const counts = hashes.map(({ node, hash }) => `${node}: ${hash.count} versions`).join(', ');
     const message = `the Merkle hashes of partition ${partition} differ: ${counts}`;
     return [{ guarantee: 'replicas-converge', key: undefined, message }];
   });
-  for (const { key, copies } of evidence.copies) {
+  for (const { key, copies } of input.copies) {
     const first = copies[0]?.record;
     if (copies.every(({ record }) => isSame(record, first))) continue;
-    const held = copies.map(
+    const descriptions = copies.map(
       ({ node, record }) => `${node}: ${record === undefined ? 'nothing' : describeVersion(record.version)}`,
     );
-    broken.push({ guarantee: 'replicas-converge', key, message: `the replicas differ: ${held.join(', ')}` });
+    violations.push({
+      guarantee: 'replicas-converge',
+      key,
+      message: `the replicas differ: ${descriptions.join(', ')}`,
+    });
   }
-  return broken;
+  return violations;
 }
 
 function isSame(left: StoredRecord | undefined, right: StoredRecord | undefined): boolean {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { dot, found, read, stored, write } from '../../../test/support/sim/histories.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import { valuesExpireOnTime } from './values-expire-on-time.ts';
+import { checkValuesExpireOnTime } from './values-expire-on-time.ts';
 
 const written = { ...write(1, [0, 1], stored(5)), expiresAtMs: 1_000 };
 
@@ -14,7 +14,7 @@ function expired(expiresAtMs: number, tombstone = false): ReadOutcome {
 /** Counts the violations of a read during which its coordinator's clock moved between the two given times. */
 function brokenBy(outcome: ReadOutcome, from: number, to: number): number {
   const shown = { ...read(2, [0, 1], outcome), wallMs: { from, to } };
-  return valuesExpireOnTime({ history: [written, shown] }).length;
+  return checkValuesExpireOnTime({ history: [written, shown] }).length;
 }
 
 describe('values-expire-on-time', () => {

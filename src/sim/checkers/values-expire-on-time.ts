@@ -9,23 +9,23 @@
 
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation, type ReadOperation } from '../clients/history.ts';
-import { writerOf } from '../clients/unique-value.ts';
-import type { Violation } from './broken-promise.ts';
+import { parseWriterId } from '../clients/unique-value.ts';
+import type { Violation } from './violation.ts';
 
 const guarantee = 'values-expire-on-time';
 
-export function valuesExpireOnTime(evidence: { readonly history: readonly Operation[] }): Violation[] {
-  const byId = new Map(evidence.history.map((operation) => [operation.id, operation]));
-  const broken: Violation[] = [];
-  for (const read of evidence.history) {
-    const problem = isWrite(read) ? undefined : problemOf(read, byId);
+export function checkValuesExpireOnTime(input: { readonly history: readonly Operation[] }): Violation[] {
+  const byId = new Map(input.history.map((operation) => [operation.id, operation]));
+  const violations: Violation[] = [];
+  for (const read of input.history) {
+    const problem = isWrite(read) ? undefined : findProblem(read, byId);
     if (problem === undefined) continue;
-    broken.push({ guarantee, key: read.key, message: `read #${read.id} at ${read.node} ${problem}` });
+    violations.push({ guarantee, key: read.key, message: `read #${read.id} at ${read.node} ${problem}` });
   }
-  return broken;
+  return violations;
 }
 
-function problemOf(read: ReadOperation, byId: ReadonlyMap<number, Operation>): string | undefined {
+function findProblem(read: ReadOperation, byId: ReadonlyMap<number, Operation>): string | undefined {
   const outcome = read.end?.outcome;
   const { wallMs } = read;
   const [firstMs, lastMs] =
@@ -34,7 +34,7 @@ function problemOf(read: ReadOperation, byId: ReadonlyMap<number, Operation>): s
       : [Math.min(wallMs.from, wallMs.to), Math.max(wallMs.from, wallMs.to)];
   if (outcome?.kind === 'found') {
     const { dot, expiresAtMs, value } = outcome.version;
-    const write = byId.get(writerOf(value) ?? 0);
+    const write = byId.get(parseWriterId(value) ?? 0);
     if (write?.kind === 'put' && (write.expiresAtMs ?? 0) !== expiresAtMs) {
       return `returned ${formatDot(dot)} with expiry time ${expiresAtMs}, but #${write.id} had set ${write.expiresAtMs}`;
     }

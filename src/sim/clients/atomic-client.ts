@@ -5,7 +5,7 @@ import type { BTree } from '../../core/btree/btree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { UpdateOutcome } from '../../replica/requests/api/update-request.ts';
-import type { ListOperation } from '../checkers/changes-form-one-line.ts';
+import type { ListOperation } from '../checkers/updates-are-linearizable.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SimCluster } from '../sim-cluster.ts';
@@ -14,10 +14,10 @@ import type { History } from './history.ts';
 import { SimClient } from './sim-client.ts';
 
 const retriesMax = 6;
-/** An update picks a new random coordinator for its key with probability 1 / `homeOneIn`. */
-const homeOneIn = 20;
+/** An update picks a new random coordinator for its key with probability 1 / `newCoordinatorOneIn`. */
+const newCoordinatorOneIn = 20;
 
-export interface AgreeingRun {
+export interface AtomicRun {
   readonly world: World;
   readonly cluster: Pick<SimCluster, 'nodes' | 'waitUntil'>;
   readonly history: History;
@@ -25,35 +25,35 @@ export interface AgreeingRun {
    * For each key or key group, the coordinator that all clients currently use for its updates. Undefined if every update goes to a random
    * node.
    */
-  readonly homes: Map<string, SimNode> | undefined;
+  readonly coordinators: Map<string, SimNode> | undefined;
 }
 
 /**
- * Returns the initial `AgreeingRun.homes`. In half of the runs, all clients update a key through the same node for a while, to exercise the
+ * Returns the initial `AtomicRun.coordinators`. In half of the runs, all clients update a key through the same node for a while, to exercise the
  * Paxos fast path.
  */
-export function homesOf({ random }: World): AgreeingRun['homes'] {
+export function createCoordinatorMap({ random }: World): AtomicRun['coordinators'] {
   return random.fork('homes').below(2) === 0 ? new Map() : undefined;
 }
 
-export class AgreeingClient {
+export class AtomicClient {
   readonly client: SimClient;
-  readonly #run: AgreeingRun;
+  readonly #run: AtomicRun;
   readonly #random: SimRandom;
 
-  constructor(run: AgreeingRun, random: SimRandom) {
+  constructor(run: AtomicRun, random: SimRandom) {
     this.#run = run;
     this.#random = random;
     this.client = new SimClient({ ...run, random: random.fork('travel') });
   }
 
   /** Picks the coordinator for an update of a key or key group. */
-  nodeFor(name: string): SimNode {
-    const { cluster, homes } = this.#run;
-    const home = homes?.get(name);
-    if (home?.isServing === true && this.#random.below(homeOneIn) !== 0) return home;
+  pickCoordinator(name: string): SimNode {
+    const { cluster, coordinators } = this.#run;
+    const coordinator = coordinators?.get(name);
+    if (coordinator?.isServing === true && this.#random.below(newCoordinatorOneIn) !== 0) return coordinator;
     const node = this.#random.pick(cluster.nodes);
-    homes?.set(name, node);
+    coordinators?.set(name, node);
     return node;
   }
 
@@ -62,20 +62,20 @@ export class AgreeingClient {
    * the outcome if the update was definitely applied, and to undefined otherwise. Sets `operation.isRefused` if the update definitely had
    * no effect. `counter` is the name prefix of the coverage counters.
    */
-  async change<Answer>(
+  async update<Result>(
     operation: ListOperation,
     counter: string,
-    request: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<UpdateOutcome<Answer>>,
-  ): Promise<(UpdateOutcome<Answer> & { readonly kind: 'done' | 'repeated' }) | undefined> {
-    const { sometimes } = this.#run.world;
+    request: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<UpdateOutcome<Result>>,
+  ): Promise<(UpdateOutcome<Result> & { readonly kind: 'done' | 'repeated' }) | undefined> {
+    const { coverage } = this.#run.world;
     let retryOf: readonly Dot[] = [];
     for (let tries = 0; tries < retriesMax; tries++) {
-      const outcome = await this.client.call(this.nodeFor(operation.key), (api) =>
+      const outcome = await this.client.call(this.pickCoordinator(operation.key), (api) =>
         request(api, retryOf.length === 0 ? {} : { retryOf }),
       );
       if (outcome.kind === 'done') return outcome;
       if (outcome.kind === 'repeated' || outcome.kind === 'unknown') {
-        sometimes.count(`${counter}.${outcome.kind}`);
+        coverage.count(`${counter}.${outcome.kind}`);
       }
       if (outcome.kind === 'repeated') return outcome;
       if (outcome.kind !== 'unknown') {
@@ -90,12 +90,12 @@ export class AgreeingClient {
 }
 
 /** Encodes an operation id as an element of a list that is stored as a B+tree. */
-export function entryOf(id: number): Entry {
+export function encodeEntry(id: number): Entry {
   return { key: new Uint8Array(0), value: new TextEncoder().encode(String(id)), expiresAtMs: 0 };
 }
 
 /** Decodes a list of operation ids from a B+tree or from a comma-separated string. */
-export function listIn(value: Uint8Array, trees: readonly BTree[] | undefined): number[] {
+export function decodeList(value: Uint8Array, trees: readonly BTree[] | undefined): number[] {
   const decoder = new TextDecoder();
   const [tree] = trees ?? [];
   if (tree === undefined) return decoder.decode(value).split(',').map(Number);

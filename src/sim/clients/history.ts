@@ -10,7 +10,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 
 /** The outcome of a request without a reply: `lost` if the node may have received the request, `not-sent` if it did not. */
-export type NoAnswer = { readonly kind: 'lost' } | { readonly kind: 'not-sent' };
+export type NoReply = { readonly kind: 'lost' } | { readonly kind: 'not-sent' };
 
 interface OperationBase {
   /** Unique in a run. Later operations have greater ids. */
@@ -28,14 +28,14 @@ export interface WriteOperation extends OperationBase {
   readonly context: Dot | undefined;
   /** The expiry time (wall ms); 0 or absent if the value never expires. */
   readonly expiresAtMs?: number;
-  end: { readonly micros: number; readonly outcome: WriteOutcome | NoAnswer } | undefined;
+  end: { readonly micros: number; readonly outcome: WriteOutcome | NoReply } | undefined;
 }
 
 export interface ReadOperation extends OperationBase {
   readonly kind: 'get';
   /** The node's wall-clock time when the read arrived and when it was answered; undefined if the node's clock jumped in between. */
   wallMs?: { readonly from: number; readonly to: number };
-  end: { readonly micros: number; readonly outcome: ReadOutcome | NoAnswer } | undefined;
+  end: { readonly micros: number; readonly outcome: ReadOutcome | NoReply } | undefined;
 }
 
 export type Operation = WriteOperation | ReadOperation;
@@ -69,7 +69,7 @@ export function acknowledgedDot(operation: Operation): Dot | undefined {
 }
 
 /** The dot (version id) of a write, acknowledged or not; undefined if it is unknown. */
-export function mintedDot(operation: Operation): Dot | undefined {
+export function assignedDot(operation: Operation): Dot | undefined {
   if (!isWrite(operation)) return undefined;
   const outcome = operation.end?.outcome;
   return outcome?.kind === 'stored' || outcome?.kind === 'unknown' ? outcome.dot : undefined;
@@ -82,7 +82,7 @@ export function mayHaveTakenEffect(operation: WriteOperation): boolean {
 }
 
 /** The version that a read returned; undefined if it returned none. */
-export function dotRead(operation: Operation): Dot | undefined {
+export function returnedDot(operation: Operation): Dot | undefined {
   if (isWrite(operation)) return undefined;
   const outcome = operation.end?.outcome;
   if (outcome?.kind === 'found') return outcome.version.dot;

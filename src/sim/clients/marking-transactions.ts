@@ -4,7 +4,7 @@
  */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { outcomeOf, type MixedCluster } from './mixed-client.ts';
+import { classifyReply, type MixedCluster } from './mixed-client.ts';
 import type { MixedOperation } from './mixed-history.ts';
 
 export interface MarkingTransaction {
@@ -30,7 +30,7 @@ const allKeys = [...new Set(keyPools.flat())];
 const burstMax = 4;
 /** A TTL needs a majority of the clocks, so setting one can fail in the middle of a transaction. It outlasts every run. */
 const ttlSeconds = String(365 * 86_400);
-const settledTriesMax = 10;
+const settledAttemptsMax = 10;
 const settledPauseMicros = 300_000;
 
 /** Ignores the errors of its commands, as far as a script can. */
@@ -62,7 +62,7 @@ export class MarkingTransactions {
 
   /** Reads all keys after the last fault. Resolves to the keys that could not be read. */
   async readSettled(): Promise<readonly string[]> {
-    for (let tries = 0; tries < settledTriesMax; tries++) {
+    for (let tries = 0; tries < settledAttemptsMax; tries++) {
       if (this.transactions.length === 0 || (await this.#read(allKeys, { isSettled: true }))) return [];
       await this.#cluster.sleep(settledPauseMicros);
     }
@@ -73,16 +73,16 @@ export class MarkingTransactions {
     const id = ++this.#lastId;
     const first = random.below(pool.length);
     const keys = [...pool.slice(first), ...pool.slice(0, first)].slice(0, random.between(2, 3));
-    const marking = keys.flatMap((key) => [
+    const commands = keys.flatMap((key) => [
       ['HSET', key, String(id), 'x'],
       ['EXPIRE', key, ttlSeconds],
     ]);
     const reply = await this.#cluster.redis(
       random.below(2) === 0
-        ? [['MULTI'], ...marking, ['EXEC']]
+        ? [['MULTI'], ...commands, ['EXEC']]
         : [['EVAL', script, String(keys.length), ...keys, String(id), ttlSeconds]],
     );
-    this.transactions.push({ id, keys, outcome: outcomeOf(reply) });
+    this.transactions.push({ id, keys, outcome: classifyReply(reply) });
   }
 
   async #read(keys: readonly string[], { isSettled }: Pick<MarksRead, 'isSettled'>): Promise<boolean> {

@@ -5,7 +5,7 @@
 
 import type { QuorumSettings } from '../../core/config.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import type { LockGrant, MixedOperation } from './mixed-history.ts';
+import type { LockAcquisition, MixedOperation } from './mixed-history.ts';
 
 type Outcome = MixedOperation['outcome'];
 type Commands = readonly (readonly string[])[];
@@ -23,7 +23,7 @@ export interface MixedCluster {
    */
   readonly redis: (commands: Commands) => Promise<unknown>;
   /** Sends a plain write with `w=1`, or a delete if `value` is undefined. */
-  readonly writeAtOne: (key: string, value: string | undefined) => Promise<Outcome>;
+  readonly writeWithW1: (key: string, value: string | undefined) => Promise<Outcome>;
   /** Called with each finished operation and the name of its request. */
   readonly onOperation?: (operation: MixedOperation, request: RequestName) => void;
 }
@@ -37,10 +37,10 @@ interface Arguments {
 }
 
 /** The effect of a request on one key. */
-type Effect = Pick<MixedOperation, 'kind' | 'seen'> & { readonly isUncertain?: boolean };
+type Effect = Pick<MixedOperation, 'kind' | 'observedList'> & { readonly isUncertain?: boolean };
 
 interface RedisRequest {
-  readonly commands: (words: Arguments) => Commands;
+  readonly commands: (args: Arguments) => Commands;
   /** The kind of operation that the request may perform on each of its one or two keys. */
   readonly kinds: readonly MixedOperation['kind'][];
   readonly hasTtl?: true;
@@ -55,7 +55,11 @@ const releaseScript = `if redis.call('GET', KEYS[1]) == ARGV[1] then return redi
 return 0`;
 
 const redisRequests = {
-  get: { commands: ({ key }) => [['GET', key]], kinds: ['read'], effects: (reply) => [saw('read', reply)] },
+  get: {
+    commands: ({ key }) => [['GET', key]],
+    kinds: ['read'],
+    effects: (reply) => [observed('read', reply)],
+  },
   set: { commands: ({ key, value }) => [['SET', key, value]], kinds: ['set'] },
   'set-px': {
     commands: ({ key, value, ttl }) => [['SET', key, value, 'PX', ttl]],
@@ -71,40 +75,40 @@ const redisRequests = {
   del: {
     commands: ({ key }) => [['DEL', key]],
     kinds: ['remove'],
-    effects: (reply) => [{ kind: 'remove', seen: reply === 0 ? [] : undefined }],
+    effects: (reply) => [{ kind: 'remove', observedList: reply === 0 ? [] : undefined }],
   },
   getdel: {
     commands: ({ key }) => [['GETDEL', key]],
     kinds: ['remove'],
-    effects: (reply) => [saw('remove', reply)],
+    effects: (reply) => [observed('remove', reply)],
   },
   pexpire: {
     commands: ({ key, ttl }) => [['PEXPIRE', key, ttl]],
     kinds: ['expire'],
     hasTtl: true,
-    effects: (reply) => [reply === 0 ? saw('check', null) : { kind: 'expire' }],
+    effects: (reply) => [reply === 0 ? observed('check', null) : { kind: 'expire' }],
   },
   getex: {
     commands: ({ key, ttl }) => [['GETEX', key, 'PX', ttl]],
     kinds: ['expire'],
     hasTtl: true,
-    effects: (reply) => [saw(reply === null ? 'check' : 'expire', reply)],
+    effects: (reply) => [observed(reply === null ? 'check' : 'expire', reply)],
   },
   append: { commands: ({ key, value }) => [['APPEND', key, value]], kinds: ['append'] },
   getset: {
     commands: ({ key, value }) => [['GETSET', key, value]],
     kinds: ['replace'],
-    effects: (reply) => [saw('replace', reply)],
+    effects: (reply) => [observed('replace', reply)],
   },
   'set-nx': {
     commands: ({ key, value }) => [['SET', key, value, 'NX', 'GET']],
     kinds: ['replace'],
-    effects: (reply) => [saw(reply === null ? 'replace' : 'check', reply)],
+    effects: (reply) => [observed(reply === null ? 'replace' : 'check', reply)],
   },
   'failing-condition': {
     commands: ({ key, value }) => [['SET', key, value, 'IFEQ', 'no list', 'GET']],
     kinds: ['check'],
-    effects: (reply) => [saw('check', reply)],
+    effects: (reply) => [observed('check', reply)],
   },
   transaction: {
     commands: ({ key, value, other, otherValue }) => [
@@ -116,12 +120,12 @@ const redisRequests = {
       ['EXEC'],
     ],
     kinds: ['append', 'append'],
-    effects: (reply) => [saw('append', itemOf(reply, 0)), saw('append', itemOf(reply, 1))],
+    effects: (reply) => [observed('append', itemAt(reply, 0)), observed('append', itemAt(reply, 1))],
   },
   script: {
     commands: ({ key, value, other }) => [['EVAL', appendScript, '2', key, other, value]],
     kinds: ['append', 'check'],
-    effects: (reply) => [saw('append', itemOf(reply, 0)), saw('check', itemOf(reply, 1))],
+    effects: (reply) => [observed('append', itemAt(reply, 0)), observed('check', itemAt(reply, 1))],
   },
 } as const satisfies Record<string, RedisRequest>;
 
@@ -141,7 +145,7 @@ export interface MixedRequest {
 export class MixedClient {
   /** The finished operations, in order of completion. */
   readonly operations: MixedOperation[] = [];
-  readonly grants: LockGrant[] = [];
+  readonly lockAcquisitions: LockAcquisition[] = [];
   readonly cluster: MixedCluster;
   #lastId = 0;
 
@@ -155,9 +159,9 @@ export class MixedClient {
     const id = this.#lastId + 1;
     this.#lastId += 2;
     const startMicros = cluster.nowMicros();
-    const words = { key, other, value: `${id},`, otherValue: `${id + 1},`, ttl: String(ttlMs) };
-    const { outcome, effects, hasTtl } = await this.#ask(name, words);
-    for (const [index, { kind, seen, isUncertain }] of effects.entries()) {
+    const args = { key, other, value: `${id},`, otherValue: `${id + 1},`, ttl: String(ttlMs) };
+    const { outcome, effects, hasTtl } = await this.#execute(name, args);
+    for (const [index, { kind, observedList, isUncertain }] of effects.entries()) {
       const operation: MixedOperation = {
         id: id + index,
         key: index === 0 ? key : other,
@@ -165,7 +169,7 @@ export class MixedClient {
         startMicros,
         endMicros: cluster.nowMicros(),
         outcome: isUncertain === true ? 'unknown' : outcome,
-        seen,
+        observedList,
         ttlMs: hasTtl ? ttlMs : undefined,
         isWeak: this.#isWeak(name, kind),
         isSettled,
@@ -176,21 +180,21 @@ export class MixedClient {
     return outcome;
   }
 
-  async #ask(
+  async #execute(
     name: RequestName,
-    words: Arguments,
+    args: Arguments,
   ): Promise<{ readonly outcome: Outcome; readonly effects: readonly Effect[]; readonly hasTtl: boolean }> {
     if (name === 'set-w1' || name === 'delete-w1') {
-      const outcome = await this.cluster.writeAtOne(words.key, name === 'set-w1' ? words.value : undefined);
+      const outcome = await this.cluster.writeWithW1(args.key, name === 'set-w1' ? args.value : undefined);
       return { outcome, effects: [{ kind: name === 'set-w1' ? 'set' : 'delete' }], hasTtl: false };
     }
     const request: RedisRequest = redisRequests[name];
-    const reply = await this.cluster.redis(request.commands(words));
-    const outcome = outcomeOf(reply);
-    const told = outcome === 'acknowledged' ? request.effects?.(reply) : undefined;
+    const reply = await this.cluster.redis(request.commands(args));
+    const outcome = classifyReply(reply);
+    const actualEffects = outcome === 'acknowledged' ? request.effects?.(reply) : undefined;
     return {
       outcome,
-      effects: told ?? request.kinds.map((kind) => ({ kind })),
+      effects: actualEffects ?? request.kinds.map((kind) => ({ kind })),
       hasTtl: request.hasTtl === true,
     };
   }
@@ -208,17 +212,17 @@ export class MixedClient {
     const id = ++this.#lastId;
     const startMicros = cluster.nowMicros();
     if ((await cluster.redis([['SET', key, String(id), 'NX', 'PX', String(ttlMs)]])) !== 'OK') return;
-    const grant: LockGrant = { id, key, ttlMs, startMicros, endMicros: cluster.nowMicros() };
-    this.grants.push(grant);
+    const acquisition: LockAcquisition = { id, key, ttlMs, startMicros, endMicros: cluster.nowMicros() };
+    this.lockAcquisitions.push(acquisition);
     if (random.below(2) === 0) return;
     await cluster.sleep(random.skewed(0, ttlMs * 2_000));
-    grant.releasedMicros = cluster.nowMicros();
+    acquisition.releasedMicros = cluster.nowMicros();
     await cluster.redis([['EVAL', releaseScript, '1', key, String(id)]]);
   }
 }
 
 /** Classifies a reply. Every error except `UNKNOWN` means that the request had no effect. */
-export function outcomeOf(reply: unknown): Outcome {
+export function classifyReply(reply: unknown): Outcome {
   if (typeof reply !== 'object' || reply === null || !('error' in reply)) return 'acknowledged';
   return String(reply.error).startsWith('UNKNOWN') ? 'unknown' : 'refused';
 }
@@ -227,12 +231,12 @@ export function outcomeOf(reply: unknown): Outcome {
  * Returns the effect of an operation that observed `value`. A malformed value is recorded as a list with the invalid id 0, which the
  * checker reports.
  */
-function saw(kind: Effect['kind'], value: unknown): Effect {
-  if (value === null) return { kind, seen: [] };
+function observed(kind: Effect['kind'], value: unknown): Effect {
+  if (value === null) return { kind, observedList: [] };
   const isList = typeof value === 'string' && /^(?:\d+,)+$/.test(value);
-  return { kind, seen: isList ? value.slice(0, -1).split(',').map(Number) : [0] };
+  return { kind, observedList: isList ? value.slice(0, -1).split(',').map(Number) : [0] };
 }
 
-function itemOf(reply: unknown, index: number): unknown {
+function itemAt(reply: unknown, index: number): unknown {
   return Array.isArray(reply) ? reply[index] : undefined;
 }

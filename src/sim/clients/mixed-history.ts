@@ -25,7 +25,7 @@ export interface MixedOperation extends Request {
   readonly id: number;
   readonly kind: PlainKind | AtomicKind;
   /** The value before the operation, if the reply reveals it. */
-  readonly seen?: readonly number[] | undefined;
+  readonly observedList?: readonly number[] | undefined;
   /** The TTL that the operation sets on its key. */
   readonly ttlMs?: number | undefined;
   /**
@@ -38,7 +38,7 @@ export interface MixedOperation extends Request {
 }
 
 /** A `SET NX PX` that acquired a lock. */
-export interface LockGrant extends Omit<Request, 'outcome'> {
+export interface LockAcquisition extends Omit<Request, 'outcome'> {
   readonly id: number;
   readonly ttlMs: number;
   /** When the holder sent its release request, whether or not that request succeeded. */

@@ -17,14 +17,14 @@ export interface MixedWorkload {
 const burstsMax = 2;
 const writesPerBurstMax = 2;
 /** Each key uses one kind of blind write, one kind of delete, and up to this many other request kinds. */
-const furtherKindsMax = 3;
+const extraKindsMax = 3;
 /**
  * Upper bounds for the pause between the requests of a burst. Each pause uses one of these bounds, chosen at random. The bounds cover the
  * round-trip times of fast and slow networks, and typical clock skew.
  */
 const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
-const lookAfterMicrosMax = 1_000_000;
-const rushMicros = 1_000_000;
+const verifyDelayMicrosMax = 1_000_000;
+const extraBurstWindowMicros = 1_000_000;
 /** Most TTLs outlast the run, like the TTLs of sessions. That includes the two days by which a long outage may advance the clocks. */
 const longTtlMs = 7 * 86_400_000;
 const shortTtlMsMax = 3_000;
@@ -34,32 +34,38 @@ const settledTriesMax = 10;
 const settledPauseMicros = 300_000;
 
 /**
- * Sends all requests for the keys and resolves after the last reply. If `rushAfterMicros` is set, half of the keys get an extra burst soon
+ * Sends all requests for the keys and resolves after the last reply. If `extraBurstAfterMicros` is set, half of the keys get an extra burst soon
  * after that delay. Use it to target an event such as a node's restart.
  */
 export async function sendMixedRequests(
   client: MixedClient,
-  workload: MixedWorkload & { readonly rushAfterMicros?: number },
+  workload: MixedWorkload & { readonly extraBurstAfterMicros?: number },
 ): Promise<void> {
-  const { keys, durationMicros, rushAfterMicros } = workload;
+  const { keys, durationMicros, extraBurstAfterMicros } = workload;
   const bursts = keys.flatMap((key) => {
     const random = workload.random.fork(key);
-    const user = new KeyUser(client, { key, others: keys.filter((other) => other !== key), random });
-    const moments = Array.from({ length: random.between(1, burstsMax) }, () => random.below(durationMicros));
-    if (rushAfterMicros !== undefined && random.below(2) === 0) {
-      moments.push(rushAfterMicros + random.below(rushMicros));
+    const keyWorkload = new KeyWorkload(client, {
+      key,
+      others: keys.filter((other) => other !== key),
+      random,
+    });
+    const burstTimes = Array.from({ length: random.between(1, burstsMax) }, () =>
+      random.below(durationMicros),
+    );
+    if (extraBurstAfterMicros !== undefined && random.below(2) === 0) {
+      burstTimes.push(extraBurstAfterMicros + random.below(extraBurstWindowMicros));
     }
     // For most keys, the first request is a blind write, which bypasses Paxos.
     return [
-      user.send(random.below(4) === 0 ? 'append' : 'set'),
-      ...moments.map((micros) => user.burst(micros)),
+      keyWorkload.send(random.below(4) === 0 ? 'append' : 'set'),
+      ...burstTimes.map((micros) => keyWorkload.burst(micros)),
     ];
   });
   await Promise.all(bursts);
 }
 
 /** Generates and sends the requests for one key. */
-class KeyUser {
+class KeyWorkload {
   readonly #client: MixedClient;
   readonly #key: string;
   readonly #others: readonly string[];
@@ -82,7 +88,7 @@ class KeyUser {
     this.#names = [
       random.pick(['set', 'set-w1']),
       random.pick(['del', 'getdel', 'unlink', 'delete-w1']),
-      ...Array.from({ length: random.between(1, furtherKindsMax) }, () => random.pick(requestNames)),
+      ...Array.from({ length: random.between(1, extraKindsMax) }, () => random.pick(requestNames)),
     ];
     this.#hasShortTtls = random.below(3) === 0;
   }
@@ -100,13 +106,13 @@ class KeyUser {
     // A read may trigger a read repair or, in a cache, a rewrite that keeps the value from being evicted. Either then races with the
     // writes.
     const sent = random.below(2) === 0 ? [this.send('get')] : [];
-    for (let left = random.between(1, writesPerBurstMax); left > 0; left--) {
+    for (let remaining = random.between(1, writesPerBurstMax); remaining > 0; remaining--) {
       if (random.below(3) === 0) await Promise.all(sent);
       await sleep(random.below(random.pick(gapsMicros)));
       sent.push(this.send(random.pick(this.#names)));
     }
     await Promise.all(sent);
-    await sleep(random.below(lookAfterMicrosMax));
+    await sleep(random.below(verifyDelayMicrosMax));
     await this.send(random.pick(['get', 'failing-condition']));
   }
 }
@@ -136,15 +142,15 @@ export async function contendForLocks(client: MixedClient, workload: MixedWorklo
  * Resolves to the keys that could not be read.
  */
 export async function readSettled(client: MixedClient, keys: readonly string[]): Promise<string[]> {
-  const unread: string[] = [];
+  const unreadable: string[] = [];
   for (const key of keys) {
     for (const name of ['get', 'failing-condition'] as const) {
       let triesLeft = settledTriesMax;
       while ((await client.send({ name, key, isSettled: true })) !== 'acknowledged' && --triesLeft > 0) {
         await client.cluster.sleep(settledPauseMicros);
       }
-      if (triesLeft === 0) unread.push(key);
+      if (triesLeft === 0) unreadable.push(key);
     }
   }
-  return unread;
+  return unreadable;
 }

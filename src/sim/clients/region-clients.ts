@@ -22,7 +22,7 @@ export interface RegionClientsOptions {
 
 export class RegionClients {
   /** Writes that were confirmed as replicated to another region, and so must survive the loss of their own region. */
-  readonly reached = new Set<Operation>();
+  readonly replicatedWrites = new Set<Operation>();
   readonly #options: RegionClientsOptions;
   readonly #client: SimClient;
 
@@ -32,7 +32,7 @@ export class RegionClients {
   }
 
   /** Performs the given number of writes. After each write, waits until it has been replicated to another region. */
-  async writeInBoth(writes: number): Promise<void> {
+  async writeAndAwaitReplication(writes: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('writes');
     for (let write = 0; write < writes; write++) {
@@ -41,32 +41,35 @@ export class RegionClients {
       const isDelete = random.below(4) === 0;
       const operation = await (isDelete ? this.#client.delete(node, key) : this.#client.put(node, key, 20));
       if (operation.end?.outcome.kind !== 'stored') continue;
-      const isThere = await this.#client.call(random.pick(cluster.nodes), async (api) => ({
+      const replication = await this.#client.call(random.pick(cluster.nodes), async (api) => ({
         kind:
           (await api.waitForRemoteRegion({ key: encoder.encode(key) })) === undefined ? 'reached' : 'missed',
       }));
-      if (isThere.kind !== 'reached') continue;
-      world.sometimes.count('regions.reached');
-      this.reached.add(operation);
+      if (replication.kind !== 'reached') continue;
+      world.coverage.count('regions.reached');
+      this.replicatedWrites.add(operation);
     }
   }
 
-  /** Performs `changes` atomic updates of one or two keys, to leave Paxos promises and write intents on the nodes. */
-  async changeKeys(changes: number): Promise<void> {
+  /** Performs `count` atomic updates of one or two keys, to leave Paxos promises and write intents on the nodes. */
+  async runUpdates(count: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('changes');
-    for (let change = 0; change < changes; change++) {
+    for (let change = 0; change < count; change++) {
       await world.sleep(random.skewed(0, pauseMicrosMax));
-      const [one, other] = [random.pick(keys), random.pick(keys)];
-      const changed = [...new Set(random.below(2) === 0 ? [one] : [one, other])].map((key) =>
+      const [first, second] = [random.pick(keys), random.pick(keys)];
+      const updatedKeys = [...new Set(random.below(2) === 0 ? [first] : [first, second])].map((key) =>
         encoder.encode(key),
       );
       const put: Mutation = { kind: 'put', value: encoder.encode(`change ${change}`) };
       await this.#client.call(random.pick(cluster.nodes), (api) =>
         api.updateKeys({
-          key: encoder.encode(one),
-          keys: changed,
-          decide: () => ({ mutations: changed.map((key) => ({ key, mutation: put })), result: undefined }),
+          key: encoder.encode(first),
+          keys: updatedKeys,
+          decide: () => ({
+            mutations: updatedKeys.map((key) => ({ key, mutation: put })),
+            result: undefined,
+          }),
         }),
       );
     }

@@ -45,7 +45,7 @@ class ScarceReservation extends Reservation {
   }
 
   override async wait(bytes: number): Promise<void> {
-    this.#world.sometimes.count('fault.memoryWaits');
+    this.#world.coverage.count('fault.memoryWaits');
     await new Promise<void>((resume) => this.#session.server.after(this.#random.below(waitMsMax), resume));
     if (this.#random.below(refusedOneIn) === 0)
       throw new StoreError('OVERLOADED', 'no memory', { retryable: true });

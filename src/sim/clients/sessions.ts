@@ -3,9 +3,9 @@
  * final state therefore follows from the replies alone: no later write can hide a lost write, or excuse a key that returns.
  */
 
-import type { Violation } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/violation.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { outcomeOf, type MixedCluster } from './mixed-client.ts';
+import { classifyReply, type MixedCluster } from './mixed-client.ts';
 
 export interface Session {
   readonly key: string;
@@ -29,7 +29,7 @@ export class Sessions {
   readonly all: Session[] = [];
 
   /** Runs the life of a string or hash. With a sloppy quorum or at `w=1`, the delete may still be a hint when the TTL is extended. */
-  async live(cluster: MixedCluster, prefix: string, random: SimRandom): Promise<void> {
+  async runSession(cluster: MixedCluster, prefix: string, random: SimRandom): Promise<void> {
     const fields = random.pick([0, 0, 0, 3, 3, largeHashFields]);
     const pairs = Array.from({ length: fields }, (_, at) => [`field${at}`, fieldValue]).flat();
     const session = await this.#write(cluster, prefix, (key) =>
@@ -47,13 +47,18 @@ export class Sessions {
     if (random.below(3) === 0) await this.#delete(cluster, session);
     else if (random.below(2) === 0) {
       session.state = 'uncertain';
-      if ((await cluster.writeAtOne(key, undefined)) === 'acknowledged') this.#noteDeleted(cluster, session);
+      if ((await cluster.writeWithW1(key, undefined)) === 'acknowledged')
+        this.#recordDelete(cluster, session);
     }
     if (random.below(2) === 0) await cluster.redis([random.pick(extensions)]);
   }
 
   /** Runs the life of an active-active key: its TTL is extended soon after the write, and it is then deleted in any region. */
-  async liveInRegions(regions: readonly MixedCluster[], prefix: string, random: SimRandom): Promise<void> {
+  async runMultiRegionSession(
+    regions: readonly MixedCluster[],
+    prefix: string,
+    random: SimRandom,
+  ): Promise<void> {
     const cluster = random.pick(regions);
     const session = await this.#write(cluster, prefix, (key) => ['SET', key, 'in', 'PX', longTtlMs]);
     if (session.state !== 'written') return;
@@ -69,24 +74,25 @@ export class Sessions {
   ): Promise<Session> {
     const session: Session = { key: `${prefix}${this.all.length}`, state: 'uncertain' };
     this.all.push(session);
-    if (outcomeOf(await cluster.redis([command(session.key)])) === 'acknowledged') session.state = 'written';
+    if (classifyReply(await cluster.redis([command(session.key)])) === 'acknowledged')
+      session.state = 'written';
     return session;
   }
 
   async #delete(cluster: MixedCluster, session: Session): Promise<void> {
     session.state = 'uncertain';
     // `DEL` reads the key first, and may skip the write if that read misses the value.
-    if ((await cluster.redis([['DEL', session.key]])) === 1) this.#noteDeleted(cluster, session);
+    if ((await cluster.redis([['DEL', session.key]])) === 1) this.#recordDelete(cluster, session);
   }
 
-  #noteDeleted(cluster: MixedCluster, session: Session): void {
+  #recordDelete(cluster: MixedCluster, session: Session): void {
     session.state = 'deleted';
     session.deletedAtMicros = cluster.nowMicros();
   }
 
   /** Reads every key once the cluster is quiescent. A written key must exist unless it is evictable, and a deleted key must not. */
-  async judge(cluster: MixedCluster, isEvictable: (key: string) => boolean): Promise<Violation[]> {
-    const broken = this.all.map(async ({ key, state }): Promise<readonly Violation[]> => {
+  async check(cluster: MixedCluster, isEvictable: (key: string) => boolean): Promise<Violation[]> {
+    const violations = this.all.map(async ({ key, state }): Promise<readonly Violation[]> => {
       let count: unknown;
       for (let tries = 0; tries < settledTriesMax && typeof count !== 'number'; tries++) {
         if (tries > 0) await cluster.sleep(settledPauseMicros);
@@ -107,6 +113,6 @@ export class Sessions {
         },
       ];
     });
-    return (await Promise.all(broken)).flat();
+    return (await Promise.all(violations)).flat();
   }
 }

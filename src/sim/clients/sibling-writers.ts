@@ -10,7 +10,7 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { readSiblings } from '../../core/siblings/sibling-record.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { SiblingsApi, SiblingsOutcome } from '../../replica/siblings/siblings-api.ts';
-import type { Violation } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/violation.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
@@ -61,7 +61,7 @@ export class SiblingWrites {
   }
 
   /** Compares the copies of all replicas, and the result of a client's read, with the expected values. */
-  async judge(): Promise<Violation[]> {
+  async check(): Promise<Violation[]> {
     const writes = this.#writes;
     const read = await this.writer(this.#run.world.random.fork('last reader of siblings')).readAll();
     const maybeReplaced = new Set(writes.flatMap(({ replaces }) => replaces));
@@ -72,17 +72,19 @@ export class SiblingWrites {
       (write) => write.isAcknowledged && !write.isDelete && !maybeReplaced.has(write.id),
     );
     const refused = new Set(writes.flatMap(({ id, isRefused }) => (isRefused ? [id] : [])));
-    const messages = [...(await this.#held()), ['a client', read ?? []] as const].flatMap(([who, ids]) => [
-      ...expected.filter(({ id }) => !ids.includes(id)).map(({ id }) => `${who} lacks write ${id}`),
-      ...ids.filter((id) => replaced.has(id)).map((id) => `${who} has write ${id}, which was replaced`),
-      ...ids.filter((id) => refused.has(id)).map((id) => `${who} has write ${id}, which was refused`),
-    ]);
+    const messages = [...(await this.#readReplicas()), ['a client', read ?? []] as const].flatMap(
+      ([source, ids]) => [
+        ...expected.filter(({ id }) => !ids.includes(id)).map(({ id }) => `${source} lacks write ${id}`),
+        ...ids.filter((id) => replaced.has(id)).map((id) => `${source} has write ${id}, which was replaced`),
+        ...ids.filter((id) => refused.has(id)).map((id) => `${source} has write ${id}, which was refused`),
+      ],
+    );
     return messages.map((message) => ({ guarantee: 'siblings-stay', key: keyText, message }));
   }
 
   /** Returns the ids of the writes that each replica stores. */
-  async #held(): Promise<ReadonlyMap<string, readonly number[]>> {
-    const held = new Map<string, readonly number[]>();
+  async #readReplicas(): Promise<ReadonlyMap<string, readonly number[]>> {
+    const idsByReplica = new Map<string, readonly number[]>();
     for (const { id, api } of this.#run.cluster.nodes) {
       if (api?.placementOf(key).owners.includes(api.id) !== true) continue;
       const record = await api.local.get(key).catch((error: unknown) => {
@@ -91,9 +93,12 @@ export class SiblingWrites {
         throw error;
       });
       if (record === 'damaged') continue;
-      held.set(id, record === undefined ? [] : readSiblings(record).siblings.map(({ value }) => idOf(value)));
+      idsByReplica.set(
+        id,
+        record === undefined ? [] : readSiblings(record).siblings.map(({ value }) => decodeId(value)),
+      );
     }
-    return held;
+    return idsByReplica;
   }
 }
 
@@ -114,24 +119,24 @@ export class SiblingWriter {
   async step(): Promise<void> {
     const choice = this.#random.below(8);
     if (choice < 2) await this.#write([], undefined, false);
-    else await this.#change(choice === 7);
+    else await this.#readModifyWrite(choice === 7);
   }
 
   async readAll(): Promise<readonly number[] | undefined> {
     const outcome = await this.#read();
     if (outcome?.kind === 'missing') return [];
-    return outcome?.kind === 'found' ? outcome.siblings.map(({ value }) => idOf(value)) : undefined;
+    return outcome?.kind === 'found' ? outcome.siblings.map(({ value }) => decodeId(value)) : undefined;
   }
 
   /** Reads the key, and shortly afterwards replaces or deletes the versions that it read. */
-  async #change(isDelete: boolean): Promise<void> {
+  async #readModifyWrite(isDelete: boolean): Promise<void> {
     const { world, plan } = this.#run;
     const outcome = await this.#read();
     if (outcome?.kind !== 'found') return;
-    if (outcome.siblings.length > 1) world.sometimes.count('siblings.several');
+    if (outcome.siblings.length > 1) world.coverage.count('siblings.several');
     if (this.#random.below(2) === 0) await world.sleep(this.#random.skewed(0, plan.workload.pauseMicrosMax));
-    const seen = outcome.siblings.map(({ value }) => idOf(value));
-    await this.#write(seen, outcome.context, isDelete);
+    const readIds = outcome.siblings.map(({ value }) => decodeId(value));
+    await this.#write(readIds, outcome.context, isDelete);
   }
 
   async #read(): Promise<SiblingsOutcome | undefined> {
@@ -145,24 +150,24 @@ export class SiblingWriter {
     const write: Write = { id, replaces, isDelete, isAcknowledged: false, isRefused: false };
     writes.push(write);
     const outcome = await this.#call((api) =>
-      isDelete ? api.delete({ key, context }) : api.write({ key, value: valueOf(id), context }),
+      isDelete ? api.delete({ key, context }) : api.write({ key, value: encodeId(id), context }),
     );
     write.isAcknowledged = outcome.kind === 'stored';
     write.isRefused = outcome.kind === 'refused' || outcome.kind === 'not-sent';
   }
 
   #call<Outcome extends { readonly kind: string }>(
-    ask: (api: SiblingsApi) => Promise<Outcome>,
+    request: (api: SiblingsApi) => Promise<Outcome>,
   ): Promise<Outcome | { readonly kind: 'lost' | 'not-sent' }> {
     const node = this.#random.pick(this.#run.cluster.nodes);
-    return this.#client.call(node, ({ siblings }) => ask(siblings));
+    return this.#client.call(node, ({ siblings }) => request(siblings));
   }
 }
 
-function valueOf(id: number): Uint8Array {
+function encodeId(id: number): Uint8Array {
   return new TextEncoder().encode(String(id));
 }
 
-function idOf(value: Uint8Array): number {
+function decodeId(value: Uint8Array): number {
   return Number(new TextDecoder().decode(value));
 }

@@ -13,27 +13,27 @@ import type {
 } from '../../replica/requests/api/request-outcomes.ts';
 import type { WaitingClient } from '../../replica/requests/admission/admission-gate.ts';
 import { formatDot } from '../../core/record/dot.ts';
-import type { History, NoAnswer, ReadOperation, WriteOperation } from './history.ts';
-import type { SimGathering } from './sim-gathering.ts';
+import type { History, NoReply, ReadOperation, WriteOperation } from './history.ts';
+import type { SimBatcher } from './sim-batcher.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { uniqueValue } from './unique-value.ts';
 
 /** The default client timeout. It is longer than any node takes to reply, unless the node is paused or partitioned. */
-const usualTimeoutMicros = 8_000_000;
-const travelMicrosMax = 300;
+const defaultTimeoutMicros = 8_000_000;
+const latencyMicrosMax = 300;
 /** The maximum time that a client takes to notice that its node has crashed. */
-const noticeMicrosMax = 200_000;
+const crashDetectionMicrosMax = 200_000;
 /** A clock that gains or loses more than this during a read is considered to have jumped. Drift alone stays below this threshold. */
 const jumpMs = 10;
 
 /**
- * If `together` is set, the request is batched with other requests. A batched request uses the cluster's settings, so it cannot have
+ * If `batcher` is set, the request is batched with other requests. A batched request uses the cluster's settings, so it cannot have
  * per-request options.
  */
-export interface TogetherOption {
-  readonly together?: SimGathering | undefined;
+export interface BatchOption {
+  readonly batcher?: SimBatcher | undefined;
 }
 
 const encoder = new TextEncoder();
@@ -51,7 +51,7 @@ export class SimClient {
     readonly timeoutMicros?: number | undefined;
   }) {
     this.#world = options.world;
-    this.#timeoutMicros = options.timeoutMicros ?? usualTimeoutMicros;
+    this.#timeoutMicros = options.timeoutMicros ?? defaultTimeoutMicros;
     this.#history = options.history;
     this.#random = options.random;
   }
@@ -61,16 +61,16 @@ export class SimClient {
     node: SimNode,
     key: string,
     valueBytes: number,
-    options: RequestOptions & TogetherOption & { readonly expiresAtMs?: number } = {},
+    options: RequestOptions & BatchOption & { readonly expiresAtMs?: number } = {},
   ): Promise<WriteOperation> {
-    const { together, ...others } = options;
+    const { batcher, ...others } = options;
     const { context, expiresAtMs = 0 } = others;
     return this.#write(node, { kind: 'put', key, valueBytes, context, expiresAtMs }, (api, client, id) => {
       const request = { ...others, client, key: encoder.encode(key), value: uniqueValue(id, valueBytes) };
       const { scope } = node;
-      return together === undefined || scope === undefined
+      return batcher === undefined || scope === undefined
         ? api.put(request)
-        : together.put(api, scope, request);
+        : batcher.put(api, scope, request);
     });
   }
 
@@ -84,7 +84,7 @@ export class SimClient {
   async get(
     node: SimNode,
     key: string,
-    { together, ...options }: RequestOptions & TogetherOption = {},
+    { batcher, ...options }: RequestOptions & BatchOption = {},
   ): Promise<ReadOperation> {
     const operation = this.#history.add<ReadOperation>({
       id: this.#history.nextId,
@@ -94,23 +94,23 @@ export class SimClient {
       startMicros: this.#world.scheduler.nowMicros,
       end: undefined,
     });
-    this.#tellStart(operation);
+    this.#traceStart(operation);
     const { scheduler } = this.#world;
     const outcome = await this.call(node, async (api, client) => {
       const [from, fromMicros] = [api.wallNow(), scheduler.nowMicros];
       const { scope } = node;
       const request = { ...options, client, key: encoder.encode(key) };
-      const answer =
-        together === undefined || scope === undefined
+      const result =
+        batcher === undefined || scope === undefined
           ? await api.get(request)
-          : await together.get(api, scope, request);
+          : await batcher.get(api, scope, request);
       const to = api.wallNow();
       const hasJumped = Math.abs(to - from - (scheduler.nowMicros - fromMicros) / 1_000) > jumpMs;
       if (!hasJumped) operation.wallMs = { from, to };
-      return answer;
+      return result;
     });
     operation.end = { micros: this.#world.scheduler.nowMicros, outcome };
-    this.#tell(operation, outcome);
+    this.#traceOutcome(operation, outcome);
     return operation;
   }
 
@@ -126,10 +126,10 @@ export class SimClient {
       startMicros: this.#world.scheduler.nowMicros,
       end: undefined,
     });
-    this.#tellStart(operation);
+    this.#traceStart(operation);
     const outcome = await this.call(node, (api, client) => request(api, client, operation.id));
     operation.end = { micros: this.#world.scheduler.nowMicros, outcome };
-    this.#tell(operation, outcome);
+    this.#traceOutcome(operation, outcome);
     return operation;
   }
 
@@ -140,61 +140,64 @@ export class SimClient {
   call<Outcome extends { readonly kind: string }>(
     node: SimNode,
     request: (api: NodeApi, client: WaitingClient) => Promise<Outcome>,
-  ): Promise<Outcome | NoAnswer> {
+  ): Promise<Outcome | NoReply> {
     const { scheduler } = this.#world;
     const connection = { isDisconnected: false };
     return new Promise((resolve, reject) => {
       let isSent = false;
-      let forgetNode: () => void = () => undefined;
-      const settle = (outcome: Outcome | NoAnswer): void => {
+      let unsubscribe: () => void = () => undefined;
+      const settle = (outcome: Outcome | NoReply): void => {
         cancelTimeout();
-        forgetNode();
+        unsubscribe();
         resolve(outcome);
       };
       const cancelTimeout = scheduler.after(this.#timeoutMicros, () => {
         settle({ kind: isSent ? 'lost' : 'not-sent' });
         node.scope?.enter(() => (connection.isDisconnected = true));
       });
-      scheduler.after(this.#travelMicros(), () => {
+      scheduler.after(this.#latencyMicros(), () => {
         const { api, scope } = node;
         if (api === undefined || scope === undefined) return settle({ kind: 'not-sent' });
         isSent = true;
-        forgetNode = scope.onKilled(() => {
-          scheduler.after(this.#random.below(noticeMicrosMax), () => settle({ kind: 'lost' }));
+        unsubscribe = scope.onKilled(() => {
+          scheduler.after(this.#random.below(crashDetectionMicrosMax), () => settle({ kind: 'lost' }));
         });
         scope.enter(() => {
           request(api, connection).then((outcome) => {
             // The code of a crashed process may still compute a reply, but the reply must not be delivered.
-            if (scope.isAlive) scheduler.after(this.#travelMicros(), () => settle(outcome));
+            if (scope.isAlive) scheduler.after(this.#latencyMicros(), () => settle(outcome));
           }, reject);
         });
       });
     });
   }
 
-  #travelMicros(): number {
-    return 1 + this.#random.below(travelMicrosMax);
+  #latencyMicros(): number {
+    return 1 + this.#random.below(latencyMicrosMax);
   }
 
-  #tellStart(operation: WriteOperation | ReadOperation): void {
+  #traceStart(operation: WriteOperation | ReadOperation): void {
     const { id, kind, key, node } = operation;
     const valueBytes = kind === 'put' ? operation.valueBytes : undefined;
     this.#world.traceLog?.add('request', node, { id, operation: kind, key, valueBytes });
   }
 
-  #tell(operation: WriteOperation | ReadOperation, outcome: WriteOutcome | ReadOutcome | NoAnswer): void {
+  #traceOutcome(
+    operation: WriteOperation | ReadOperation,
+    outcome: WriteOutcome | ReadOutcome | NoReply,
+  ): void {
     const { narrator, traceLog } = this.#world;
     const { id, kind, key, node } = operation;
     traceLog?.add('answer', node, { id, operation: kind, key, outcome: describe(outcome) });
-    if (narrator?.concerns(encoder.encode(operation.key)) !== true) return;
+    if (narrator?.isTracked(encoder.encode(operation.key)) !== true) return;
     const started = (operation.startMicros / 1000).toFixed(3);
-    narrator.tell(
+    narrator.log(
       `client: ${operation.kind} #${operation.id} at ${operation.node}, sent at ${started} ms: ${describe(outcome)}`,
     );
   }
 }
 
-function describe(outcome: WriteOutcome | ReadOutcome | NoAnswer): string {
+function describe(outcome: WriteOutcome | ReadOutcome | NoReply): string {
   switch (outcome.kind) {
     case 'stored':
       return `stored ${formatDot(outcome.dot)} (${outcome.acknowledged} of ${outcome.required})`;

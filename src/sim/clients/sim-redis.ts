@@ -35,7 +35,7 @@ export class SimRedis {
   }
 
   /** Opens a session on `node`. `scope` is the node's simulated process. */
-  sessionAt(node: NodeApi, scope: ProcessScope): Session {
+  openSession(node: NodeApi, scope: ProcessScope): Session {
     return new Session({
       id: 1,
       server: this.#serverOf(node, scope),
@@ -54,7 +54,7 @@ export class SimRedis {
 
   #serverOf(node: NodeApi, scope: ProcessScope): DatabaseContext {
     const server =
-      this.#servers.get(node) ?? this.#createServer(this.#storeErrors?.around(node) ?? node, scope);
+      this.#servers.get(node) ?? this.#createServer(this.#storeErrors?.wrap(node) ?? node, scope);
     this.#servers.set(node, server);
     return server;
   }
@@ -64,9 +64,7 @@ export class SimRedis {
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>
       scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
-    const gathering = new RequestBatcher(new SiblingResolver(node), node.partitioner, (send) =>
-      after(0, send),
-    );
+    const batcher = new RequestBatcher(new SiblingResolver(node), node.partitioner, (send) => after(0, send));
     const config = {
       version: '',
       valueBytesMax: 1 << 20,
@@ -76,7 +74,7 @@ export class SimRedis {
         return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
       },
     };
-    const server = createDatabaseContext({ node, batcher: gathering, wallNow, after }, config, {
+    const server = createDatabaseContext({ node, batcher, wallNow, after }, config, {
       observer,
       random: random.fork('redis'),
       sessions: new Set(),
@@ -91,14 +89,14 @@ export class SimRedis {
 }
 
 /** Runs one command, or queues it in the session's transaction. Never rejects. */
-export async function runWords(session: Session, words: readonly Buffer[]): Promise<Reply> {
+export async function runCommand(session: Session, args: readonly Buffer[]): Promise<Reply> {
   try {
     const { server } = session;
-    const call = { command: lookupCommand(words), args: words };
+    const call = { command: lookupCommand(args), args };
     const { command } = call;
     const transaction = command.bypassesMulti === true ? undefined : session.transaction;
     if (transaction !== undefined) return transaction.add(call, { bytes: 0, bytesMax: 0 });
-    const [key] = extractKeys(command, words);
+    const [key] = extractKeys(command, args);
     if (key !== undefined) server.clusterClients.sampleKey(session, key);
     return await server.tracking.run(session, toTrackedCall(call), () => runCall(session, call));
   } catch (error) {
@@ -113,8 +111,8 @@ export async function runCommands(
 ): Promise<unknown> {
   let reply: Reply | undefined;
   for (const command of commands) {
-    const words = command.map((word) => Buffer.from(word));
-    reply = await runWords(session, words);
+    const args = command.map((arg) => Buffer.from(arg));
+    reply = await runCommand(session, args);
   }
   return reply && replyToJson(reply);
 }

@@ -5,7 +5,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 import type { UpdateInput } from '../../replica/requests/api/update-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { storeWith } from '../store-with.ts';
+import { withOverrides } from '../with-overrides.ts';
 
 /** An access fails with a probability of 1 / `failingOneIn`. */
 const failingOneIn = 16;
@@ -17,7 +17,7 @@ const errors: readonly (() => Error)[] = [
 ];
 
 export class StoreErrors {
-  isOn = false;
+  isEnabled = false;
   readonly #world: World;
   readonly #random: SimRandom;
 
@@ -26,22 +26,23 @@ export class StoreErrors {
     this.#random = world.random.fork('store errors');
   }
 
-  /** Returns a view of the node whose atomic updates meet errors while `isOn` is set. */
-  around(node: NodeApi): NodeApi {
-    return storeWith(node, {
+  /** Returns a view of the node whose atomic updates meet errors while `isEnabled` is set. */
+  wrap(node: NodeApi): NodeApi {
+    return withOverrides(node, {
       updateKeys: (request) =>
         node.updateKeys({
           ...request,
-          decide: (held, time, dot) => request.decide(this.isOn ? this.#failing(held) : held, time, dot),
+          decide: (readKey, time, dot) =>
+            request.decide(this.isEnabled ? this.#injectErrors(readKey) : readKey, time, dot),
         }),
     });
   }
 
-  #failing(held: UpdateInput): UpdateInput {
+  #injectErrors(readKey: UpdateInput): UpdateInput {
     const access = (key: Uint8Array): ReturnType<UpdateInput> => {
-      const value = held(key);
+      const value = readKey(key);
       if (this.#random.below(failingOneIn) !== 0) return value;
-      this.#world.sometimes.count('fault.storeErrors');
+      this.#world.coverage.count('fault.storeErrors');
       const error = this.#random.pick(errors)();
       if (value === undefined || this.#random.below(2) === 0) throw error;
       return new Proxy(value, {
@@ -50,6 +51,6 @@ export class StoreErrors {
         },
       });
     };
-    return Object.assign(access, held);
+    return Object.assign(access, readKey);
   }
 }

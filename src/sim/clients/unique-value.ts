@@ -16,7 +16,7 @@ export function uniqueValue(id: number, length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   const name = `${id}/${length}/`;
   for (let index = 0; index < name.length; index++) bytes[index] = name.charCodeAt(index);
-  let state = mixed(id);
+  let state = mix32(id);
   for (let index = name.length; index < length; index++) {
     // The linear congruential generator from Numerical Recipes. Use the top byte, since the low bits are less random.
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
@@ -26,14 +26,14 @@ export function uniqueValue(id: number, length: number): Uint8Array {
 }
 
 /** The finalizer of murmur3: a bijection of 32 bits in which every input bit affects every output bit. */
-function mixed(id: number): number {
+function mix32(id: number): number {
   let bits = Math.imul(id ^ (id >>> 16), 0x85eb_ca6b);
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2_ae35);
   return (bits ^ (bits >>> 16)) >>> 0;
 }
 
 /** Returns the id of the operation whose value is exactly `bytes`; undefined if `bytes` is not a valid generated value. */
-export function writerOf(bytes: Uint8Array): number | undefined {
+export function parseWriterId(bytes: Uint8Array): number | undefined {
   const name = String.fromCharCode(...bytes.subarray(0, uniqueValueBytesMin));
   const match = /^(\d+)\/(\d+)\//.exec(name);
   if (match === null) return undefined;

@@ -1,9 +1,9 @@
 /** The clients of a run. Each sends puts, gets and deletes to any node, in bursts. */
 
 import type { Dot } from '../../core/record/dot.ts';
-import { acknowledgedDot, dotRead, type History, type Operation } from './history.ts';
+import { acknowledgedDot, returnedDot, type History, type Operation } from './history.ts';
 import { SimClient } from './sim-client.ts';
-import { SimGathering } from './sim-gathering.ts';
+import { SimBatcher } from './sim-batcher.ts';
 import { simulationStartWallMs } from '../kernel/sim-clock.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -17,16 +17,16 @@ const aroundExpiryMicros = 20_000;
 const expiryWaitMicrosMax = 1_000_000;
 
 /**
- * The range of client timeouts when the `areImpatient` option is set. These timeouts are shorter than the longest injected process pauses.
+ * The range of client timeouts when the `hasShortTimeouts` option is set. These timeouts are shorter than the longest injected process pauses.
  */
-export const impatientMicrosMin = 100_000;
-const impatientMicrosMax = 1_000_000;
+export const shortTimeoutMicrosMin = 100_000;
+const shortTimeoutMicrosMax = 1_000_000;
 
 /** The maximum number of requests in one pipeline. */
 const pipelineMax = 12;
 
 /** The maximum number of requests in flight across all clients. */
-export function requestsAtOnceMax({ clients, pipelinePerMillion }: Workload): number {
+export function inFlightRequestsMax({ clients, pipelinePerMillion }: Workload): number {
   return pipelinePerMillion > 0 ? clients * pipelineMax : clients;
 }
 
@@ -46,7 +46,7 @@ export async function runWorkload(options: {
   readonly workload: Workload;
   readonly history: History;
   /** Whether clients time out within a second, and then write again through another node. */
-  readonly areImpatient?: boolean;
+  readonly hasShortTimeouts?: boolean;
 }): Promise<void> {
   const random = options.world.random.fork('workload');
   const keys = new ZipfKeys(options.workload.keys, options.workload.zipfExponent);
@@ -63,17 +63,17 @@ async function runClient(
     readonly workload: Workload;
     readonly history: History;
     readonly keys: ZipfKeys;
-    readonly areImpatient?: boolean;
+    readonly hasShortTimeouts?: boolean;
   },
   random: SimRandom,
 ): Promise<void> {
-  const { world, cluster, workload, history, areImpatient = false } = options;
-  const timeoutMicros = areImpatient
-    ? random.fork('patience').between(impatientMicrosMin, impatientMicrosMax)
+  const { world, cluster, workload, history, hasShortTimeouts = false } = options;
+  const timeoutMicros = hasShortTimeouts
+    ? random.fork('patience').between(shortTimeoutMicrosMin, shortTimeoutMicrosMax)
     : undefined;
   const client = new SimClient({ world, history, random: random.fork('travel'), timeoutMicros });
-  const gathering = new SimGathering(world.scheduler);
-  const seen = new Map<string, Dot>();
+  const batcher = new SimBatcher(world.scheduler);
+  const lastDots = new Map<string, Dot>();
   let untilPause = 0;
   for (let done = 0; done < workload.operationsPerClient; done++) {
     if (untilPause === 0) {
@@ -83,13 +83,13 @@ async function runClient(
     untilPause -= 1;
     // Consumes no random number if the plan has no pipelines, so that saved plans replay unchanged.
     if (workload.pipelinePerMillion > 0 && random.chance(workload.pipelinePerMillion)) {
-      done += (await runPipeline({ ...options, client, gathering, random })) - 1;
+      done += (await runPipeline({ ...options, client, batcher, random })) - 1;
       continue;
     }
     const node = random.pick(cluster.nodes);
     const key = keyName(options.keys.draw(random));
-    const known = random.chance(workload.contextPerMillion) ? seen.get(key) : undefined;
-    const context = known === undefined ? {} : { context: known };
+    const contextDot = random.chance(workload.contextPerMillion) ? lastDots.get(key) : undefined;
+    const context = contextDot === undefined ? {} : { context: contextDot };
     const kind = random.below(1_000_000);
     let operation: Operation;
     if (kind < workload.putPerMillion) {
@@ -98,16 +98,16 @@ async function runClient(
       const expiresMicros = world.scheduler.nowMicros + 1_000 * random.skewed(1, workload.expiryMsMax);
       const expiresAtMs = expires ? simulationStartWallMs + Math.floor(expiresMicros / 1_000) : 0;
       operation = await client.put(node, key, valueBytes, { ...context, expiresAtMs });
-      if (areImpatient && operation.end?.outcome.kind === 'lost') {
+      if (hasShortTimeouts && operation.end?.outcome.kind === 'lost') {
         const other = cluster.nodes.find(({ id, isServing }) => isServing && id !== operation.node) ?? node;
         operation = await client.put(other, key, valueBytes);
       }
-      if (expires) await watchExpiry(options, client, { key, expiresMicros, random });
+      if (expires) await readAroundExpiry(options, client, { key, expiresMicros, random });
     } else if (kind < workload.putPerMillion + workload.deletePerMillion) {
       operation = await client.delete(node, key, context);
     } else operation = await client.get(node, key);
-    const dot = dotRead(operation) ?? acknowledgedDot(operation);
-    if (dot !== undefined) seen.set(key, dot);
+    const dot = returnedDot(operation) ?? acknowledgedDot(operation);
+    if (dot !== undefined) lastDots.set(key, dot);
   }
 }
 
@@ -117,31 +117,31 @@ async function runPipeline(options: {
   readonly workload: Workload;
   readonly keys: ZipfKeys;
   readonly client: SimClient;
-  readonly gathering: SimGathering;
+  readonly batcher: SimBatcher;
   readonly random: SimRandom;
 }): Promise<number> {
-  const { cluster, workload, client, gathering: together, random } = options;
+  const { cluster, workload, client, batcher, random } = options;
   const node = random.pick(cluster.nodes);
   const keys = new Set<string>();
-  for (let left = random.between(1, pipelineMax); left > 0; left--) {
+  for (let remaining = random.between(1, pipelineMax); remaining > 0; remaining--) {
     keys.add(keyName(options.keys.draw(random)));
   }
   const operations = [...keys].map(async (key) => {
-    if (!random.chance(workload.putPerMillion)) return await client.get(node, key, { together });
+    if (!random.chance(workload.putPerMillion)) return await client.get(node, key, { batcher });
     const valueBytes = random.skewed(workload.valueBytesMin, workload.valueBytesMax);
-    return await client.put(node, key, valueBytes, { together });
+    return await client.put(node, key, valueBytes, { batcher });
   });
   await Promise.all(operations);
   return operations.length;
 }
 
 /** Occasionally reads a value shortly before or after it expires. */
-async function watchExpiry(
+async function readAroundExpiry(
   { world, cluster }: { readonly world: World; readonly cluster: SimCluster },
   client: SimClient,
-  watched: { readonly key: string; readonly expiresMicros: number; readonly random: SimRandom },
+  target: { readonly key: string; readonly expiresMicros: number; readonly random: SimRandom },
 ): Promise<void> {
-  const { key, expiresMicros, random } = watched;
+  const { key, expiresMicros, random } = target;
   if (random.below(4) !== 0) return;
   const atMicros = expiresMicros + random.between(-aroundExpiryMicros, aroundExpiryMicros);
   const waitMicros = atMicros - world.scheduler.nowMicros;

@@ -46,14 +46,14 @@ export interface InjectedFailure {
 }
 
 export class DiskFaults {
-  readonly #planned: { readonly fault: PlannedFault; left: number }[] = [];
+  readonly #planned: { readonly fault: PlannedFault; remaining: number }[] = [];
 
   /** Schedules a fault; the returned function cancels it. */
   failNext(fault: PlannedFault): () => void {
-    const entry = { fault, left: fault.times ?? 1 };
+    const entry = { fault, remaining: fault.times ?? 1 };
     this.#planned.push(entry);
     return () => {
-      entry.left = 0;
+      entry.remaining = 0;
     };
   }
 
@@ -65,13 +65,13 @@ export class DiskFaults {
   take(operation: DiskOperation, path: string): InjectedFailure | undefined {
     for (const [index, entry] of this.#planned.entries()) {
       const { fault } = entry;
-      if (entry.left <= 0 || fault.operation !== operation) continue;
+      if (entry.remaining <= 0 || fault.operation !== operation) continue;
       if (fault.pathIncludes !== undefined && !path.includes(fault.pathIncludes)) continue;
       if (fault.onlyWhile !== undefined && !fault.onlyWhile()) continue;
-      entry.left -= 1;
-      if (entry.left === 0) this.#planned.splice(index, 1);
+      entry.remaining -= 1;
+      if (entry.remaining === 0) this.#planned.splice(index, 1);
       const error = new StoreError(
-        fault.code ?? failureCodeOf(operation),
+        fault.code ?? defaultErrorCode(operation),
         `${operation} ${path}: injected fault`,
       );
       return { error, bytesWritten: fault.bytesWritten ?? 0 };
@@ -81,7 +81,7 @@ export class DiskFaults {
 }
 
 /** The default error code for a failure of `operation`. */
-export function failureCodeOf(operation: DiskOperation): ErrorCode {
+export function defaultErrorCode(operation: DiskOperation): ErrorCode {
   switch (operation) {
     case 'read':
     case 'size':

@@ -11,7 +11,7 @@ export interface DiskLatency {
 }
 
 /** A typical disk, based on measurements: an fsync takes 0.2 to 0.4 ms, sometimes more. */
-export const ordinaryDisk: DiskLatency = {
+export const typicalDisk: DiskLatency = {
   operationMicrosMax: 120,
   syncMicrosMin: 150,
   syncMicrosMax: 1_500,
@@ -25,7 +25,7 @@ export const slowDisk: DiskLatency = {
 };
 
 /** Draws a random latency for an operation on `bytes` bytes. */
-export function latencyMicros(
+export function drawLatencyMicros(
   latency: DiskLatency,
   random: SimRandom,
   operation: DiskOperation,

@@ -15,7 +15,7 @@ export interface PowerLoss {
   readonly servingSinceMicros: number | undefined;
 }
 
-export function powerLossAt(
+export function describePowerLoss(
   atMicros: number,
   { id, disk }: { readonly id: NodeId; readonly disk: SimDisk },
   servingSinceMicros: number | undefined,

@@ -7,7 +7,7 @@
  */
 
 import type { Random } from '../../ports/random.ts';
-import type { SimInode, UnsyncedFate } from './sim-inode.ts';
+import type { SimInode, UnsyncedPolicy } from './sim-inode.ts';
 
 export type SimEntry = SimInode | SimDirectory;
 
@@ -64,27 +64,27 @@ export class SimDirectory {
   durableCopy(copied: Map<SimEntry, SimEntry>): SimDirectory {
     const copy = new SimDirectory();
     for (const [name, entry] of this.#durable) {
-      const made =
+      const entryCopy =
         copied.get(entry) ?? (entry.kind === 'file' ? entry.durableCopy() : entry.durableCopy(copied));
-      copied.set(entry, made);
-      copy.set(name, made);
+      copied.set(entry, entryCopy);
+      copy.set(name, entryCopy);
     }
     copy.syncTo(copy.syncMark());
     return copy;
   }
 
   /** Recursively applies a crash to this folder. `visited` ensures that a file with several hard links is processed only once. */
-  crash(fate: UnsyncedFate, random: Random, visited: Set<SimEntry>): void {
-    if (fate !== 'keep') {
-      if (fate === 'tear') this.#tear(random);
+  crash(unsyncedPolicy: UnsyncedPolicy, random: Random, visited: Set<SimEntry>): void {
+    if (unsyncedPolicy !== 'keep') {
+      if (unsyncedPolicy === 'tear') this.#tear(random);
       this.#unsynced = [];
       this.#entries = new Map(this.#durable);
     }
     for (const entry of this.#entries.values()) {
       if (visited.has(entry)) continue;
       visited.add(entry);
-      if (entry.kind === 'file') entry.crash(fate, random);
-      else entry.crash(fate, random, visited);
+      if (entry.kind === 'file') entry.crash(unsyncedPolicy, random);
+      else entry.crash(unsyncedPolicy, random, visited);
     }
   }
 
@@ -100,12 +100,12 @@ export class SimDirectory {
   }
 
   #tear(random: Random): void {
-    const manner = random.below(3);
-    if (manner === 0) return;
+    const mode = random.below(3);
+    if (mode === 0) return;
     const prefix = random.below(this.#unsynced.length + 1);
     this.#unsynced.forEach((change, index) => {
-      const kept = manner === 1 ? index < prefix : random.below(2) === 0;
-      if (kept) applyTo(this.#durable, change);
+      const isKept = mode === 1 ? index < prefix : random.below(2) === 0;
+      if (isKept) applyTo(this.#durable, change);
     });
   }
 }

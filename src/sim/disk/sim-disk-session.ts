@@ -12,27 +12,27 @@ import { SimFile, type DiskStep, type FileSession } from './sim-file.ts';
 import type { SimInode } from './sim-inode.ts';
 import type { SimNamespace } from './sim-namespace.ts';
 
-export interface DiskSessionParts {
+export interface DiskSessionOptions {
   readonly namespace: SimNamespace;
   readonly schedule: (operation: DiskOperation, bytes: number, complete: () => void) => void;
   readonly observe: (operation: DiskOperation, path: string, position: number, bytes: number) => void;
-  readonly afterDeath: 'reject' | 'hang';
+  readonly afterCrash: 'reject' | 'hang';
   /** Returns the free space on the disk, in bytes. */
-  readonly roomBytes: () => number;
+  readonly freeBytes: () => number;
   /** Whether the fsync of a file succeeds without making anything durable. */
-  readonly syncLies: (path: string) => boolean;
+  readonly ignoresSync: (path: string) => boolean;
   /** Counts the operation and returns the failure to inject into it, if any. May trigger a crash, which kills this session. */
   readonly admit: (operation: DiskOperation, path: string) => InjectedFailure | undefined;
 }
 
 export class DiskSession implements Disk, FileSession {
-  readonly #parts: DiskSessionParts;
+  readonly #options: DiskSessionOptions;
   #alive = true;
   #locked = false;
   readonly #openFiles = new Set<SimFile>();
 
-  constructor(parts: DiskSessionParts) {
-    this.#parts = parts;
+  constructor(options: DiskSessionOptions) {
+    this.#options = options;
   }
 
   kill(): void {
@@ -45,14 +45,14 @@ export class DiskSession implements Disk, FileSession {
 
   makeDirectory(path: string): Promise<void> {
     const effect = (): void => {
-      this.#parts.namespace.makeDirectory(path, () => undefined);
+      this.#options.namespace.makeDirectory(path, () => undefined);
     };
     return this.#run({ operation: 'makeDirectory', path, effect });
   }
 
   list(path: string): Promise<readonly DiskEntry[]> {
     const effect = (): readonly DiskEntry[] => {
-      const folder = this.#parts.namespace.entry(path);
+      const folder = this.#options.namespace.entry(path);
       if (folder === undefined) return [];
       if (folder.kind === 'file') throw new StoreError('DISK_READ_FAILED', `${path}: is not a folder`);
       return Array.from(folder.entries(), ([name, entry]) => ({
@@ -78,8 +78,8 @@ export class DiskSession implements Disk, FileSession {
   async rename(from: string, to: string): Promise<void> {
     checkDiskPath(to);
     const effect = (): void => {
-      const source = this.#parts.namespace.locate(from);
-      const target = this.#parts.namespace.locate(to);
+      const source = this.#options.namespace.locate(from);
+      const target = this.#options.namespace.locate(to);
       const entry = source.parent.get(source.name);
       const replaced = target.parent.get(target.name);
       if (entry === undefined) throw new StoreError('DISK_NOT_FOUND', `${from}: no such file`);
@@ -100,8 +100,8 @@ export class DiskSession implements Disk, FileSession {
   async link(from: string, to: string): Promise<void> {
     checkDiskPath(to);
     const effect = (): void => {
-      const inode = this.#parts.namespace.file(from);
-      const target = this.#parts.namespace.locate(to);
+      const inode = this.#options.namespace.file(from);
+      const target = this.#options.namespace.locate(to);
       if (inode === undefined) throw new StoreError('DISK_NOT_FOUND', `${from}: no such file`);
       if (target.parent.get(target.name) !== undefined) {
         throw new StoreError('DISK_WRITE_FAILED', `${to}: already exists`);
@@ -113,10 +113,10 @@ export class DiskSession implements Disk, FileSession {
 
   remove(path: string): Promise<void> {
     const effect = (): void => {
-      const entry = this.#parts.namespace.entry(path);
+      const entry = this.#options.namespace.entry(path);
       if (entry === undefined) return;
       if (entry.kind === 'directory') throw new StoreError('DISK_WRITE_FAILED', `${path}: is a folder`);
-      const { parent, name } = this.#parts.namespace.locate(path);
+      const { parent, name } = this.#options.namespace.locate(path);
       parent.unset(name);
     };
     return this.#run({ operation: 'remove', path, effect });
@@ -124,7 +124,7 @@ export class DiskSession implements Disk, FileSession {
 
   syncDirectory(path: string): Promise<void> {
     // The fsync covers only changes that had completed when it was requested.
-    const folder = this.#parts.namespace.entry(path);
+    const folder = this.#options.namespace.entry(path);
     const mark = folder?.kind === 'directory' ? folder.syncMark() : 0;
     return this.#run({
       operation: 'syncDirectory',
@@ -151,11 +151,11 @@ export class DiskSession implements Disk, FileSession {
 
   /** Runs one operation synchronously. Throws if a fault is injected into it. */
   performSync<Result>(step: DiskStep<Result>): Result {
-    if (!this.#alive) throw this.deadError(step.path);
-    const failure = this.#parts.admit(step.operation, step.path);
-    if (!this.isAlive) throw this.deadError(step.path);
+    if (!this.#alive) throw this.crashedError(step.path);
+    const failure = this.#options.admit(step.operation, step.path);
+    if (!this.isAlive) throw this.crashedError(step.path);
     if (failure !== undefined) throw failure.error;
-    this.#parts.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
+    this.#options.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
     return step.effect();
   }
 
@@ -163,39 +163,39 @@ export class DiskSession implements Disk, FileSession {
     return this.#alive;
   }
 
-  /** Handles a call made after the crash: rejects or never settles, depending on `afterDeath`. */
-  async dead(path: string): Promise<never> {
-    if (this.#parts.afterDeath === 'reject') throw this.deadError(path);
+  /** Handles a call made after the crash: rejects or never settles, depending on `afterCrash`. */
+  async failAfterCrash(path: string): Promise<never> {
+    if (this.#options.afterCrash === 'reject') throw this.crashedError(path);
     return await new Promise<never>(() => undefined);
   }
 
-  deadError(path: string): StoreError {
+  crashedError(path: string): StoreError {
     return new StoreError('STORE_CLOSED', `${path}: this disk session ended with a crash`);
   }
 
-  syncLies(path: string): boolean {
-    return this.#parts.syncLies(path);
+  ignoresSync(path: string): boolean {
+    return this.#options.ignoresSync(path);
   }
 
   isShared(inode: SimInode): boolean {
-    return this.#parts.namespace.nameCount(inode) > 1;
+    return this.#options.namespace.linkCount(inode) > 1;
   }
 
-  get roomBytes(): number {
-    return this.#parts.roomBytes();
+  get freeBytes(): number {
+    return this.#options.freeBytes();
   }
 
   async #run<Result>(step: DiskStep<Result>): Promise<Result> {
-    if (!this.#alive) return await this.dead(step.path);
+    if (!this.#alive) return await this.failAfterCrash(step.path);
     checkDiskPath(step.path);
-    const failure = this.#parts.admit(step.operation, step.path);
+    const failure = this.#options.admit(step.operation, step.path);
     return await new Promise((resolve, reject) => {
       if (!this.isAlive) return;
-      this.#parts.schedule(step.operation, step.bytes ?? 0, () => {
+      this.#options.schedule(step.operation, step.bytes ?? 0, () => {
         if (!this.#alive) return;
-        this.#parts.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
+        this.#options.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
         if (failure !== undefined) {
-          step.failed?.(failure);
+          step.onFailure?.(failure);
           return reject(failure.error);
         }
         try {
@@ -212,16 +212,16 @@ export class DiskSession implements Disk, FileSession {
       throw new StoreError('DIRECTORY_LOCKED', 'the data directory is held by another simulated process');
     }
     this.#locked = true;
-    let held = true;
+    let isHeld = true;
     return () => {
-      if (held) this.#locked = false;
-      held = false;
+      if (isHeld) this.#locked = false;
+      isHeld = false;
       return Promise.resolve();
     };
   }
 
   #openInode(path: string, mode: 'create' | 'readwrite' | 'read'): SimInode {
-    const { parent, name } = this.#parts.namespace.locate(path);
+    const { parent, name } = this.#options.namespace.locate(path);
     const entry = parent.get(name);
     if (entry?.kind === 'directory') throw new StoreError('DISK_WRITE_FAILED', `${path}: is a folder`);
     if (mode !== 'create') {
@@ -232,7 +232,7 @@ export class DiskSession implements Disk, FileSession {
       entry.truncate(0);
       return entry;
     }
-    const inode = this.#parts.namespace.newFile();
+    const inode = this.#options.namespace.newFile();
     parent.set(name, inode);
     return inode;
   }

@@ -192,12 +192,12 @@ describe('SimDisk', () => {
   test('a lying fsync succeeds but makes nothing durable, until an honest fsync follows', async () => {
     const disk = new SimDisk();
     const file = await createDurably(disk, 'a', abc);
-    disk.lyingFolder = '';
+    disk.ignoredSyncFolder = '';
     await file.write([abc], 3);
     await file.sync();
     assert.equal(disk.readNow('a')?.length, 6);
     assert.equal(disk.readDurable('a')?.length, 3);
-    disk.lyingFolder = undefined;
+    disk.ignoredSyncFolder = undefined;
     await file.sync();
     disk.crash();
     assert.equal(disk.readNow('a')?.length, 6);

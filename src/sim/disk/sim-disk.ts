@@ -17,7 +17,7 @@ import type { Random } from '../../ports/random.ts';
 import { DiskFaults, SimulatedCrash, type DiskOperation, type PlannedFault } from './disk-faults.ts';
 import { SimDirectory } from './sim-directory.ts';
 import { DiskSession } from './sim-disk-session.ts';
-import type { SimInode, UnsyncedFate } from './sim-inode.ts';
+import type { SimInode, UnsyncedPolicy } from './sim-inode.ts';
 import { SimNamespace } from './sim-namespace.ts';
 
 export interface SimDiskOptions {
@@ -31,7 +31,7 @@ export interface SimDiskOptions {
    * How calls on a session behave after a crash. With `reject` (the default) they fail, which exposes mistakes in tests. With `hang` they
    * never settle, as in a dead process.
    */
-  readonly afterDeath?: 'reject' | 'hang';
+  readonly afterCrash?: 'reject' | 'hang';
   /** A tracing hook, called for each operation as it takes effect. */
   readonly observe?: (operation: DiskOperation, path: string, position: number, bytes: number) => void;
   /** Returns the virtual time, which `unsyncedSinceMicros` needs. By default the time is always 0. */
@@ -40,7 +40,7 @@ export interface SimDiskOptions {
 
 export interface CrashOptions {
   /** What happens to unsynced data; `lose` by default. */
-  readonly unsynced?: UnsyncedFate;
+  readonly unsynced?: UnsyncedPolicy;
 }
 
 /** A hook that runs before a disk operation. It may throw `SimulatedCrash` to cut the power, or a `StoreError` to fail the operation. */
@@ -55,9 +55,9 @@ export class SimDisk implements Disk {
   /** Called before every operation; `index` counts from 0 since the disk was created. */
   beforeOperation: BeforeOperation | undefined;
   /** If set, fsyncs of files under this folder succeed but make nothing durable, as on some drives. The empty string matches all files. */
-  lyingFolder: string | undefined;
+  ignoredSyncFolder: string | undefined;
   /** What happens to unsynced data when `beforeOperation` throws `SimulatedCrash`. */
-  crashFate: UnsyncedFate = 'lose';
+  unsyncedPolicy: UnsyncedPolicy = 'lose';
   readonly #options: SimDiskOptions;
   readonly #namespace: SimNamespace;
   readonly #faults = new DiskFaults();
@@ -97,13 +97,13 @@ export class SimDisk implements Disk {
    * invalid.
    */
   crash(options: CrashOptions = {}): void {
-    const fate = options.unsynced ?? 'lose';
+    const policy = options.unsynced ?? 'lose';
     const random = this.#options.random;
-    if (random === undefined && fate === 'tear') {
+    if (random === undefined && policy === 'tear') {
       throw new StoreError('INTERNAL', 'a crash with torn writes requires the SimDisk option `random`');
     }
     this.#session.kill();
-    this.#namespace.root.crash(fate, random ?? { below: () => 0 }, new Set());
+    this.#namespace.root.crash(policy, random ?? { below: () => 0 }, new Set());
     this.#session = this.#newSession();
     for (const wake of this.#crashWaiters.splice(0)) wake();
   }
@@ -146,7 +146,7 @@ export class SimDisk implements Disk {
 
   /** Writes a file, creating its parent folders. The change is durable immediately. */
   writeNow(path: string, bytes: Uint8Array): void {
-    this.#namespace.fileMade(path).editBoth((content) => {
+    this.#namespace.ensureFile(path).editBoth((content) => {
       content.truncate(0);
       content.write(bytes, 0);
     });
@@ -161,7 +161,7 @@ export class SimDisk implements Disk {
 
   /** Flips the bits of `mask` in one byte, both in the written and in the durable content. */
   corrupt(path: string, offset: number, mask: number): void {
-    this.#existing(path).editBoth((content) => {
+    this.#requireFile(path).editBoth((content) => {
       if (offset >= content.length) return;
       const byte = new Uint8Array(1);
       content.read(byte, offset);
@@ -171,14 +171,14 @@ export class SimDisk implements Disk {
 
   /** Truncates a file. The change is durable immediately. */
   truncateNow(path: string, length: number): void {
-    this.#existing(path).editBoth((content) => content.truncate(length));
+    this.#requireFile(path).editBoth((content) => content.truncate(length));
   }
 
   /**
-   * The time of the oldest unsynced write to files under `folder` whose names end in `ending`; undefined if all their writes are durable.
+   * The time of the oldest unsynced write to files under `folder` whose names end in `suffix`; undefined if all their writes are durable.
    */
-  unsyncedSinceMicros(folder: string, ending = ''): number | undefined {
-    return this.#namespace.unsyncedSinceMicros(folder, ending);
+  unsyncedSinceMicros(folder: string, suffix = ''): number | undefined {
+    return this.#namespace.unsyncedSinceMicros(folder, suffix);
   }
 
   /** The paths of all files, sorted. */
@@ -218,7 +218,7 @@ export class SimDisk implements Disk {
     return this.#session.syncDirectory(path);
   }
 
-  #existing(path: string): SimInode {
+  #requireFile(path: string): SimInode {
     const inode = this.#namespace.file(path);
     if (inode === undefined) throw new StoreError('DISK_NOT_FOUND', `${path}: no such file`);
     return inode;
@@ -232,9 +232,9 @@ export class SimDisk implements Disk {
       namespace: this.#namespace,
       schedule: this.#options.schedule ?? microtask,
       observe: this.#options.observe ?? (() => undefined),
-      afterDeath: this.#options.afterDeath ?? 'reject',
-      roomBytes: () => this.#roomBytes(),
-      syncLies: (path) => this.lyingFolder !== undefined && path.startsWith(this.lyingFolder),
+      afterCrash: this.#options.afterCrash ?? 'reject',
+      freeBytes: () => this.#freeBytes(),
+      ignoresSync: (path) => this.ignoredSyncFolder !== undefined && path.startsWith(this.ignoredSyncFolder),
       admit: (operation, path) => this.#admit(operation, path),
     });
   }
@@ -245,14 +245,14 @@ export class SimDisk implements Disk {
     try {
       this.beforeOperation?.(operation, path, index);
     } catch (error) {
-      if (error instanceof SimulatedCrash) this.crash({ unsynced: this.crashFate });
+      if (error instanceof SimulatedCrash) this.crash({ unsynced: this.unsyncedPolicy });
       else if (error instanceof StoreError) return { error, bytesWritten: 0 };
       else throw error;
     }
     return this.#faults.take(operation, path);
   }
 
-  #roomBytes(): number {
+  #freeBytes(): number {
     if (this.capacityBytes === Number.POSITIVE_INFINITY) return this.capacityBytes;
     return Math.max(0, this.capacityBytes - this.usedBytes);
   }

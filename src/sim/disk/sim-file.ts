@@ -2,7 +2,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import type { DiskFile } from '../../ports/disk.ts';
-import { failureCodeOf, type DiskOperation, type InjectedFailure } from './disk-faults.ts';
+import { defaultErrorCode, type DiskOperation, type InjectedFailure } from './disk-faults.ts';
 import { byteCount, type SimInode } from './sim-inode.ts';
 
 /** One disk operation: its description for the trace, and its effect on the file. */
@@ -14,21 +14,21 @@ export interface DiskStep<Result> {
   /** Applies the effect. Called when the operation completes. */
   readonly effect: () => Result;
   /** Applies the partial effect of an operation that fails. */
-  readonly failed?: (failure: InjectedFailure) => void;
+  readonly onFailure?: (failure: InjectedFailure) => void;
 }
 
 /** The disk session in which a file was opened. A session lasts until the next crash. */
 export interface FileSession {
   readonly isAlive: boolean;
   /** Free space on the disk. */
-  readonly roomBytes: number;
+  readonly freeBytes: number;
   isShared(inode: SimInode): boolean;
   /** Whether an fsync of this file reports success without making anything durable. */
-  syncLies(path: string): boolean;
+  ignoresSync(path: string): boolean;
   perform<Result>(step: DiskStep<Result>): Promise<Result>;
   performSync<Result>(step: DiskStep<Result>): Result;
   /** The result of any call after the crash: a promise that rejects or never settles. */
-  dead(path: string): Promise<never>;
+  failAfterCrash(path: string): Promise<never>;
   fileClosed(file: SimFile): void;
 }
 
@@ -73,7 +73,7 @@ export class SimFile implements DiskFile {
 
   async write(chunks: readonly Uint8Array[], position: number): Promise<void> {
     this.#checkWritable();
-    if (!this.#session.isAlive) return await this.#session.dead(this.path);
+    if (!this.#session.isAlive) return await this.#session.failAfterCrash(this.path);
     const write = { chunks, position };
     const length = byteCount(chunks);
     this.inode.begin(write);
@@ -83,11 +83,11 @@ export class SimFile implements DiskFile {
       bytes: length,
       effect: () => {
         const growth = Math.max(0, position + length - this.inode.written.length);
-        const missing = growth - Math.min(growth, this.#session.roomBytes);
+        const missing = growth - Math.min(growth, this.#session.freeBytes);
         this.inode.complete(write, length - missing);
         if (missing > 0) throw this.#fullError(position);
       },
-      failed: (failure) => this.inode.complete(write, failure.bytesWritten),
+      onFailure: (failure) => this.inode.complete(write, failure.bytesWritten),
     });
   }
 
@@ -96,9 +96,9 @@ export class SimFile implements DiskFile {
     await this.#run({
       operation: 'sync',
       effect: () => {
-        if (!this.#session.syncLies(this.path)) this.inode.syncTo(mark);
+        if (!this.#session.ignoresSync(this.path)) this.inode.syncTo(mark);
       },
-      failed: () => this.inode.forsakeTo(mark),
+      onFailure: () => this.inode.abandonTo(mark),
     });
   }
 
@@ -126,7 +126,7 @@ export class SimFile implements DiskFile {
   #closedError(operation: DiskOperation): StoreError {
     const state = this.#open ? 'open for reading only' : 'closed';
     return new StoreError(
-      failureCodeOf(operation),
+      defaultErrorCode(operation),
       `${this.path}: ${operation} failed because the file is ${state}`,
     );
   }

@@ -16,7 +16,7 @@ import { PagedBytes } from './paged-bytes.ts';
  * What happens to unsynced data in a crash. `lose` discards all of it, and `tear` preserves a random part. `keep` models a process crash:
  * the data stays in the page cache, but a later power loss may still destroy it.
  */
-export type UnsyncedFate = 'lose' | 'tear' | 'keep';
+export type UnsyncedPolicy = 'lose' | 'tear' | 'keep';
 
 type Change = { readonly atMicros: number } & (
   | { readonly kind: 'write'; readonly position: number; readonly bytes: Uint8Array }
@@ -42,7 +42,7 @@ export class SimInode {
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
   /** Time of the first write that will never become durable because its fsync failed. */
-  #forsakenSinceMicros: number | undefined;
+  #abandonedSinceMicros: number | undefined;
 
   constructor(nowMicros: () => number = () => 0) {
     this.#nowMicros = nowMicros;
@@ -50,7 +50,7 @@ export class SimInode {
 
   /** Time of the oldest write that is not durable; undefined if all writes are durable. */
   get unsyncedSinceMicros(): number | undefined {
-    return this.#forsakenSinceMicros ?? this.#unsynced[0]?.atMicros;
+    return this.#abandonedSinceMicros ?? this.#unsynced[0]?.atMicros;
   }
 
   /** Registers a write as in flight. A crash may apply only a prefix of it. */
@@ -79,21 +79,21 @@ export class SimInode {
   }
 
   /** Handles a failed fsync: the changes up to position `mark` stay readable but never become durable. */
-  forsakeTo(mark: number): void {
+  abandonTo(mark: number): void {
     const first = this.#take(mark)[0];
-    this.#forsakenSinceMicros ??= first?.atMicros;
+    this.#abandonedSinceMicros ??= first?.atMicros;
   }
 
-  crash(fate: UnsyncedFate, random: Random): void {
+  crash(policy: UnsyncedPolicy, random: Random): void {
     for (const write of this.#inFlight) {
       const length = byteCount(write.chunks);
-      if (fate !== 'lose') this.#apply(write, random.below(length + 1));
+      if (policy !== 'lose') this.#apply(write, random.below(length + 1));
     }
     this.#inFlight.clear();
-    if (fate === 'keep') return;
-    if (fate === 'tear') tear(this.durable, this.#unsynced, random);
+    if (policy === 'keep') return;
+    if (policy === 'tear') tear(this.durable, this.#unsynced, random);
     this.#unsynced = [];
-    this.#forsakenSinceMicros = undefined;
+    this.#abandonedSinceMicros = undefined;
     this.written.copyFrom(this.durable);
   }
 
@@ -126,12 +126,12 @@ export class SimInode {
 
 /** Simulates a power loss by applying a random part of the unsynced changes: none, a prefix, or any subset. Writes may be torn. */
 function tear(content: PagedBytes, changes: readonly Change[], random: Random): void {
-  const manner = random.below(3);
-  if (manner === 0) return;
-  if (manner === 1) {
-    const whole = random.below(changes.length + 1);
-    for (const change of changes.slice(0, whole)) applyTo(content, change);
-    const last = changes[whole];
+  const mode = random.below(3);
+  if (mode === 0) return;
+  if (mode === 1) {
+    const intactCount = random.below(changes.length + 1);
+    for (const change of changes.slice(0, intactCount)) applyTo(content, change);
+    const last = changes[intactCount];
     if (last?.kind === 'write') {
       content.write(last.bytes.subarray(0, random.below(last.bytes.length + 1)), last.position);
     }
@@ -141,13 +141,13 @@ function tear(content: PagedBytes, changes: readonly Change[], random: Random): 
 }
 
 function tearOne(content: PagedBytes, change: Change, random: Random): void {
-  const manner = random.below(4);
-  if (manner === 0) return;
-  if (manner === 1 || change.kind === 'truncate') return applyTo(content, change);
+  const mode = random.below(4);
+  if (mode === 0) return;
+  if (mode === 1 || change.kind === 'truncate') return applyTo(content, change);
   const { bytes, position } = change;
   const end = position + bytes.length;
   // The file system may have persisted the new file length but not the data. The missing bytes then read as zeros.
-  if (manner === 2 && content.length < end) content.truncate(end);
+  if (mode === 2 && content.length < end) content.truncate(end);
   const from = random.below(bytes.length + 1);
   const to = from + random.below(bytes.length - from + 1);
   if (to > from) content.write(bytes.subarray(from, to), position + from);

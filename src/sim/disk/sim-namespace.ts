@@ -55,20 +55,20 @@ export class SimNamespace {
   /**
    * Returns the file at `path`. A missing file is created along with its parent directories, and the new entries are durable immediately.
    */
-  fileMade(path: string): SimInode {
+  ensureFile(path: string): SimInode {
     const names = split(path);
     const name = names.pop() ?? '';
     const parent = this.makeDirectory(names.join('/'), (folder) => folder.syncTo(folder.syncMark()));
-    const held = parent.get(name);
-    if (held?.kind === 'file') return held;
+    const existing = parent.get(name);
+    if (existing?.kind === 'file') return existing;
     const inode = this.newFile();
     parent.set(name, inode);
     parent.syncTo(parent.syncMark());
     return inode;
   }
 
-  /** Creates a directory and any missing parents. Calls `made` with the parent of each new directory. */
-  makeDirectory(path: string, made: (parent: SimDirectory) => void): SimDirectory {
+  /** Creates a directory and any missing parents. Calls `onCreated` with the parent of each new directory. */
+  makeDirectory(path: string, onCreated: (parent: SimDirectory) => void): SimDirectory {
     let folder = this.root;
     for (const part of split(path)) {
       const entry = folder.get(part);
@@ -77,18 +77,18 @@ export class SimNamespace {
       if (entry === undefined) {
         const child = new SimDirectory();
         folder.set(part, child);
-        made(folder);
+        onCreated(folder);
         folder = child;
       } else folder = entry;
     }
     return folder;
   }
 
-  /** Time of the oldest non-durable write to the files under `folder` whose names end in `ending`; undefined if there is no such write. */
-  unsyncedSinceMicros(folder: string, ending: string): number | undefined {
+  /** Time of the oldest non-durable write to the files under `folder` whose names end in `suffix`; undefined if there is no such write. */
+  unsyncedSinceMicros(folder: string, suffix: string): number | undefined {
     let since: number | undefined;
     walk(this.root, '', (path, inode) => {
-      const micros = path.startsWith(folder) && path.endsWith(ending) ? inode.unsyncedSinceMicros : undefined;
+      const micros = path.startsWith(folder) && path.endsWith(suffix) ? inode.unsyncedSinceMicros : undefined;
       if (micros !== undefined && micros < (since ?? Infinity)) since = micros;
     });
     return since;
@@ -100,7 +100,7 @@ export class SimNamespace {
     return found.sort();
   }
 
-  nameCount(inode: SimInode): number {
+  linkCount(inode: SimInode): number {
     let count = 0;
     walk(this.root, '', (_path, other) => {
       if (other === inode) count++;

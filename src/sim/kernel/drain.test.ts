@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
   checkpointDrain,
-  drains,
+  canDrain,
   inMacrotask,
-  provenDrain,
+  findWorkingDrain,
   tickCallbackDrain,
-  watchingRejections,
+  withRejectionHandler,
 } from './drain.ts';
 
 describe('drain', () => {
   test('a chain of forty awaits is finished by one drain', async () => {
     const result = await inMacrotask(() => {
-      const drain = provenDrain();
+      const drain = findWorkingDrain();
       let steps = 0;
       void (async () => {
         for (; steps < 40; steps++) await undefined;
@@ -28,21 +28,21 @@ describe('drain', () => {
     await inMacrotask(() => {
       for (const drain of [tickCallbackDrain(), checkpointDrain()]) {
         assert.ok(drain !== undefined);
-        assert.equal(drains(drain), true);
+        assert.equal(canDrain(drain), true);
       }
     });
   });
 
   test('inside a microtask draining is refused instead of doing nothing', async () => {
     await Promise.resolve();
-    assert.throws(() => provenDrain(), /from a macrotask/);
+    assert.throws(() => findWorkingDrain(), /from a macrotask/);
   });
 
   test('an unhandled rejection is reported inside the drain', async () => {
     const reasons = await inMacrotask(() => {
-      const drain = provenDrain();
+      const drain = findWorkingDrain();
       const seen: unknown[] = [];
-      watchingRejections(
+      withRejectionHandler(
         (reason) => seen.push(reason),
         () => {
           void Promise.reject(new Error('lost'));

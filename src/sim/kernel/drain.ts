@@ -2,7 +2,7 @@
  * Runs all pending microtasks synchronously, so that a whole simulation can be a single call.
  *
  * `process._tickCallback` does this in every Node.js version so far. It also runs the `process.nextTick` queue and reports unhandled
- * rejections. Because it is undocumented, `provenDrain` tests it on a chain of 40 awaits before every run, and falls back to V8's
+ * rejections. Because it is undocumented, `findWorkingDrain` tests it on a chain of 40 awaits before every run, and falls back to V8's
  * `%PerformMicrotaskCheckpoint` if the test fails. Neither works inside a microtask, so a simulation must start from a macrotask
  * (`inMacrotask`). This is the only file in this folder that depends on Node.js.
  */
@@ -29,11 +29,11 @@ export function inMacrotask<Result>(body: () => Result): Promise<Result> {
 }
 
 /** Returns a function that drains the microtask queue, after testing that it works. Throws if no method works, e.g. inside a microtask. */
-export function provenDrain(): Drain {
+export function findWorkingDrain(): Drain {
   const tickCallback = tickCallbackDrain();
-  if (tickCallback !== undefined && drains(tickCallback)) return tickCallback;
+  if (tickCallback !== undefined && canDrain(tickCallback)) return tickCallback;
   const checkpoint = checkpointDrain();
-  if (checkpoint !== undefined && drains(checkpoint)) return checkpoint;
+  if (checkpoint !== undefined && canDrain(checkpoint)) return checkpoint;
   throw new StoreError(
     'INTERNAL',
     'microtasks cannot be drained synchronously here: start the simulation from a macrotask (see inMacrotask), ' +
@@ -45,7 +45,7 @@ export function provenDrain(): Drain {
  * Makes `onRejection` the only listener for unhandled rejections while `body` runs. Node.js reports them while microtasks are drained, and
  * without a listener they would crash the process.
  */
-export function watchingRejections<Result>(
+export function withRejectionHandler<Result>(
   onRejection: (reason: unknown) => void,
   body: () => Result,
 ): Result {
@@ -61,7 +61,7 @@ export function watchingRejections<Result>(
 }
 
 /** Whether one call of `drain` finishes a chain of awaits. */
-export function drains(drain: Drain): boolean {
+export function canDrain(drain: Drain): boolean {
   let steps = 0;
   const chain = async (): Promise<void> => {
     for (; steps < chainLength; steps++) await Promise.resolve();

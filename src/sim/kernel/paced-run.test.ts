@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { playStory } from '../stories/play-story.ts';
 import { StoryCluster } from '../stories/story-cluster.ts';
-import { answerCommand } from '../stories/story-commands.ts';
+import { executeCommand } from '../stories/story-commands.ts';
 import { parseStory, renderStory } from '../stories/story-script.ts';
 import { inMacrotask } from './drain.ts';
 import { PacedRun } from './paced-run.ts';
@@ -13,12 +13,12 @@ import { TraceLog } from './trace-log.ts';
 import type { World } from './world.ts';
 
 async function playPaced(text: string, seed: number): Promise<{ text: string; traceHash: string }> {
-  const run = new PacedRun({ seed, turn, traceLog: new TraceLog(() => undefined) });
+  const run = new PacedRun({ seed, nextTick: turn, traceLog: new TraceLog(() => undefined) });
   const cluster = new StoryCluster(run.world);
   const lines = parseStory(text);
   const outputs: (readonly string[])[] = [];
   for (const { kind, text: command } of lines) {
-    if (kind === 'command') outputs.push(await run.play(() => answerCommand(cluster, command)));
+    if (kind === 'command') outputs.push(await run.play(() => executeCommand(cluster, command)));
     await turn();
   }
   return { text: renderStory(lines, outputs), traceHash: run.world.scheduler.trace.toString() };
@@ -51,7 +51,7 @@ test("the next step starts after all effects of the previous step's last event, 
       }),
     async () => void order.push('the next step'),
   ];
-  const run = new PacedRun({ seed: 1, turn });
+  const run = new PacedRun({ seed: 1, nextTick: turn });
   const watched: string[] = [];
   for (const step of stepsIn(run.world, watched)) await run.play(step);
   const { result: alone } = await inMacrotask(() =>
@@ -69,7 +69,7 @@ test("the next step starts after all effects of the previous step's last event, 
 });
 
 test('a flow that can never finish fails with an error instead of hanging', async () => {
-  const run = new PacedRun({ seed: 1, turn });
+  const run = new PacedRun({ seed: 1, nextTick: turn });
   const never = (): Promise<never> => new Promise(() => undefined);
   await assert.rejects(run.play(never), /no events are left/);
   run.world.scheduler.after(7_200_000_000, () => undefined);

@@ -11,15 +11,15 @@ import type { TraceLog } from './trace-log.ts';
 import { SimulatedWorld, virtualMicrosMax, type World } from './world.ts';
 
 /** Resolves in a later macrotask, when all microtasks have run. */
-export type LoopTurn = () => Promise<void>;
+export type NextTick = () => Promise<void>;
 
 export class PacedRun {
   readonly #world: SimulatedWorld;
-  readonly #turn: LoopTurn;
+  readonly #nextTick: NextTick;
 
-  constructor(options: { readonly seed: number; readonly turn: LoopTurn; readonly traceLog?: TraceLog }) {
+  constructor(options: { readonly seed: number; readonly nextTick: NextTick; readonly traceLog?: TraceLog }) {
     this.#world = new SimulatedWorld({ ...options, drain: () => undefined });
-    this.#turn = options.turn;
+    this.#nextTick = options.nextTick;
   }
 
   get world(): World {
@@ -32,11 +32,11 @@ export class PacedRun {
     const result = flow().finally(() => (isSettled = true));
     // Avoids an unhandled rejection. The error is rethrown by the `await` after the loop.
     result.catch(() => undefined);
-    await this.#turn();
+    await this.#nextTick();
     while (!isSettled) {
-      if (this.#world.isAwaited) this.#world.endEvent();
+      if (this.#world.hasWaiters) this.#world.endEvent();
       else this.#runEvent();
-      await this.#turn();
+      await this.#nextTick();
     }
     return await result;
   }

@@ -13,7 +13,7 @@ export class ProcessScope {
   #isAlive = true;
   #isPaused = false;
   #waiting: (() => void)[] = [];
-  readonly #mourners = new Set<() => void>();
+  readonly #killListeners = new Set<() => void>();
 
   constructor(name: string, scheduler: Scheduler) {
     this.name = name;
@@ -47,26 +47,26 @@ export class ProcessScope {
   /** Ends the pause and runs the queued callbacks in order, each in its own event. New callbacks are queued behind them. */
   resume(): void {
     this.#isPaused = false;
-    this.#scheduler.after(1, () => this.#enterFirst());
+    this.#scheduler.after(1, () => this.#runNextQueued());
   }
 
-  #enterFirst(): void {
+  #runNextQueued(): void {
     if (this.#isPaused) return;
     this.#waiting.shift()?.();
-    if (this.#waiting.length > 0) this.#scheduler.after(1, () => this.#enterFirst());
+    if (this.#waiting.length > 0) this.#scheduler.after(1, () => this.#runNextQueued());
   }
 
   /** Registers a callback to run when this process is killed. Returns a function that unregisters it. */
   onKilled(callback: () => void): () => void {
-    this.#mourners.add(callback);
-    return () => this.#mourners.delete(callback);
+    this.#killListeners.add(callback);
+    return () => this.#killListeners.delete(callback);
   }
 
   kill(): void {
     this.#isAlive = false;
     this.#waiting = [];
-    const mourners = [...this.#mourners];
-    this.#mourners.clear();
-    for (const callback of mourners) callback();
+    const listeners = [...this.#killListeners];
+    this.#killListeners.clear();
+    for (const callback of listeners) callback();
   }
 }

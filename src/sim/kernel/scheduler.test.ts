@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { inMacrotask, provenDrain } from './drain.ts';
+import { inMacrotask, findWorkingDrain } from './drain.ts';
 import { Scheduler } from './scheduler.ts';
 import { SimRandom } from './sim-random.ts';
 import { TraceHash } from './trace-hash.ts';
@@ -10,8 +10,8 @@ function withScheduler<Result>(seed: number, body: (scheduler: Scheduler) => Res
   return inMacrotask(() =>
     body(
       new Scheduler({
-        ties: new SimRandom(seed).fork('ties'),
-        drain: provenDrain(),
+        tieBreakers: new SimRandom(seed).fork('ties'),
+        drain: findWorkingDrain(),
         trace: new TraceHash(),
       }),
     ),

@@ -16,7 +16,7 @@ export type CancelEvent = () => void;
 
 interface SimEvent {
   readonly atMicros: number;
-  readonly tie: number;
+  readonly tieBreaker: number;
   readonly sequence: number;
   /** Undefined if the event was cancelled; it is then skipped. */
   callback: (() => void) | undefined;
@@ -25,11 +25,11 @@ interface SimEvent {
 /** Maximum number of events at the same virtual time. Exceeding it is reported as a livelock. */
 const eventsPerMicrosecondMax = 100_000;
 /** Cancelled events are removed from the heap in bulk only once there are more than this many. */
-const sweepFrom = 1_024;
+const sweepThreshold = 1_024;
 
 export class Scheduler {
   readonly trace: TraceHash;
-  readonly #ties: SimRandom;
+  readonly #tieBreakers: SimRandom;
   readonly #drain: Drain;
   #heap: SimEvent[] = [];
   #cancelled = 0;
@@ -38,8 +38,12 @@ export class Scheduler {
   #events = 0;
   #stopped = false;
 
-  constructor(options: { readonly ties: SimRandom; readonly drain: Drain; readonly trace: TraceHash }) {
-    this.#ties = options.ties;
+  constructor(options: {
+    readonly tieBreakers: SimRandom;
+    readonly drain: Drain;
+    readonly trace: TraceHash;
+  }) {
+    this.#tieBreakers = options.tieBreakers;
     this.#drain = options.drain;
     this.trace = options.trace;
   }
@@ -68,7 +72,7 @@ export class Scheduler {
   at(timeMicros: number, callback: () => void): CancelEvent {
     const event: SimEvent = {
       atMicros: Math.max(timeMicros, this.#nowMicros),
-      tie: this.#ties.next(),
+      tieBreaker: this.#tieBreakers.next(),
       sequence: this.#sequence++,
       callback,
     };
@@ -77,7 +81,7 @@ export class Scheduler {
       if (event.callback === undefined) return;
       event.callback = undefined;
       this.#cancelled += 1;
-      if (this.#cancelled > sweepFrom && this.#cancelled * 2 > this.#heap.length) this.#sweep();
+      if (this.#cancelled > sweepThreshold && this.#cancelled * 2 > this.#heap.length) this.#sweep();
     };
   }
 
@@ -129,9 +133,9 @@ export class Scheduler {
   }
 
   #sweep(): void {
-    const kept = this.#heap.filter((event) => event.callback !== undefined);
+    const live = this.#heap.filter((event) => event.callback !== undefined);
     // A sorted array is a valid heap, and sorting is simpler than sifting each event.
-    this.#heap = kept.sort((left, right) => (isBefore(left, right) ? -1 : 1));
+    this.#heap = live.sort((left, right) => (isBefore(left, right) ? -1 : 1));
     this.#cancelled = 0;
   }
 
@@ -173,6 +177,6 @@ export class Scheduler {
 
 function isBefore(left: SimEvent, right: SimEvent): boolean {
   if (left.atMicros !== right.atMicros) return left.atMicros < right.atMicros;
-  if (left.tie !== right.tie) return left.tie < right.tie;
+  if (left.tieBreaker !== right.tieBreaker) return left.tieBreaker < right.tieBreaker;
   return left.sequence < right.sequence;
 }

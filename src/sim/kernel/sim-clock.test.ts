@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { inMacrotask, provenDrain } from './drain.ts';
+import { inMacrotask, findWorkingDrain } from './drain.ts';
 import { ProcessScope } from './process-scope.ts';
 import { Scheduler } from './scheduler.ts';
 import { SimClock, SimClockHardware, simulationStartWallMs } from './sim-clock.ts';
@@ -21,8 +21,8 @@ function withClock(
   return inMacrotask(() => {
     const random = new SimRandom(1);
     const scheduler = new Scheduler({
-      ties: random.fork('ties'),
-      drain: provenDrain(),
+      tieBreakers: random.fork('ties'),
+      drain: findWorkingDrain(),
       trace: new TraceHash(),
     });
     const hardware = new SimClockHardware({ scheduler, ...options });

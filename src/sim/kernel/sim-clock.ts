@@ -16,7 +16,7 @@ export const simulationStartWallMs = 1_893_456_000_000;
 /** A timer fires late by up to this much, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
 /** Maximum delay before a `setImmediate` callback runs, unless it must wait for earlier callbacks. */
-const turnMicrosMax = 40;
+const tickMicrosMax = 40;
 
 /** The clock hardware of a machine. */
 export class SimClockHardware {
@@ -51,18 +51,18 @@ export class SimClockHardware {
   }
 
   /** Microseconds since the start of the run according to this machine's drifting clock. */
-  countedMicros(): number {
+  localMicros(): number {
     const now = this.#scheduler.nowMicros;
     return now + Math.floor((now * this.#driftPerMillion) / 1_000_000);
   }
 
   wallMs(): number {
-    return simulationStartWallMs + this.#offsetMs + Math.floor(this.countedMicros() / 1000);
+    return simulationStartWallMs + this.#offsetMs + Math.floor(this.localMicros() / 1000);
   }
 
   /** Converts a duration on this machine's drifting clock to true time. */
-  trueMicros(countedMicros: number): number {
-    return Math.ceil((countedMicros * 1_000_000) / (1_000_000 + this.#driftPerMillion));
+  toTrueMicros(localMicros: number): number {
+    return Math.ceil((localMicros * 1_000_000) / (1_000_000 + this.#driftPerMillion));
   }
 }
 
@@ -73,7 +73,7 @@ export class SimClock implements Clock {
   readonly #random: SimRandom;
   readonly #scope: ProcessScope;
   /** When the most recent `setImmediate` callback is due. The next callback is scheduled later, to preserve their order. */
-  #lastTurnMicros = 0;
+  #lastTickMicros = 0;
   /** The cancel functions of timers that have neither fired nor been cancelled. */
   readonly #timers = new Set<CancelTimer>();
 
@@ -105,13 +105,13 @@ export class SimClock implements Clock {
   }
 
   monotonicNow(): number {
-    return this.#hardware.uptimeMs + this.#hardware.countedMicros() / 1000;
+    return this.#hardware.uptimeMs + this.#hardware.localMicros() / 1000;
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
     const latenessMicros = this.#random.below(timerLatenessMicrosMax);
     // The conversion for clock drift rounds its result, so add one microsecond to keep the timer from firing early.
-    const delayMicros = this.#hardware.trueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
+    const delayMicros = this.#hardware.toTrueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
     const cancel = this.#scheduler.after(delayMicros, () => {
       this.#scope.enter(() => {
         // A timer that became due while the process was paused can still be cancelled by an earlier queued callback.
@@ -125,8 +125,8 @@ export class SimClock implements Clock {
   }
 
   setImmediate(callback: () => void): void {
-    const soon = this.#scheduler.nowMicros + 1 + this.#random.below(turnMicrosMax);
-    this.#lastTurnMicros = Math.max(soon, this.#lastTurnMicros + 1);
-    this.#scheduler.at(this.#lastTurnMicros, () => this.#scope.enter(callback));
+    const dueMicros = this.#scheduler.nowMicros + 1 + this.#random.below(tickMicrosMax);
+    this.#lastTickMicros = Math.max(dueMicros, this.#lastTickMicros + 1);
+    this.#scheduler.at(this.#lastTickMicros, () => this.#scope.enter(callback));
   }
 }

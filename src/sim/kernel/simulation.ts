@@ -6,11 +6,11 @@
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
-import { withAlarm } from './alarm.ts';
-import { provenDrain, watchingRejections } from './drain.ts';
+import { withDeterminismGuard } from './determinism-guard.ts';
+import { findWorkingDrain, withRejectionHandler } from './drain.ts';
 import type { Narrator } from '../narrator.ts';
 import type { OtherRelease } from '../other-release.ts';
-import type { Sometimes } from '../sometimes.ts';
+import type { Coverage } from '../coverage.ts';
 import type { TraceLog } from './trace-log.ts';
 import { SimulatedWorld, virtualMicrosMax, type World } from './world.ts';
 
@@ -29,12 +29,12 @@ export function runWorld<Result>(
     readonly seed: number;
     readonly narrator?: Narrator | undefined;
     readonly traceLog?: TraceLog | undefined;
-    readonly sometimes?: Sometimes;
+    readonly coverage?: Coverage;
     readonly otherRelease?: OtherRelease | undefined;
   },
   body: (world: World) => Promise<Result>,
 ): SimulationResult<Result> {
-  const world = new SimulatedWorld({ ...options, drain: provenDrain() });
+  const world = new SimulatedWorld({ ...options, drain: findWorkingDrain() });
   const { scheduler } = world;
   const unhandled: unknown[] = [];
   // Holds the outcome of the flow; empty until the flow has settled.
@@ -42,26 +42,26 @@ export function runWorld<Result>(
     | { readonly ok: true; readonly result: Result }
     | { readonly ok: false; readonly error: unknown }
   )[] = [];
-  withAlarm(() =>
-    watchingRejections(
+  withDeterminismGuard(() =>
+    withRejectionHandler(
       (reason) => unhandled.push(reason),
       () => {
         body(world).then(
           (result) => settled.push({ ok: true, result }),
           (error: unknown) => settled.push({ ok: false, error }),
         );
-        const isOver = (): boolean => settled.length > 0 || unhandled.length > 0;
-        const until = (): boolean => isOver() || world.isAwaited;
+        const isDone = (): boolean => settled.length > 0 || unhandled.length > 0;
+        const until = (): boolean => isDone() || world.hasWaiters;
         for (;;) {
           const end = scheduler.run({ until, deadlineMicros: virtualMicrosMax });
           if (end !== 'done') {
             const rule =
               'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +
               'that never settles';
-            const place = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${end})`;
-            throw new StoreError('INTERNAL', `${place}. ${rule}`);
+            const summary = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${end})`;
+            throw new StoreError('INTERNAL', `${summary}. ${rule}`);
           }
-          if (isOver()) break;
+          if (isDone()) break;
           world.endEvent();
         }
       },

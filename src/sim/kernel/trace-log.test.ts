@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import * as z from 'zod';
 import { inMacrotask } from './drain.ts';
-import { judgeSeed } from '../plans/seed-verdict.ts';
+import { runSeed } from '../plans/run-seed.ts';
 import { TraceLog } from './trace-log.ts';
 
 const eventSchema = z.looseObject({ micros: z.number(), kind: z.string() });
@@ -12,7 +12,7 @@ describe('TraceLog', () => {
     const traceOf = async (): Promise<{ readonly lines: string[]; readonly traceHash: string }> => {
       const lines: string[] = [];
       const traceLog = new TraceLog((line) => lines.push(line));
-      const { traceHash } = await inMacrotask(() => judgeSeed(7, { traceLog }));
+      const { traceHash } = await inMacrotask(() => runSeed(7, { traceLog }));
       return { lines, traceHash };
     };
     const first = await traceOf();
@@ -28,7 +28,7 @@ describe('TraceLog', () => {
       micros = event.micros;
     }
     assert.deepEqual((await traceOf()).lines, first.lines);
-    const { traceHash } = await inMacrotask(() => judgeSeed(7));
+    const { traceHash } = await inMacrotask(() => runSeed(7));
     assert.equal(traceHash, first.traceHash, 'listening changes nothing');
   });
 

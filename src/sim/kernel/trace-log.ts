@@ -75,12 +75,12 @@ export class TraceLog {
 }
 
 /** A key as text for a trace. */
-export function keyText(key: Uint8Array): string {
+export function formatKey(key: Uint8Array): string {
   return decoder.decode(key);
 }
 
 /** The first bytes of a value, as text for a trace. */
-export function valueText(value: Uint8Array): string {
+export function formatValue(value: Uint8Array): string {
   return decoder.decode(value.subarray(0, valueBytesMax));
 }
 
@@ -96,10 +96,10 @@ function traceFields(message: Message): TraceFields {
     case 'ping':
       return { id, request: 'ping' };
     case 'get':
-      return { id, request: 'get', key: request.keys.map((key) => keyText(keyOf(key))).join(' ') };
+      return { id, request: 'get', key: request.keys.map((key) => formatKey(keyOf(key))).join(' ') };
     case 'put': {
       const { records } = request.run;
-      const key = records.map((record) => keyText(record.key)).join(' ');
+      const key = records.map((record) => formatKey(record.key)).join(' ');
       const dot = records.map(({ version }) => formatDot(version.dot)).join(' ');
       return { id, request: 'put', key, dot, path: request.path, hintFor: request.hintFor };
     }

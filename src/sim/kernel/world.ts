@@ -7,7 +7,7 @@
 
 import type { Narrator } from '../narrator.ts';
 import type { OtherRelease } from '../other-release.ts';
-import { Sometimes } from '../sometimes.ts';
+import { Coverage } from '../coverage.ts';
 import type { Drain } from './drain.ts';
 import { Scheduler } from './scheduler.ts';
 import { SimRandom } from './sim-random.ts';
@@ -19,7 +19,7 @@ export interface World {
   readonly scheduler: Scheduler;
   /** The root random generator. Each component calls `fork` on it to get its own random stream. */
   readonly random: SimRandom;
-  readonly sometimes: Sometimes;
+  readonly coverage: Coverage;
   /** Prints a readable account of the events that affect one key; undefined unless requested. */
   readonly narrator: Narrator | undefined;
   /** Writes a JSON trace of all events; undefined unless requested. */
@@ -44,7 +44,7 @@ export class SimulatedWorld implements World {
   readonly seed: number;
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
-  readonly sometimes: Sometimes;
+  readonly coverage: Coverage;
   readonly narrator: Narrator | undefined;
   readonly traceLog: TraceLog | undefined;
   readonly otherRelease: OtherRelease | undefined;
@@ -55,14 +55,14 @@ export class SimulatedWorld implements World {
     readonly drain: Drain;
     readonly narrator?: Narrator | undefined;
     readonly traceLog?: TraceLog | undefined;
-    readonly sometimes?: Sometimes | undefined;
+    readonly coverage?: Coverage | undefined;
     readonly otherRelease?: OtherRelease | undefined;
   }) {
     const { seed, drain, narrator, traceLog } = options;
     this.seed = seed;
     this.random = new SimRandom(seed);
-    this.scheduler = new Scheduler({ ties: this.random.fork('ties'), drain, trace: new TraceHash() });
-    this.sometimes = options.sometimes ?? new Sometimes();
+    this.scheduler = new Scheduler({ tieBreakers: this.random.fork('ties'), drain, trace: new TraceHash() });
+    this.coverage = options.coverage ?? new Coverage();
     this.narrator = narrator;
     this.traceLog = traceLog;
     this.otherRelease = options.otherRelease;
@@ -71,7 +71,7 @@ export class SimulatedWorld implements World {
   }
 
   note(text: string): void {
-    this.narrator?.tell(text);
+    this.narrator?.log(text);
     this.traceLog?.add('note', undefined, { text });
   }
 
@@ -88,7 +88,7 @@ export class SimulatedWorld implements World {
   }
 
   /** Whether any caller is waiting in `afterEvent`. */
-  get isAwaited(): boolean {
+  get hasWaiters(): boolean {
     return this.#waiting.length > 0;
   }
 

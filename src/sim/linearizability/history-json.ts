@@ -18,11 +18,11 @@
 
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
-import { writerOf } from '../clients/unique-value.ts';
+import { parseWriterId } from '../clients/unique-value.ts';
 
 /** Serialises a history with one line per operation. The output is deterministic. */
-export function historyJson(operations: readonly Operation[]): string {
-  const clients = clientsOf(operations);
+export function formatHistoryJson(operations: readonly Operation[]): string {
+  const clients = assignClients(operations);
   const lines = operations.map((operation) =>
     JSON.stringify({
       id: operation.id,
@@ -31,15 +31,15 @@ export function historyJson(operations: readonly Operation[]): string {
       key: operation.key,
       call: operation.startMicros,
       return: operation.end?.micros ?? null,
-      input: inputOf(operation),
-      output: outputOf(operation),
+      input: formatInput(operation),
+      output: formatOutput(operation),
     }),
   );
   return `{"format":"mini-dynamo-history","version":1,"operations":[\n${lines.join(',\n')}\n]}\n`;
 }
 
 /** Assigns client numbers: each operation goes to the first client that is idle when the operation starts. */
-function clientsOf(operations: readonly Operation[]): Map<number, number> {
+function assignClients(operations: readonly Operation[]): Map<number, number> {
   const freeFromMicros: number[] = [];
   const clients = new Map<number, number>();
   for (const operation of operations) {
@@ -58,14 +58,14 @@ function mayStillTakeEffect(operation: Operation): boolean {
   return isWrite(operation) && (kind === 'unknown' || kind === 'lost');
 }
 
-function inputOf(operation: Operation): Readonly<Record<string, string | null>> {
+function formatInput(operation: Operation): Readonly<Record<string, string | null>> {
   if (operation.kind === 'get') return { kind: 'get' };
   const context = operation.context === undefined ? null : formatDot(operation.context);
   if (operation.kind === 'delete') return { kind: 'delete', context };
   return { kind: 'put', value: String(operation.id), context };
 }
 
-function outputOf(operation: Operation): Readonly<Record<string, string | null>> | null {
+function formatOutput(operation: Operation): Readonly<Record<string, string | null>> | null {
   const outcome = operation.end?.outcome;
   if (outcome === undefined) return null;
   switch (outcome.kind) {
@@ -74,7 +74,7 @@ function outputOf(operation: Operation): Readonly<Record<string, string | null>>
       return { kind: outcome.kind, dot: formatDot(outcome.dot) };
     case 'found': {
       const { value, dot } = outcome.version;
-      const writer = writerOf(value);
+      const writer = parseWriterId(value);
       return { kind: 'found', value: writer === undefined ? null : String(writer), dot: formatDot(dot) };
     }
     case 'missing':

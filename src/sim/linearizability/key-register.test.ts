@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { formatDot } from '../../core/record/dot.ts';
 import { dot, found, missing, read, stored, unknown, write } from '../../../test/support/sim/histories.ts';
-import { keysAreRegisters } from '../checkers/keys-are-registers.ts';
+import { checkKeysAreRegisters } from '../checkers/keys-are-registers.ts';
 import type { Operation } from '../clients/history.ts';
-import { historyJson } from './history-json.ts';
+import { formatHistoryJson } from './history-json.ts';
 import { KeyRegister } from './key-register.ts';
 
-function problems(history: readonly Operation[], stampsFollowTime = true): string[] {
-  return keysAreRegisters({ history, stampsFollowTime }).map(({ message }) => message);
+function problems(history: readonly Operation[], timestampsFollowTime = true): string[] {
+  return checkKeysAreRegisters({ history, timestampsFollowTime }).map(({ message }) => message);
 }
 
 describe('the register of a key', () => {
@@ -119,7 +119,7 @@ describe('a history as JSON', () => {
   ];
 
   test('it has one entry per operation, with its input and output', () => {
-    const parsed: unknown = JSON.parse(historyJson(history));
+    const parsed: unknown = JSON.parse(formatHistoryJson(history));
     const common = { key: 'k', node: 'n1' };
     assert.deepEqual(parsed, {
       format: 'mini-dynamo-history',
@@ -168,7 +168,7 @@ describe('a history as JSON', () => {
   test('no client starts an operation before its previous operation finished, or after a write that may still take effect', () => {
     const last = read(5, [41, 51], missing(6));
     const clients = (
-      JSON.parse(historyJson([...history, last])) as { operations: { client: number }[] }
+      JSON.parse(formatHistoryJson([...history, last])) as { operations: { client: number }[] }
     ).operations.map(({ client }) => client);
     assert.deepEqual(clients, [0, 1, 0, 0, 2]);
   });

@@ -10,18 +10,18 @@
  */
 
 import { compareDots, formatDot, nodeOfActor, type Dot } from '../../core/record/dot.ts';
-import { VersionFloor } from '../checkers/version-floor.ts';
+import { VersionTimeline } from '../checkers/version-timeline.ts';
 import {
   acknowledgedDot,
-  dotRead,
+  returnedDot,
   isWrite,
   mayHaveTakenEffect,
-  mintedDot,
+  assignedDot,
   type Operation,
   type ReadOperation,
   type WriteOperation,
 } from '../clients/history.ts';
-import { writerOf } from '../clients/unique-value.ts';
+import { parseWriterId } from '../clients/unique-value.ts';
 import type { RegisterOperation } from './register.ts';
 
 interface TimestampedWrite {
@@ -42,34 +42,34 @@ export interface OvertakenWrite {
 export class KeyRegister {
   readonly #writes: readonly TimestampedWrite[];
   readonly #reads: readonly RegisterOperation[];
-  readonly #shown: VersionFloor;
+  readonly #timeline: VersionTimeline;
 
   constructor(operations: readonly Operation[]) {
     const answered = operations.filter(isAnsweredRead);
-    this.#writes = timestampedWrites(operations, answered);
+    this.#writes = collectTimestampedWrites(operations, answered);
     this.#reads = answered.map((read) => ({
       id: read.id,
       kind: 'read',
-      value: formatted(dotRead(read)),
+      value: formatOptionalDot(returnedDot(read)),
       startMicros: read.startMicros,
       endMicros: read.end?.micros,
     }));
-    this.#shown = new VersionFloor(
+    this.#timeline = new VersionTimeline(
       operations,
-      (operation) => acknowledgedDot(operation) ?? dotRead(operation),
+      (operation) => acknowledgedDot(operation) ?? returnedDot(operation),
     );
   }
 
   /** The writes and successful reads, with their actual start and end times. */
   operations(): RegisterOperation[] {
-    return [...this.#writes.map(registerWrite), ...this.#reads];
+    return [...this.#writes.map(toRegisterWrite), ...this.#reads];
   }
 
   /** Like `operations`, but overtaken writes have no lower bound on their start time, so they can be ordered before earlier operations. */
-  operationsOrderedByStamps(): RegisterOperation[] {
+  operationsInTimestampOrder(): RegisterOperation[] {
     const overtaken = new Set(this.overtakenWrites().map((write) => write.dot));
     const writes = this.#writes.map((write) => {
-      const operation = registerWrite(write);
+      const operation = toRegisterWrite(write);
       return overtaken.has(write.dot) ? { ...operation, startMicros: Number.NEGATIVE_INFINITY } : operation;
     });
     return [...writes, ...this.#reads];
@@ -77,7 +77,7 @@ export class KeyRegister {
 
   overtakenWrites(): OvertakenWrite[] {
     return this.#writes.flatMap(({ id, dot, startMicros }) => {
-      const known = this.#shown.before(startMicros);
+      const known = this.#timeline.newestBefore(startMicros);
       return known !== undefined && compareDots(dot, known.dot) < 0 ? [{ id, dot, by: known }] : [];
     });
   }
@@ -88,23 +88,23 @@ function isAnsweredRead(operation: Operation): operation is ReadOperation {
   return !isWrite(operation) && (kind === 'found' || kind === 'missing');
 }
 
-function timestampedWrites(
+function collectTimestampedWrites(
   operations: readonly Operation[],
   reads: readonly ReadOperation[],
 ): TimestampedWrite[] {
   const writes = operations.filter(isWrite).filter(mayHaveTakenEffect);
   const byDot = new Map<string, TimestampedWrite>();
   for (const write of writes) {
-    const dot = mintedDot(write);
+    const dot = assignedDot(write);
     if (dot === undefined) continue;
     const endMicros = acknowledgedDot(write) === undefined ? undefined : write.end?.micros;
     byDot.set(formatDot(dot), { id: write.id, dot, startMicros: write.startMicros, endMicros });
   }
-  const unstamped = writes.filter((write) => mintedDot(write) === undefined);
+  const writesWithoutDot = writes.filter((write) => assignedDot(write) === undefined);
   for (const read of reads) {
-    const dot = dotRead(read);
+    const dot = returnedDot(read);
     if (dot === undefined || byDot.has(formatDot(dot))) continue;
-    const write = writeOfDot(read, dot, unstamped);
+    const write = findWriteByDot(read, dot, writesWithoutDot);
     if (write === undefined) continue;
     byDot.set(formatDot(dot), { id: write.id, dot, startMicros: write.startMicros, endMicros: undefined });
   }
@@ -112,27 +112,27 @@ function timestampedWrites(
 }
 
 /** Finds the unanswered write that produced the version `dot`, which `read` returned. If several writes match, returns the first. */
-function writeOfDot(
+function findWriteByDot(
   read: ReadOperation,
   dot: Dot,
-  unstamped: readonly WriteOperation[],
+  writesWithoutDot: readonly WriteOperation[],
 ): WriteOperation | undefined {
   const outcome = read.end?.outcome;
   if (outcome?.kind === 'found') {
-    const id = writerOf(outcome.version.value);
-    return unstamped.find((write) => write.id === id);
+    const id = parseWriterId(outcome.version.value);
+    return writesWithoutDot.find((write) => write.id === id);
   }
   const isTombstone = outcome?.kind === 'missing' && outcome.fingerprint?.tombstone === true;
-  return unstamped.find(
+  return writesWithoutDot.find(
     (write) => write.node === nodeOfActor(dot.actor) && (write.kind === 'delete') === isTombstone,
   );
 }
 
-function registerWrite(write: TimestampedWrite): RegisterOperation {
+function toRegisterWrite(write: TimestampedWrite): RegisterOperation {
   const { id, dot, startMicros, endMicros } = write;
   return { id, kind: 'write', value: formatDot(dot), startMicros, endMicros };
 }
 
-function formatted(dot: Dot | undefined): string | undefined {
+function formatOptionalDot(dot: Dot | undefined): string | undefined {
   return dot === undefined ? undefined : formatDot(dot);
 }

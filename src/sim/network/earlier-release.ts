@@ -23,8 +23,8 @@ const timeoutBytes = 4;
  * A cluster record as sent between nodes. Above the first compatibility level, the record is nested in the field `later`. This makes a
  * release that supports only the first level reject the record.
  */
-interface SentRecord {
-  readonly later?: SentRecord;
+interface WireRecord {
+  readonly later?: WireRecord;
   readonly level?: number;
 }
 
@@ -32,13 +32,13 @@ interface SentRecord {
  * Whether a release that supports compatibility levels up to `level` can read the frame. Throws if that release would silently misread the
  * frame, because nodes must not send such a frame until every member supports a later level.
  */
-export function canReadEarlier(frame: Uint8Array, level: number): boolean {
+export function canEarlierReleaseRead(frame: Uint8Array, level: number): boolean {
   const isRequest = frame[1] === clusterRecordKinds.request;
   if (!isRequest && frame[1] !== clusterRecordKinds.reply) return true;
   const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutBytes : 0)));
-  const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: SentRecord };
+  const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: WireRecord };
   const records = [record, accepted].map((sent) => sent?.later ?? sent ?? {});
-  const isRejected = (sent: SentRecord | undefined): boolean =>
+  const isRejected = (sent: WireRecord | undefined): boolean =>
     level === firstLevel ? sent?.later !== undefined : (sent?.later?.level ?? firstLevel) > level;
   if (isRejected(record) || isRejected(accepted)) return false;
   const known = fieldsByLevel.slice(0, level).flat();

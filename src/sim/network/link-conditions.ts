@@ -25,4 +25,4 @@ export const healthyLink: LinkConditions = {
  * What a network partition does to frames: `drop` discards them, and `hold` delivers them after the partition heals, like TCP
  * retransmission.
  */
-export type Blocked = 'drop' | 'hold';
+export type BlockMode = 'drop' | 'hold';

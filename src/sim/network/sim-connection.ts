@@ -15,7 +15,7 @@ import type { ClusterOffer, PeerInfo, IncarnationRefusal, TransportConfig } from
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import type { Blocked, LinkConditions } from './link-conditions.ts';
+import type { BlockMode, LinkConditions } from './link-conditions.ts';
 
 /** The parts of the network that a connection needs. */
 export interface ConnectionNetwork {
@@ -24,50 +24,50 @@ export interface ConnectionNetwork {
   framesSent: number;
   framesDelivered: number;
   link(from: NodeId, to: NodeId): LinkConditions;
-  blockedBetween(from: NodeId, to: NodeId): Blocked | undefined;
+  blockedBetween(from: NodeId, to: NodeId): BlockMode | undefined;
   isPairBlocked(connection: SimConnection): boolean;
   /** Returns a random one-way delay for a frame. */
   delayMicros(from: NodeId, to: NodeId): number;
   /** Reports what happened to a frame to the run's readable log (the narrator) and its JSON trace. */
-  tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void;
-  frameCut(connection: SimConnection): void;
+  traceFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void;
+  onFrameCut(connection: SimConnection): void;
   /** Called once both ends of a connection are closed. */
-  forget(connection: SimConnection): void;
+  removeConnection(connection: SimConnection): void;
 }
 
 /** The incarnation of a node at one end of a connection. */
-export interface ConnectedLife {
+export interface Endpoint {
   readonly id: NodeId;
   readonly self: PeerInfo;
-  readonly speaks: number;
+  readonly maxLevel: number;
   readonly record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
   isMember(id: NodeId): boolean;
-  termsFor(stranger: ConnectedLife): UnknownPeerInfo;
-  canSpeakWith(peer: ConnectedLife): boolean;
-  offerTo(peer: ConnectedLife): ClusterOffer | undefined;
-  consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;
-  isOfCluster(peer: ConnectedLife): boolean;
-  judge(peer: PeerInfo): IncarnationRefusal | undefined;
-  remember(peer: PeerInfo): Promise<void> | undefined;
-  refusedBy(peer: NodeId, refusal: IncarnationRefusal): void;
-  unknownTo(peer: NodeId, recordVersion: number): void;
-  accept(connection: SimConnection, end: ConnectionEnd, from: ConnectedLife): boolean;
-  dialFailed(peer: NodeId): void;
-  arrived(from: ConnectedLife, frame: Uint8Array): void;
-  lost(connection: SimConnection, peer: ConnectedLife, reason: string): void;
+  nonMemberPolicyFor(nonMember: Endpoint): UnknownPeerInfo;
+  isCompatibleWith(peer: Endpoint): boolean;
+  offerTo(peer: Endpoint): ClusterOffer | undefined;
+  considerOffer(peer: Endpoint, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;
+  isSameCluster(peer: Endpoint): boolean;
+  checkIncarnation(peer: PeerInfo): IncarnationRefusal | undefined;
+  recordIncarnation(peer: PeerInfo): Promise<void> | undefined;
+  onRefused(peer: NodeId, refusal: IncarnationRefusal): void;
+  onUnknownToPeer(peer: NodeId, recordVersion: number): void;
+  accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint): boolean;
+  onDialFailed(peer: NodeId): void;
+  onFrame(from: Endpoint, frame: Uint8Array): void;
+  onConnectionLost(connection: SimConnection, peer: Endpoint, reason: string): void;
 }
 
 export interface ConnectionEnd {
-  readonly transport: ConnectedLife;
+  readonly transport: Endpoint;
   isOpen: boolean;
   /** When this end learns that the connection is open. */
   opensAtMicros: number;
   /** Arrival time of the latest frame sent to this end. Later frames are scheduled after it, to preserve their order. */
   lastArrivalMicros: number;
   /** Frames for this end that are held until a network partition heals. */
-  held: Uint8Array[];
+  heldFrames: Uint8Array[];
 }
 
 /** A reordered frame is late by up to this multiple of its normal delay. */
@@ -81,7 +81,7 @@ export class SimConnection {
   #isEstablished = false;
   #hasFailed = false;
 
-  constructor(network: ConnectionNetwork, dialer: ConnectedLife, acceptor: ConnectedLife) {
+  constructor(network: ConnectionNetwork, dialer: Endpoint, acceptor: Endpoint) {
     this.#network = network;
     this.ends = [newEnd(dialer), newEnd(acceptor)];
   }
@@ -94,20 +94,20 @@ export class SimConnection {
   /** Total size of the frames held up by a network partition, in both directions. */
   get heldBytes(): number {
     let bytes = 0;
-    for (const end of this.ends) for (const frame of end.held) bytes += frame.length;
+    for (const end of this.ends) for (const frame of end.heldFrames) bytes += frame.length;
     return bytes;
   }
 
-  joins(transport: ConnectedLife): boolean {
+  hasEndpoint(transport: Endpoint): boolean {
     return this.ends[0].transport === transport || this.ends[1].transport === transport;
   }
 
-  touches(id: NodeId): boolean {
+  hasNode(id: NodeId): boolean {
     return this.ends[0].transport.id === id || this.ends[1].transport.id === id;
   }
 
-  links(one: NodeId, other: NodeId): boolean {
-    return this.touches(one) && this.touches(other) && one !== other;
+  connects(one: NodeId, other: NodeId): boolean {
+    return this.hasNode(one) && this.hasNode(other) && one !== other;
   }
 
   /**
@@ -116,50 +116,51 @@ export class SimConnection {
    */
   establish(): void {
     const [dialer, acceptor] = this.ends;
-    const there = (): number => this.#network.delayMicros(dialer.transport.id, acceptor.transport.id);
-    const back = (): number => this.#network.delayMicros(acceptor.transport.id, dialer.transport.id);
+    const forwardDelay = (): number => this.#network.delayMicros(dialer.transport.id, acceptor.transport.id);
+    const returnDelay = (): number => this.#network.delayMicros(acceptor.transport.id, dialer.transport.id);
     const { scheduler } = this.#network;
     scheduler.after(limits.handshakeTimeoutMs * 1_000, () => this.#fail());
-    this.#introduce(dialer, acceptor, there(), () => {
-      this.#introduce(acceptor, dialer, back(), () => {
-        scheduler.after(there(), () => this.#open(back()));
+    this.#sendHello(dialer, acceptor, forwardDelay(), () => {
+      this.#sendHello(acceptor, dialer, returnDelay(), () => {
+        scheduler.after(forwardDelay(), () => this.#open(returnDelay()));
       });
     });
   }
 
   /**
-   * Delivers the hello message of `from` after a delay. The receiver validates and stores the sender's incarnation, and then `onward` is
+   * Delivers the hello message of `from` after a delay. The receiver validates and stores the sender's incarnation, and then `next` is
    * called.
    */
-  #introduce(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onward: () => void): void {
+  #sendHello(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, next: () => void): void {
     const { scheduler } = this.#network;
     scheduler.after(delayMicros, () => {
       const { transport } = to;
-      if (!this.#isPossible(to)) return this.#fail();
+      if (!this.#canConnect(to)) return this.#fail();
       const delay = this.#network.delayMicros(transport.id, from.transport.id);
       if (to === this.ends[1])
-        transport.consider(from.transport, from.transport.offerTo(transport), 'inbound');
-      if (!transport.isOfCluster(from.transport)) {
+        transport.considerOffer(from.transport, from.transport.offerTo(transport), 'inbound');
+      if (!transport.isSameCluster(from.transport)) {
         const offer = transport.offerTo(from.transport);
         if (to === this.ends[1])
-          scheduler.after(delay, () => from.transport.consider(transport, offer, 'outbound'));
+          scheduler.after(delay, () => from.transport.considerOffer(transport, offer, 'outbound'));
         return this.#fail();
       }
       const isMember = transport.isMember(from.transport.id);
-      const { region, since } = isMember ? {} : transport.termsFor(from.transport);
+      const { region, since } = isMember ? {} : transport.nonMemberPolicyFor(from.transport);
       if (!isMember && region === undefined) {
-        if (since !== undefined) scheduler.after(delay, () => from.transport.unknownTo(transport.id, since));
+        if (since !== undefined)
+          scheduler.after(delay, () => from.transport.onUnknownToPeer(transport.id, since));
         return this.#fail();
       }
-      if (!transport.canSpeakWith(from.transport)) return this.#fail();
-      const refusal = transport.judge(from.transport.self);
+      if (!transport.isCompatibleWith(from.transport)) return this.#fail();
+      const refusal = transport.checkIncarnation(from.transport.self);
       if (refusal !== undefined) {
-        scheduler.after(delay, () => from.transport.refusedBy(transport.id, refusal));
+        scheduler.after(delay, () => from.transport.onRefused(transport.id, refusal));
         return this.#fail();
       }
-      const remembering = isMember ? transport.remember(from.transport.self) : undefined;
-      if (remembering === undefined) onward();
-      else void remembering.then(onward);
+      const pendingWrite = isMember ? transport.recordIncarnation(from.transport.self) : undefined;
+      if (pendingWrite === undefined) next();
+      else void pendingWrite.then(next);
     });
   }
 
@@ -168,7 +169,7 @@ export class SimConnection {
     const { scheduler } = this.#network;
     // Set this before notifying the acceptor, which may send immediately. Its frames must not arrive before the dialer's end is open.
     dialer.opensAtMicros = scheduler.nowMicros + backMicros;
-    const isOpen = this.#isPossible(dialer) && acceptor.transport.accept(this, acceptor, dialer.transport);
+    const isOpen = this.#canConnect(dialer) && acceptor.transport.accept(this, acceptor, dialer.transport);
     if (!isOpen) return this.#fail();
     this.#isEstablished = true;
     scheduler.at(dialer.opensAtMicros, () => {
@@ -177,7 +178,7 @@ export class SimConnection {
     });
   }
 
-  #isPossible(end: ConnectionEnd): boolean {
+  #canConnect(end: ConnectionEnd): boolean {
     return !this.#hasFailed && !this.#network.isPairBlocked(this) && end.transport.isListening;
   }
 
@@ -195,21 +196,21 @@ export class SimConnection {
     network.framesSent += 1;
     if (this.#cutsNextFrame) {
       this.#cutsNextFrame = false;
-      network.tellFrame('cut', from.transport.id, to.transport.id, frame);
-      network.frameCut(this);
+      network.traceFrame('cut', from.transport.id, to.transport.id, frame);
+      network.onFrameCut(this);
       return true;
     }
     if (link.lossPerMillion > 0 && network.random.chance(link.lossPerMillion)) {
-      network.tellFrame('lost', from.transport.id, to.transport.id, frame);
+      network.traceFrame('lost', from.transport.id, to.transport.id, frame);
       return true;
     }
     const blocked = network.blockedBetween(from.transport.id, to.transport.id);
-    network.tellFrame(blocked ?? 'sent', from.transport.id, to.transport.id, frame);
-    if (blocked === 'hold') to.held.push(frame);
+    network.traceFrame(blocked ?? 'sent', from.transport.id, to.transport.id, frame);
+    if (blocked === 'hold') to.heldFrames.push(frame);
     if (blocked !== undefined) return true;
-    this.#carry(from, to, frame);
+    this.#deliver(from, to, frame);
     if (link.duplicatePerMillion > 0 && network.random.chance(link.duplicatePerMillion)) {
-      this.#carry(from, to, frame);
+      this.#deliver(from, to, frame);
     }
     return true;
   }
@@ -218,7 +219,7 @@ export class SimConnection {
   releaseHeld(from: NodeId): void {
     for (const end of this.ends) {
       if (end.transport.id === from) continue;
-      for (const frame of end.held.splice(0)) this.#carry(this.#otherEnd(end), end, frame);
+      for (const frame of end.heldFrames.splice(0)) this.#deliver(this.#otherEnd(end), end, frame);
     }
   }
 
@@ -227,14 +228,14 @@ export class SimConnection {
     if (!this.#isEstablished) return this.#fail();
     if (end.isOpen) {
       end.isOpen = false;
-      end.held = [];
-      end.transport.lost(this, this.#otherEnd(end).transport, reason);
+      end.heldFrames = [];
+      end.transport.onConnectionLost(this, this.#otherEnd(end).transport, reason);
     }
-    if (!this.ends[0].isOpen && !this.ends[1].isOpen) this.#network.forget(this);
+    if (!this.ends[0].isOpen && !this.ends[1].isOpen) this.#network.removeConnection(this);
   }
 
   /** Closes the connection's end that belongs to a dead process, without notifying the other end. */
-  abandon(transport: ConnectedLife): void {
+  abandon(transport: Endpoint): void {
     this.#isAbandoned = true;
     for (const end of this.ends) {
       if (end.transport === transport) end.isOpen = false;
@@ -253,7 +254,7 @@ export class SimConnection {
     return end === this.ends[0] ? this.ends[1] : this.ends[0];
   }
 
-  #carry(from: ConnectionEnd, to: ConnectionEnd, frame: Uint8Array): void {
+  #deliver(from: ConnectionEnd, to: ConnectionEnd, frame: Uint8Array): void {
     const network = this.#network;
     const { scheduler, random } = network;
     const link = network.link(from.transport.id, to.transport.id);
@@ -270,8 +271,8 @@ export class SimConnection {
         if (!to.isOpen) return;
         network.framesDelivered += 1;
         scheduler.trace.addBytes(frame);
-        network.tellFrame('arrived', from.transport.id, to.transport.id, frame);
-        to.transport.arrived(from.transport, frame.slice());
+        network.traceFrame('arrived', from.transport.id, to.transport.id, frame);
+        to.transport.onFrame(from.transport, frame.slice());
       });
     });
   }
@@ -280,22 +281,22 @@ export class SimConnection {
   #fail(): void {
     if (this.#hasFailed || this.#isEstablished) return;
     this.#hasFailed = true;
-    this.#giveUp();
+    this.#abortDial();
   }
 
   /** Aborts a handshake that failed after the acceptor's end had opened, but before the dialer's end did. */
   #close(): void {
     this.close(this.ends[1], 'the handshake failed');
-    this.#giveUp();
+    this.#abortDial();
   }
 
-  #giveUp(): void {
+  #abortDial(): void {
     const [dialer, acceptor] = this.ends;
-    this.#network.forget(this);
-    dialer.transport.dialFailed(acceptor.transport.id);
+    this.#network.removeConnection(this);
+    dialer.transport.onDialFailed(acceptor.transport.id);
   }
 }
 
-function newEnd(transport: ConnectedLife): ConnectionEnd {
-  return { transport, isOpen: false, opensAtMicros: 0, lastArrivalMicros: 0, held: [] };
+function newEnd(transport: Endpoint): ConnectionEnd {
+  return { transport, isOpen: false, opensAtMicros: 0, lastArrivalMicros: 0, heldFrames: [] };
 }

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import type { PeerIdentity, TransportHandler } from '../../ports/transport.ts';
 import { contractLog } from '../../../test/support/ports/transport-contract.ts';
-import { inMacrotask, provenDrain } from '../kernel/drain.ts';
+import { inMacrotask, findWorkingDrain } from '../kernel/drain.ts';
 import { ProcessScope } from '../kernel/process-scope.ts';
 import { Scheduler } from '../kernel/scheduler.ts';
 import { SimNetwork } from './sim-network.ts';
@@ -57,8 +57,8 @@ class World {
   constructor(conditions: LinkConditions) {
     const random = new SimRandom(1);
     this.scheduler = new Scheduler({
-      ties: random.fork('ties'),
-      drain: provenDrain(),
+      tieBreakers: random.fork('ties'),
+      drain: findWorkingDrain(),
       trace: new TraceHash(),
     });
     const options = {
@@ -152,7 +152,7 @@ describe('SimNetwork', () => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
       other.scope.kill();
-      world.network.lifeEnded(b, 'killed');
+      world.network.onProcessExit(b, 'killed');
       world.run(second / 100);
       assert.equal(one.listener.heard.at(-1), 'disconnected b.1: reset by peer');
       world.live(b, 2);
@@ -165,7 +165,7 @@ describe('SimNetwork', () => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
       other.scope.kill();
-      world.network.lifeEnded(b, 'powerLost');
+      world.network.onProcessExit(b, 'powerLost');
       world.run(second / 2);
       assert.equal(one.transport.isConnected(b), true);
       assert.equal(one.transport.send(b, new Uint8Array(2)), true);
@@ -178,7 +178,7 @@ describe('SimNetwork', () => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
       other.scope.kill();
-      world.network.lifeEnded(b, 'powerLost');
+      world.network.onProcessExit(b, 'powerLost');
       const next = world.live(b, 2);
       world.run(5 * second);
       assert.equal(one.listener.heard.filter((line) => line.startsWith('disconnected b.1')).length, 1);

@@ -11,7 +11,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { PeerAdmission, PeerInfo } from '../../ports/transport.ts';
 import type { Narrator } from '../narrator.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
-import { healthyLink, type Blocked, type LinkConditions } from './link-conditions.ts';
+import { healthyLink, type BlockMode, type LinkConditions } from './link-conditions.ts';
 import { SimConnection, type ConnectionNetwork } from './sim-connection.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { SimTransport, type TransportNetwork } from './sim-transport.ts';
@@ -42,7 +42,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   readonly #transports = new Map<NodeId, SimTransport>();
   readonly #connections = new Set<SimConnection>();
   readonly #linkConditions = new Map<string, LinkConditions>();
-  readonly #blocked = new Map<string, Blocked>();
+  readonly #blocked = new Map<string, BlockMode>();
 
   constructor(options: {
     readonly scheduler: Scheduler;
@@ -70,13 +70,13 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     /** The version of the cluster record (membership and settings) that lists the peers; by default the initial version. */
     readonly record?: SimTransport['record'];
     /** The highest compatibility level (protocol and format version) that this process supports; by default the latest. */
-    readonly speaks?: number | undefined;
+    readonly maxLevel?: number | undefined;
   }): SimTransport {
     const { id } = options.self;
     const { peers = this.members.filter((member) => member !== id) } = options;
     const transport = new SimTransport({ ...options, network: this, peers });
     this.#transports.set(id, transport);
-    for (const connection of this.#connectionsOf(id, transport)) {
+    for (const connection of this.#findConnections(id, transport)) {
       if (!this.isPairBlocked(connection)) {
         this.#closeSoon(connection, staleResetMicrosMax, 'reset by a restarted peer');
       }
@@ -87,15 +87,15 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   /**
    * Called when a node's process has died. After `killed`, the operating system resets its connections. After `powerLost`, they time out.
    */
-  lifeEnded(id: NodeId, manner: 'killed' | 'powerLost'): void {
+  onProcessExit(id: NodeId, mode: 'killed' | 'powerLost'): void {
     const transport = this.#transports.get(id);
     this.#transports.delete(id);
     for (const connection of [...this.#connections]) {
-      if (transport === undefined || !connection.joins(transport)) continue;
+      if (transport === undefined || !connection.hasEndpoint(transport)) continue;
       connection.abandon(transport);
-      if (manner === 'killed' && !this.isPairBlocked(connection)) {
+      if (mode === 'killed' && !this.isPairBlocked(connection)) {
         this.#closeSoon(connection, resetMicrosMax, 'reset by peer');
-      } else this.#closeAfterSilence(connection);
+      } else this.#closeOnTimeout(connection);
     }
   }
 
@@ -115,19 +115,19 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   }
 
   /** Blocks traffic in one direction. The affected connections time out unless the traffic is unblocked soon enough. */
-  block(from: NodeId, to: NodeId, manner: Blocked = 'drop'): void {
-    this.#blocked.set(linkName(from, to), manner);
+  block(from: NodeId, to: NodeId, mode: BlockMode = 'drop'): void {
+    this.#blocked.set(linkName(from, to), mode);
     for (const connection of this.#connections) {
-      if (connection.links(from, to)) this.#closeAfterSilence(connection);
+      if (connection.connects(from, to)) this.#closeOnTimeout(connection);
     }
   }
 
   /** Cuts all links between two groups, in both directions. */
-  partition(left: readonly NodeId[], right: readonly NodeId[], manner: Blocked = 'drop'): void {
+  partition(left: readonly NodeId[], right: readonly NodeId[], mode: BlockMode = 'drop'): void {
     for (const one of left) {
       for (const other of right) {
-        this.block(one, other, manner);
-        this.block(other, one, manner);
+        this.block(one, other, mode);
+        this.block(other, one, mode);
       }
     }
   }
@@ -145,7 +145,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   unblock(from: NodeId, to: NodeId): void {
     if (!this.#blocked.delete(linkName(from, to))) return;
     for (const connection of [...this.#connections]) {
-      if (connection.links(from, to)) connection.releaseHeld(from);
+      if (connection.connects(from, to)) connection.releaseHeld(from);
     }
   }
 
@@ -158,7 +158,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     for (const connection of this.#connections) connection.cutsNextFrame = false;
   }
 
-  blockedBetween(from: NodeId, to: NodeId): Blocked | undefined {
+  blockedBetween(from: NodeId, to: NodeId): BlockMode | undefined {
     return this.#blocked.size === 0 ? undefined : this.#blocked.get(linkName(from, to));
   }
 
@@ -173,19 +173,20 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   /** Resets the connection between two nodes. Frames in flight are lost. */
   reset(one: NodeId, other: NodeId): void {
     for (const connection of this.#connections) {
-      if (connection.links(one, other)) this.#closeSoon(connection, resetMicrosMax, 'reset by the network');
+      if (connection.connects(one, other))
+        this.#closeSoon(connection, resetMicrosMax, 'reset by the network');
     }
   }
 
   /** Resets the connection between two nodes halfway through its next frame. */
   cutNextFrame(one: NodeId, other: NodeId): void {
     for (const connection of this.#connections) {
-      if (connection.links(one, other)) connection.cutsNextFrame = true;
+      if (connection.connects(one, other)) connection.cutsNextFrame = true;
     }
   }
 
   /** Called when a frame is truncated. A partial frame is never delivered, so the receiver sees only the reset. */
-  frameCut(connection: SimConnection): void {
+  onFrameCut(connection: SimConnection): void {
     this.framesCut += 1;
     this.#closeSoon(connection, resetMicrosMax, 'reset in the middle of a frame');
   }
@@ -217,22 +218,22 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   }
 
   /** Called once both ends of a connection are closed. */
-  forget(connection: SimConnection): void {
+  removeConnection(connection: SimConnection): void {
     this.#connections.delete(connection);
   }
 
   /** Called when a transport has stopped cleanly. Closes its connections and notifies its peers. */
-  closed(transport: SimTransport): void {
+  onTransportClosed(transport: SimTransport): void {
     if (this.#transports.get(transport.id) === transport) this.#transports.delete(transport.id);
     for (const connection of [...this.#connections]) {
-      if (connection.joins(transport)) this.#closeSoon(connection, resetMicrosMax, 'closed by peer');
+      if (connection.hasEndpoint(transport)) this.#closeSoon(connection, resetMicrosMax, 'closed by peer');
     }
   }
 
   /** Reports what happened to a frame to the run's readable log (the narrator) and its JSON trace. */
-  tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
-    this.narrator?.tellFrame(what, from, to, frame);
-    this.traceLog?.addFrame(what, from, to, frame);
+  traceFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
+    this.narrator?.logFrame(event, from, to, frame);
+    this.traceLog?.addFrame(event, from, to, frame);
   }
 
   /** Returns a random one-way delay for a frame. */
@@ -241,17 +242,19 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.random.skewed(delayMicrosMin, delayMicrosMax);
   }
 
-  #connectionsOf(id: NodeId, except: SimTransport): SimConnection[] {
-    return [...this.#connections].filter((connection) => connection.touches(id) && !connection.joins(except));
+  #findConnections(id: NodeId, except: SimTransport): SimConnection[] {
+    return [...this.#connections].filter(
+      (connection) => connection.hasNode(id) && !connection.hasEndpoint(except),
+    );
   }
 
-  #closeSoon(connection: SimConnection, withinMicros: number, reason: string): void {
+  #closeSoon(connection: SimConnection, timeoutMicros: number, reason: string): void {
     for (const end of connection.ends) {
-      this.scheduler.after(1 + this.random.below(withinMicros), () => connection.close(end, reason));
+      this.scheduler.after(1 + this.random.below(timeoutMicros), () => connection.close(end, reason));
     }
   }
 
-  #closeAfterSilence(connection: SimConnection): void {
+  #closeOnTimeout(connection: SimConnection): void {
     for (const end of connection.ends) {
       const silence = this.random.between(silenceMicros.min, silenceMicros.max);
       this.scheduler.after(silence, () => {

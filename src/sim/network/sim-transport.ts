@@ -23,8 +23,8 @@ import type {
 } from '../../ports/transport.ts';
 import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
-import { canReadEarlier } from './earlier-release.ts';
-import type { ConnectedLife, ConnectionEnd, SimConnection } from './sim-connection.ts';
+import { canEarlierReleaseRead } from './earlier-release.ts';
+import type { Endpoint, ConnectionEnd, SimConnection } from './sim-connection.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 
@@ -37,22 +37,22 @@ export interface TransportNetwork {
   /** Starts connecting to a peer. Returns false if the attempt fails immediately. */
   dial(from: SimTransport, to: NodeId): boolean;
   /** Called when the transport has stopped cleanly. */
-  closed(transport: SimTransport): void;
+  onTransportClosed(transport: SimTransport): void;
 }
 
 interface OpenPeer {
   readonly connection: SimConnection;
   readonly end: ConnectionEnd;
   readonly identity: PeerIdentity;
-  readonly speaks: number;
+  readonly maxLevel: number;
   /** When the last frame arrived or, if none has arrived yet, when the connection opened. */
-  lastHeardMicros: number;
+  lastFrameMicros: number;
 }
 
 /** Backoff before redialling after a failed or lost connection. It doubles from `min` up to `max`. */
 const redialMicros = { min: 20_000, max: 1_000_000 };
 
-export class SimTransport implements Transport, ConnectedLife {
+export class SimTransport implements Transport, Endpoint {
   readonly self: PeerInfo;
   readonly scope: ProcessScope;
   readonly #network: TransportNetwork;
@@ -61,7 +61,7 @@ export class SimTransport implements Transport, ConnectedLife {
   /** The version of the cluster record (membership and settings) that lists the current peers. */
   record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   /** The highest compatibility level (protocol and format version) that this node supports. */
-  readonly speaks: number;
+  readonly maxLevel: number;
   readonly #open = new Map<NodeId, OpenPeer>();
   readonly #backoffMicros = new Map<NodeId, number>();
   readonly #dialling = new Set<NodeId>();
@@ -75,7 +75,7 @@ export class SimTransport implements Transport, ConnectedLife {
     readonly network: TransportNetwork;
     readonly peers: readonly NodeId[];
     readonly record?: SimTransport['record'];
-    readonly speaks?: number | undefined;
+    readonly maxLevel?: number | undefined;
   }) {
     this.self = options.self;
     this.scope = options.scope;
@@ -83,7 +83,7 @@ export class SimTransport implements Transport, ConnectedLife {
     this.#network = options.network;
     this.#peerIds = options.peers;
     this.record = options.record ?? { version: initialVersion, level: firstLevel };
-    this.speaks = options.speaks ?? latestLevel;
+    this.maxLevel = options.maxLevel ?? latestLevel;
   }
 
   get id(): NodeId {
@@ -106,11 +106,11 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void {
-    const known = this.#peerIds;
+    const previousIds = this.#peerIds;
     this.record = record;
     this.#peerIds = peers.map(({ id }) => id);
-    for (const [id, { connection, end, identity, speaks }] of [...this.#open]) {
-      if (this.isMember(id) && identity.founding === undefined && speaks >= record.level) continue;
+    for (const [id, { connection, end, identity, maxLevel }] of [...this.#open]) {
+      if (this.isMember(id) && identity.founding === undefined && maxLevel >= record.level) continue;
       const reason = this.isMember(id)
         ? 'the peer runs an earlier release'
         : 'the peer is no longer a member';
@@ -120,7 +120,7 @@ export class SimTransport implements Transport, ConnectedLife {
       if (this.isMember(id)) this.#dialLater(id, redialMicros.max);
     }
     if (!this.isListening) return;
-    for (const id of this.#peerIds) if (!known.includes(id)) this.#dialLater(id, redialMicros.min);
+    for (const id of this.#peerIds) if (!previousIds.includes(id)) this.#dialLater(id, redialMicros.min);
   }
 
   isMember(id: NodeId): boolean {
@@ -131,7 +131,7 @@ export class SimTransport implements Transport, ConnectedLife {
     if (this.isListening) this.#network.beforeSend?.(this.id, frame);
     const peer = this.#open.get(to);
     if (peer === undefined || !this.isListening) return false;
-    return peer.connection.send(peer.end, tail === undefined ? frame : joined(frame, tail));
+    return peer.connection.send(peer.end, tail === undefined ? frame : concatenate(frame, tail));
   }
 
   /** The simulation does not batch frames, so there is nothing to flush. */
@@ -145,34 +145,34 @@ export class SimTransport implements Transport, ConnectedLife {
 
   levelWith(peer: NodeId): number | undefined {
     const open = this.#open.get(peer);
-    return open && Math.min(this.speaks, open.speaks);
+    return open && Math.min(this.maxLevel, open.maxLevel);
   }
 
   stop(): Promise<void> {
     this.#handler = undefined;
     for (const peer of this.#open.values()) peer.end.isOpen = false;
     this.#open.clear();
-    this.#network.closed(this);
+    this.#network.onTransportClosed(this);
     return Promise.resolve();
   }
 
   /** Whether a peer supports the compatibility level of the cluster. */
-  canSpeakWith(peer: ConnectedLife): boolean {
-    return peer.speaks >= this.record.level;
+  isCompatibleWith(peer: Endpoint): boolean {
+    return peer.maxLevel >= this.record.level;
   }
 
   /** The cluster id that this node announces to a peer in the handshake; undefined if this node has no cluster id yet. */
-  offerTo(peer: ConnectedLife): ClusterOffer | undefined {
+  offerTo(peer: Endpoint): ClusterOffer | undefined {
     const { cluster } = this.#admission;
     if (cluster?.id === undefined) return undefined;
     return { clusterId: cluster.id, disk: this.self.log.generation, knowsPeer: cluster.knowsPeer(peer.self) };
   }
 
   /** If this node has no cluster id yet, considers adopting the id that another member has announced. */
-  consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
+  considerOffer(peer: Endpoint, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
     const { cluster } = this.#admission;
     if (offer === undefined || cluster === undefined || cluster.id !== undefined) return;
-    if (!this.isListening || !this.isMember(peer.id) || this.#regionOf(peer) !== undefined) return;
+    if (!this.isListening || !this.isMember(peer.id) || this.#findRegion(peer) !== undefined) return;
     if (!cluster.offerClusterId(peer.id, offer, direction)) return;
     for (const { connection, end } of [...this.#open.values()]) {
       connection.close(end, 'adopted a cluster id');
@@ -184,22 +184,22 @@ export class SimTransport implements Transport, ConnectedLife {
    * Whether a peer announces the expected cluster id. Also returns true for a node from an unrelated cluster, because a later step of the
    * handshake refuses such a node.
    */
-  isOfCluster(peer: ConnectedLife): boolean {
-    const region = this.#regionOf(peer);
+  isSameCluster(peer: Endpoint): boolean {
+    const region = this.#findRegion(peer);
     if (region === undefined && peer.record.founding !== this.record.founding) return true;
     return isExpectedCluster(peer.offerTo(this)?.clusterId, { ownId: this.#admission.cluster?.id, region });
   }
 
-  #regionOf({ record }: ConnectedLife): UnknownPeerInfo['region'] {
+  #findRegion({ record }: Endpoint): UnknownPeerInfo['region'] {
     return this.record.regions?.others.find(({ founding }) => founding === record.founding);
   }
 
   /** The reason to refuse a peer's incarnation; undefined if it is accepted. */
-  judge(peer: PeerInfo): IncarnationRefusal | undefined {
+  checkIncarnation(peer: PeerInfo): IncarnationRefusal | undefined {
     return this.#admission.check(peer, (known) => {
       const open = this.#open.get(peer.id);
       if (open === undefined || !isSameIncarnation(open.identity, known)) return false;
-      const silentMs = (this.#network.scheduler.nowMicros - open.lastHeardMicros) / 1_000;
+      const silentMs = (this.#network.scheduler.nowMicros - open.lastFrameMicros) / 1_000;
       return (
         Math.min(silentMs, this.#handler?.unansweredMs?.(open.identity) ?? Infinity) < limits.peerSilenceMsMax
       );
@@ -207,26 +207,26 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /** Stores a peer's incarnation. Returns a promise if the handshake must wait for a disk write, and otherwise undefined. */
-  remember(peer: PeerInfo): Promise<void> | undefined {
+  recordIncarnation(peer: PeerInfo): Promise<void> | undefined {
     return this.#admission.persist(peer);
   }
 
   /** Called when a peer has refused this incarnation. */
-  refusedBy(peer: NodeId, refusal: IncarnationRefusal): void {
+  onRefused(peer: NodeId, refusal: IncarnationRefusal): void {
     this.scope.enter(() => {
       if (this.isListening) this.#admission.onRefusedBy(peer, refusal);
     });
   }
 
   /** Decides how the handshake treats a non-member, such as a removed node or a node from another region. */
-  termsFor({ record: { founding } }: ConnectedLife): UnknownPeerInfo {
+  nonMemberPolicyFor({ record: { founding } }: Endpoint): UnknownPeerInfo {
     // Test transports without a cluster record all belong to one cluster.
     if (founding === this.record.founding) return { since: this.record.version };
     return classifyUnknownPeer(knownRegions(this.record), founding ?? 0);
   }
 
   /** Called when a peer has refused the connection because this node is not in the peer's member list. */
-  unknownTo(peer: NodeId, recordVersion: number): void {
+  onUnknownToPeer(peer: NodeId, recordVersion: number): void {
     this.scope.enter(() => {
       if (this.isListening) this.#handler?.onRefusedAsUnknown(peer, recordVersion);
     });
@@ -236,24 +236,25 @@ export class SimTransport implements Transport, ConnectedLife {
    * Accepts a connection to a peer, whichever end dialled it, and closes any older connection to that peer. Returns false if this process
    * is dead or paused, or has seen a later incarnation of the peer.
    */
-  accept(connection: SimConnection, end: ConnectionEnd, from: ConnectedLife): boolean {
+  accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint): boolean {
     this.#dialling.delete(from.id);
     if (!this.isListening || this.scope.isPaused) return false;
-    if (this.#admission.check(from.self, () => false) !== undefined || !this.canSpeakWith(from)) return false;
-    const held = this.#open.get(from.id);
-    if (held !== undefined) {
+    if (this.#admission.check(from.self, () => false) !== undefined || !this.isCompatibleWith(from))
+      return false;
+    const existing = this.#open.get(from.id);
+    if (existing !== undefined) {
       // A peer redials only after abandoning the old connection, so that connection is dead even if this end has not noticed.
       this.#open.delete(from.id);
-      held.connection.closeFrom(held.end, 'replaced by a new connection');
-      this.#handler?.onDisconnected(held.identity, 'replaced by a new connection');
+      existing.connection.closeFrom(existing.end, 'replaced by a new connection');
+      this.#handler?.onDisconnected(existing.identity, 'replaced by a new connection');
     }
     const { id, incarnation, life } = from.self;
     const { founding } = from.record;
-    const isNamed = this.isMember(from.id) || founding === undefined;
-    const identity: PeerIdentity = { id, incarnation, life, ...(isNamed ? {} : { founding }) };
+    const isLocalRegion = this.isMember(from.id) || founding === undefined;
+    const identity: PeerIdentity = { id, incarnation, life, ...(isLocalRegion ? {} : { founding }) };
     end.isOpen = true;
-    const lastHeardMicros = this.#network.scheduler.nowMicros;
-    this.#open.set(from.id, { connection, end, identity, speaks: from.speaks, lastHeardMicros });
+    const lastFrameMicros = this.#network.scheduler.nowMicros;
+    this.#open.set(from.id, { connection, end, identity, maxLevel: from.maxLevel, lastFrameMicros });
     this.#backoffMicros.delete(from.id);
     this.#admission.onAcceptedBy(from.id);
     this.#handler?.onConnected(identity);
@@ -264,25 +265,25 @@ export class SimTransport implements Transport, ConnectedLife {
    * Called when a connection has closed. A paused process handles the close only when it resumes. By then it may have a new connection to
    * the peer.
    */
-  lost(connection: SimConnection, peer: ConnectedLife, reason: string): void {
+  onConnectionLost(connection: SimConnection, peer: Endpoint, reason: string): void {
     this.scope.enter(() => {
-      const held = this.#open.get(peer.id);
-      if (held?.connection !== connection) return;
+      const existing = this.#open.get(peer.id);
+      if (existing?.connection !== connection) return;
       this.#open.delete(peer.id);
-      this.#handler?.onDisconnected(held.identity, reason);
+      this.#handler?.onDisconnected(existing.identity, reason);
       this.#dialLater(peer.id, redialMicros.min);
     });
   }
 
-  arrived(from: ConnectedLife, frame: Uint8Array): void {
-    const held = this.#open.get(from.id);
-    if (held === undefined || !this.isListening) return;
-    if (this.speaks < latestLevel && !canReadEarlier(frame, this.speaks)) return;
-    held.lastHeardMicros = this.#network.scheduler.nowMicros;
-    this.#handler?.onFrame(held.identity, frame);
+  onFrame(from: Endpoint, frame: Uint8Array): void {
+    const existing = this.#open.get(from.id);
+    if (existing === undefined || !this.isListening) return;
+    if (this.maxLevel < latestLevel && !canEarlierReleaseRead(frame, this.maxLevel)) return;
+    existing.lastFrameMicros = this.#network.scheduler.nowMicros;
+    this.#handler?.onFrame(existing.identity, frame);
   }
 
-  dialFailed(peer: NodeId): void {
+  onDialFailed(peer: NodeId): void {
     this.#dialling.delete(peer);
     if (!this.isListening || this.#open.has(peer)) return;
     const backoff = this.#backoffMicros.get(peer) ?? redialMicros.min;
@@ -290,18 +291,18 @@ export class SimTransport implements Transport, ConnectedLife {
     this.#dialLater(peer, backoff);
   }
 
-  #dialLater(peer: NodeId, aroundMicros: number): void {
+  #dialLater(peer: NodeId, meanDelayMicros: number): void {
     const { scheduler, random } = this.#network;
-    scheduler.after(aroundMicros / 2 + random.below(aroundMicros), () => {
+    scheduler.after(meanDelayMicros / 2 + random.below(meanDelayMicros), () => {
       if (!this.isListening || this.#open.has(peer) || this.#dialling.has(peer) || !this.isMember(peer))
         return;
       this.#dialling.add(peer);
-      if (!this.#network.dial(this, peer)) this.dialFailed(peer);
+      if (!this.#network.dial(this, peer)) this.onDialFailed(peer);
     });
   }
 }
 
-function joined(head: Uint8Array, tail: Uint8Array): Uint8Array {
+function concatenate(head: Uint8Array, tail: Uint8Array): Uint8Array {
   const frame = new Uint8Array(head.length + tail.length);
   frame.set(head);
   frame.set(tail, head.length);

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { grouped } from '../checkers/broken-promise.ts';
-import { mixedCaches } from '../scenarios/mixed-load.ts';
+import { groupBy } from '../checkers/violation.ts';
+import { mixedCacheConfig } from '../scenarios/mixed-load.ts';
 import { scenarios } from '../scenarios/scenario-list.ts';
-import { planOfSeed } from './seed-verdict.ts';
+import { derivePlan } from './run-seed.ts';
 import { isSloppy, type SwarmPlan } from './swarm-plan.ts';
 
 type Wanted = readonly [what: string, isDrawn: (plan: SwarmPlan) => boolean];
 
 const hasMixedWrites = (plan: SwarmPlan): boolean =>
-  plan.mixedKeys > 0 && mixedCaches(plan).caches !== undefined;
+  plan.mixedKeys > 0 && mixedCacheConfig(plan).caches !== undefined;
 
 const changingMembers = ['members-change', 'owners-move', 'settings-change'];
 
@@ -35,8 +35,8 @@ const wanted: readonly Wanted[] = [
   ],
 ];
 
-const plans = Array.from({ length: 12_000 }, (_, seed) => planOfSeed(seed));
-const byScenario = grouped(plans, ({ scenario }) => scenario);
+const plans = Array.from({ length: 12_000 }, (_, seed) => derivePlan(seed));
+const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with 1 to 20 nodes, workers, sloppy and strict, W=1, caches and mixed writes`, () => {

@@ -1,7 +1,7 @@
 /** Generates the plan of a simulation run (cluster, workload and faults) from its seed. */
 
 import { defaultTiming, type Durability, type QuorumSettings } from '../../core/config.ts';
-import { ordinaryDisk } from '../disk/disk-latency.ts';
+import { typicalDisk } from '../disk/disk-latency.ts';
 import { healthyLink, type LinkConditions } from '../network/link-conditions.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { drawFaults } from './fault-kinds.ts';
@@ -13,12 +13,12 @@ const dayMs = 86_400_000;
 /** Generates a random plan for the `durable-writes` scenario. Other scenarios derive their plans from it. */
 export function drawPlan(random: SimRandom): SwarmPlan {
   // Prefer three nodes. Every node then replicates every key, which reveals bugs soonest.
-  const usual = {
+  const defaults = {
     machines: random.pick([3, 3, 3, 3, 3, 3, 1, 2, 4, 5, 6, 7, 8, 9]),
     workers: 1,
     n: random.pick([3, 3, 5]),
   };
-  const { machines, workers, n } = { ...usual, ...drawUnusualSize(random.fork('size')) };
+  const { machines, workers, n } = { ...defaults, ...drawUnusualSize(random.fork('size')) };
   const nodes = machines * workers;
   const quorum = drawQuorum(random, Math.min(machines, n));
   const frailNodes = random.below(4) === 0 ? frailNodesMax(quorum) : 0;
@@ -49,7 +49,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     mixedKeys: 0,
     transactionBursts: 10,
     conditions: drawConditions(random),
-    disk: random.below(4) === 0 ? { ...ordinaryDisk, syncMicrosMax: 30_000 } : ordinaryDisk,
+    disk: random.below(4) === 0 ? { ...typicalDisk, syncMicrosMax: 30_000 } : typicalDisk,
     clockOffsetMsMax: random.pick([0, 20, 200]),
     clockDriftPerMillionMax: random.pick([0, 50, 1_000]),
     faults: drawFaults(random, { isFrail: frailNodes > 0, canFail: durability.mode === 'always' }),
@@ -65,8 +65,9 @@ export function drawPlan(random: SimRandom): SwarmPlan {
   };
   // Add the mixed workload (blind writes and atomic updates on the same keys) only if its guarantee applies. That requires fsynced writes,
   // no nodes on an earlier release, and no disk rollbacks.
-  const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
-  return mayMix && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
+  const canAddMixedLoad =
+    durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
+  return canAddMixedLoad && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
 }
 
 /** In a quarter of the runs, replaces the usual size: with workers, one or two replicas, up to 20 nodes, or several of these. */

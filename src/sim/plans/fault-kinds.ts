@@ -9,15 +9,15 @@
 import type { SimRandom } from '../kernel/sim-random.ts';
 
 /** The inputs for deciding whether a plan enables a kind of fault. */
-interface Draw {
+interface DrawOptions {
   readonly random: SimRandom;
   /** A coin flip. */
-  readonly on: () => boolean;
+  readonly flip: () => boolean;
   /**
    * Like `on`, but always false in a quarter of the runs. Those runs have no crashes, so hinted handoff alone must make the replicas
    * converge.
    */
-  readonly crash: () => boolean;
+  readonly flipCrash: () => boolean;
   /**
    * Whether disk operations may fail. True only with durability `always`, because the other modes guarantee nothing after a failed fsync.
    */
@@ -31,34 +31,34 @@ interface Draw {
  * `random.fork`, so that existing seeds keep their plans.
  */
 const kinds = {
-  kills: ({ crash }) => crash(),
-  powerLosses: ({ crash }) => crash(),
-  powerLossesOfAll: ({ crash }) => crash(),
+  kills: ({ flipCrash }) => flipCrash(),
+  powerLosses: ({ flipCrash }) => flipCrash(),
+  powerLossesOfAll: ({ flipCrash }) => flipCrash(),
   /** A node crashes in the middle of an event, just before a disk operation or a network send. */
-  armedCrashes: ({ crash }) => crash(),
-  gracefulRestarts: ({ crash, on }) => crash() && on(),
+  armedCrashes: ({ flipCrash }) => flipCrash(),
+  gracefulRestarts: ({ flipCrash, flip }) => flipCrash() && flip(),
   /** All nodes are restarted one after another, as in a rolling upgrade. */
-  rollingRestarts: ({ crash, random }) => crash() && random.below(4) === 0,
+  rollingRestarts: ({ flipCrash, random }) => flipCrash() && random.below(4) === 0,
   /** Power losses tear unsynced writes instead of dropping them all. */
-  tornWrites: ({ on }) => on(),
-  partitions: ({ on }) => on(),
+  tornWrites: ({ flip }) => flip(),
+  partitions: ({ flip }) => flip(),
   oneWayPartitions: ({ random }) => random.below(4) === 0,
   /** Individual links are much slower than the others for a while, so writes reach some replicas late. */
-  slowLinks: ({ on }) => on(),
+  slowLinks: ({ flip }) => flip(),
   /** All links of one node are slow for a while, like those of an overloaded machine. */
   slowOwners: ({ random }) => random.below(4) === 0,
   /** Connections are reset at any time, even halfway through a frame. */
-  resets: ({ on }) => on(),
+  resets: ({ flip }) => flip(),
   pauses: ({ random }) => random.below(4) === 0,
   slowDisks: ({ random }) => random.below(4) === 0,
   /** Writes and fsyncs fail occasionally. After a failed fsync the process exits. */
-  diskErrors: ({ crash, on, canFail }) => crash() && on() && canFail,
+  diskErrors: ({ flipCrash, flip, canFail }) => flipCrash() && flip() && canFail,
   /** Disk reads fail, once or for a while. */
-  readErrors: ({ crash, on, canFail }) => crash() && on() && canFail,
+  readErrors: ({ flipCrash, flip, canFail }) => flipCrash() && flip() && canFail,
   /** Disks are full for a while. */
-  fullDisks: ({ crash, on, canFail }) => crash() && on() && canFail,
+  fullDisks: ({ flipCrash, flip, canFail }) => flipCrash() && flip() && canFail,
   /** Wall clocks jump forwards and backwards, within the skew that nodes tolerate. */
-  clockJumps: ({ on }) => on(),
+  clockJumps: ({ flip }) => flip(),
   /**
    * Wall clocks jump forwards or backwards by hours, and are corrected after a while. Only a minority of the clocks is wrong at any time.
    */
@@ -70,14 +70,14 @@ const kinds = {
   /** A transaction or script of the mixed workload meets an error of the store when it accesses one of its keys. */
   storeErrors: ({ random }) => random.fork('store errors').below(2) === 0,
   /** Bits flip in the durable log and checkpoints of frail nodes. */
-  bitRot: ({ isFrail, on }) => isFrail && on(),
+  bitRot: ({ isFrail, flip }) => isFrail && flip(),
   /** Frail nodes restart with an older state of their disk, as if restored from a backup. */
-  oldDisks: ({ isFrail, on }) => isFrail && on(),
+  oldDisks: ({ isFrail, flip }) => isFrail && flip(),
   /** Frail nodes restart with an empty disk. */
-  emptyDisks: ({ isFrail, on }) => isFrail && on(),
+  emptyDisks: ({ isFrail, flip }) => isFrail && flip(),
   /** On frail nodes, fsync reports success but makes nothing durable. Randomly generated plans never enable this. */
   lyingSyncs: () => false,
-} satisfies Record<string, (draw: Draw) => boolean>;
+} satisfies Record<string, (draw: DrawOptions) => boolean>;
 
 export type FaultKind = keyof typeof kinds;
 export type FaultKinds = Readonly<Record<FaultKind, boolean>>;
@@ -85,17 +85,17 @@ export type FaultKinds = Readonly<Record<FaultKind, boolean>>;
 export const faultKinds = Object.keys(kinds) as FaultKind[];
 
 /** All kinds of faults disabled. */
-export const noFaults: FaultKinds = faultsWith(() => false);
+export const noFaults: FaultKinds = buildFaults(() => false);
 
 export function drawFaults(
   random: SimRandom,
-  { canFail, isFrail }: Pick<Draw, 'canFail' | 'isFrail'>,
+  { canFail, isFrail }: Pick<DrawOptions, 'canFail' | 'isFrail'>,
 ): FaultKinds {
-  const on = (): boolean => random.below(2) === 0;
-  const crash = random.below(4) === 0 ? (): boolean => false : on;
-  return faultsWith((kind) => kinds[kind]({ random, on, crash, canFail, isFrail }));
+  const flip = (): boolean => random.below(2) === 0;
+  const flipCrash = random.below(4) === 0 ? (): boolean => false : flip;
+  return buildFaults((kind) => kinds[kind]({ random, flip, flipCrash, canFail, isFrail }));
 }
 
-function faultsWith(isOn: (kind: FaultKind) => boolean): FaultKinds {
-  return Object.fromEntries(faultKinds.map((kind) => [kind, isOn(kind)])) as FaultKinds;
+function buildFaults(isEnabled: (kind: FaultKind) => boolean): FaultKinds {
+  return Object.fromEntries(faultKinds.map((kind) => [kind, isEnabled(kind)])) as FaultKinds;
 }

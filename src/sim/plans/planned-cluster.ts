@@ -6,47 +6,49 @@ import { firstLevel } from '../../core/ring/cluster-level.ts';
 import type { PageLimits } from '../../core/btree/page-split.ts';
 import { siblingPrefix } from '../clients/sibling-writers.ts';
 import type { SimNetwork } from '../network/sim-network.ts';
-import { drawnEarlierLevels, presentProgramAt } from '../other-release.ts';
+import { upgradeStartLevels, emulateRelease } from '../other-release.ts';
 import { SimCluster, type ClusterOptions } from '../sim-cluster.ts';
 import type { OpenStore } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from './swarm-plan.ts';
 
 /** Tiny B+tree pages, so that a few dozen entries produce a deep tree. */
-export const shortPages: PageLimits = { pageBytesMax: 64, inlineBytesMax: 2 };
+export const tinyPageLimits: PageLimits = { pageBytesMax: 64, inlineBytesMax: 2 };
 
 /** Creates the nodes `n1` to `n<nodes>`, without starting them. */
-export function plannedCluster(
+export function createPlannedCluster(
   world: World,
   plan: SwarmPlan,
   openStore: OpenStore,
   {
     groups = [],
     caches,
-    letter = 'n',
+    namePrefix = 'n',
     network,
   }: Pick<NodeConfig, 'groups' | 'caches'> & {
     /** The prefix of the node names. */
-    readonly letter?: string;
+    readonly namePrefix?: string;
     /** An existing cluster's network to share, so that the two clusters can be linked as regions. */
     readonly network?: SimNetwork;
   } = {},
 ): SimCluster {
-  const members = Array.from({ length: plan.nodes }, (_, index) => plannedMember(plan, index + 1, letter));
-  const clocks = world.random.fork(network === undefined ? 'clocks' : `clocks ${letter}`);
+  const members = Array.from({ length: plan.nodes }, (_, index) =>
+    createPlannedMember(plan, index + 1, namePrefix),
+  );
+  const clocks = world.random.fork(network === undefined ? 'clocks' : `clocks ${namePrefix}`);
   /** Draws a value around 0 for each machine. Members that join later are machines of their own. */
   const perMachine = (max: number): ((id: NodeId) => number) => {
-    const drawn = new Map<NodeId, number>();
+    const values = new Map<NodeId, number>();
     return (id) => {
       const machine = members.find((member) => member.id === id)?.node ?? id;
-      const value = drawn.get(machine) ?? clocks.between(-max, max);
-      drawn.set(machine, value);
+      const value = values.get(machine) ?? clocks.between(-max, max);
+      values.set(machine, value);
       return value;
     };
   };
   // In half of the runs with key groups, start at the first compatibility level, which has no groups. Some keys then exist before groups
   // are enabled.
-  const isOlder = groups.length > 0 && world.random.fork('older').below(2) === 0;
+  const startsAtFirstLevel = groups.length > 0 && world.random.fork('older').below(2) === 0;
   return new SimCluster(world, {
     members,
     config: {
@@ -61,14 +63,14 @@ export function plannedCluster(
       siblings: [siblingPrefix],
       groups,
       ...(caches === undefined ? {} : { caches }),
-      ...(isOlder ? { foundingLevel: firstLevel } : {}),
-      pageLimits: shortPages,
+      ...(startsAtFirstLevel ? { foundingLevel: firstLevel } : {}),
+      pageLimits: tinyPageLimits,
     },
     openStore,
     conditions: plan.conditions,
     ...(network === undefined ? {} : { network }),
-    upgrade: plannedUpgrade(world, plan),
-    isAged: world.otherRelease === undefined && world.random.fork('aged').below(2) === 0,
+    upgrade: planUpgrade(world, plan),
+    startsNearWraparound: world.otherRelease === undefined && world.random.fork('aged').below(2) === 0,
     clockOffsetMs: perMachine(plan.clockOffsetMsMax),
     clockDriftPerMillion: perMachine(plan.clockDriftPerMillionMax),
   });
@@ -78,24 +80,24 @@ export function plannedCluster(
  * The plan's rolling upgrade, if any. The old release is `world.otherRelease` if that is set, and otherwise the current code limited to a
  * random earlier compatibility level.
  */
-function plannedUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterOptions['upgrade'] {
+function planUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterOptions['upgrade'] {
   if (upgradedAtMicros === undefined) return undefined;
-  const level = world.random.fork('earlier level').pick(drawnEarlierLevels);
-  return { from: world.otherRelease ?? presentProgramAt(level), atMicros: upgradedAtMicros };
+  const level = world.random.fork('earlier level').pick(upgradeStartLevels);
+  return { from: world.otherRelease ?? emulateRelease(level), atMicros: upgradedAtMicros };
 }
 
 /** Returns the plan's member with the given 1-based number. */
-export function plannedMember({ zones, workers }: SwarmPlan, number: number, letter = 'n'): Member {
+export function createPlannedMember({ zones, workers }: SwarmPlan, number: number, namePrefix = 'n'): Member {
   if (workers > 1) {
-    const { id: node } = memberNamed(`${letter}${number - ((number - 1) % workers)}`);
-    return { ...memberNamed(`${letter}${number}`), zone: node, node };
+    const { id: node } = createMember(`${namePrefix}${number - ((number - 1) % workers)}`);
+    return { ...createMember(`${namePrefix}${number}`), zone: node, node };
   }
   const zone = zones === 1 ? '' : `machine ${((number - 1) % zones) + 1}`;
-  return { ...memberNamed(`${letter}${number}`), zone };
+  return { ...createMember(`${namePrefix}${number}`), zone };
 }
 
 /** Returns a member with the given name, weight 1 and no zone. */
-export function memberNamed(name: string): Member {
+export function createMember(name: string): Member {
   const id: NodeId | undefined = isNodeId(name) ? name : undefined;
   if (id === undefined) throw new StoreError('INTERNAL', `${name} is not a valid node id`);
   return { id, weight: 1, zone: '' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { planOfSeed } from './seed-verdict.ts';
-import { reductionsOf, shrinkPlan, type ShrunkPlan } from './shrink-plan.ts';
+import { derivePlan } from './run-seed.ts';
+import { listReductions, shrinkPlan, type ShrunkPlan } from './shrink-plan.ts';
 import type { SwarmPlan } from './swarm-plan.ts';
 
 const never = (): boolean => false;
@@ -11,14 +11,14 @@ function shrinkWhile(plan: SwarmPlan, fails: (plan: SwarmPlan) => boolean): Prom
   return shrinkPlan({
     plan,
     seed: 7,
-    failingSeed: (smaller, seed) => Promise.resolve(fails(smaller) ? seed + 1 : undefined),
-    isOver: never,
+    findFailingSeed: (smaller, seed) => Promise.resolve(fails(smaller) ? seed + 1 : undefined),
+    shouldStop: never,
   });
 }
 
 describe('shrinkPlan', () => {
   test('only the parts that the failure needs are left', async () => {
-    const drawn = planOfSeed(14);
+    const drawn = derivePlan(14);
     const faults = { ...drawn.faults, kills: true, resets: true, pauses: true };
     const plan = { ...drawn, nodes: 5, faults, workload: { ...drawn.workload, keys: 30 } };
     const shrunk = await shrinkWhile(
@@ -37,15 +37,15 @@ describe('shrinkPlan', () => {
 
   test('every reduction of any plan is smaller, so shrinking terminates', async () => {
     for (let seed = 1; seed <= 50; seed++) {
-      const shrunk = await shrinkWhile(planOfSeed(seed), () => true);
-      assert.deepEqual(reductionsOf(shrunk.plan), []);
+      const shrunk = await shrinkWhile(derivePlan(seed), () => true);
+      assert.deepEqual(listReductions(shrunk.plan), []);
       assert.ok(shrunk.tried < 200);
     }
   });
 
   test('quorums still overlap with fewer nodes', () => {
     for (let seed = 1; seed <= 50; seed++) {
-      for (const { plan } of reductionsOf(planOfSeed(seed))) {
+      for (const { plan } of listReductions(derivePlan(seed))) {
         const { n, r, w } = plan.quorum;
         assert.ok(n <= plan.nodes && r <= n && w <= n && r + w > n);
       }
@@ -53,11 +53,11 @@ describe('shrinkPlan', () => {
   });
 
   test('a plan stays unchanged if it cannot be reduced, or if time is up', async () => {
-    const plan = planOfSeed(14);
+    const plan = derivePlan(14);
     const kept = await shrinkWhile(plan, never);
     assert.deepEqual([kept.plan, kept.seed], [plan, 7]);
-    const failingSeed = (_: SwarmPlan, seed: number): Promise<number> => Promise.resolve(seed);
-    const late = await shrinkPlan({ plan, seed: 7, failingSeed, isOver: () => true });
+    const findFailingSeed = (_: SwarmPlan, seed: number): Promise<number> => Promise.resolve(seed);
+    const late = await shrinkPlan({ plan, seed: 7, findFailingSeed, shouldStop: () => true });
     assert.deepEqual(late, { plan, seed: 7, tried: 0, kept: 0 });
   });
 });

@@ -8,7 +8,7 @@
  */
 
 import { defaultTiming } from '../../core/config.ts';
-import { ordinaryDisk } from '../disk/disk-latency.ts';
+import { typicalDisk } from '../disk/disk-latency.ts';
 import { healthyLink } from '../network/link-conditions.ts';
 import { faultKinds, type FaultKind, type FaultKinds } from './fault-kinds.ts';
 import { frailNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
@@ -16,7 +16,7 @@ import { frailNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
 /** A plan that is smaller in one respect. */
 export interface Reduction {
   /** A description of the reduction, for progress output. */
-  readonly what: string;
+  readonly description: string;
   readonly plan: SwarmPlan;
 }
 
@@ -29,15 +29,15 @@ export interface ShrunkPlan {
 }
 
 /**
- * Shrinks the plan until every further reduction makes the failure disappear, or `isOver` returns true. `failingSeed` must run a plan with
+ * Shrinks the plan until every further reduction makes the failure disappear, or `shouldStop` returns true. `findFailingSeed` must run a plan with
  * several seeds and return a seed that fails, if any. It must try `firstSeed` first, because that seed made the smallest plan so far fail.
  */
 export async function shrinkPlan(options: {
   readonly plan: SwarmPlan;
   readonly seed: number;
-  readonly failingSeed: (plan: SwarmPlan, firstSeed: number) => Promise<number | undefined>;
-  readonly isOver: () => boolean;
-  readonly onKept?: (what: string) => void;
+  readonly findFailingSeed: (plan: SwarmPlan, firstSeed: number) => Promise<number | undefined>;
+  readonly shouldStop: () => boolean;
+  readonly onKept?: (description: string) => void;
 }): Promise<ShrunkPlan> {
   let { plan, seed } = options;
   let tried = 0;
@@ -46,30 +46,30 @@ export async function shrinkPlan(options: {
   let position = 0;
   let failuresInARow = 0;
   for (;;) {
-    const reductions = reductionsOf(plan);
+    const reductions = listReductions(plan);
     const reduction = reductions[position % Math.max(1, reductions.length)];
-    if (reduction === undefined || failuresInARow >= reductions.length || options.isOver()) break;
+    if (reduction === undefined || failuresInARow >= reductions.length || options.shouldStop()) break;
     tried += 1;
-    const found = await options.failingSeed(reduction.plan, seed);
-    if (found === undefined) {
+    const nextSeed = await options.findFailingSeed(reduction.plan, seed);
+    if (nextSeed === undefined) {
       position += 1;
       failuresInARow += 1;
     } else {
       kept += 1;
       failuresInARow = 0;
       ({ plan } = reduction);
-      seed = found;
-      options.onKept?.(reduction.what);
+      seed = nextSeed;
+      options.onKept?.(reduction.description);
     }
   }
   return { plan, seed, tried, kept };
 }
 
 /** Lists all single reductions of a plan, the most effective first. Each yields a strictly smaller plan. */
-export function reductionsOf(plan: SwarmPlan): Reduction[] {
+export function listReductions(plan: SwarmPlan): Reduction[] {
   const reductions: Reduction[] = [];
-  const add = (what: string, change: Partial<SwarmPlan>): void => {
-    reductions.push({ what, plan: { ...plan, ...change } });
+  const add = (description: string, change: Partial<SwarmPlan>): void => {
+    reductions.push({ description, plan: { ...plan, ...change } });
   };
   addFaults(plan, add);
   addSizes(plan, add);
@@ -77,34 +77,35 @@ export function reductionsOf(plan: SwarmPlan): Reduction[] {
   return reductions;
 }
 
-type Add = (what: string, change: Partial<SwarmPlan>) => void;
+type AddReduction = (description: string, change: Partial<SwarmPlan>) => void;
 
 /** Adds the fault reductions: disabling all kinds of faults, keeping only one kind, or disabling one kind. */
-function addFaults(plan: SwarmPlan, add: Add): void {
-  const on = faultKinds.filter((kind) => plan.faults[kind]);
-  const only = (kinds: readonly FaultKind[]): FaultKinds => {
+function addFaults(plan: SwarmPlan, add: AddReduction): void {
+  const enabled = faultKinds.filter((kind) => plan.faults[kind]);
+  const keepOnly = (kinds: readonly FaultKind[]): FaultKinds => {
     const faults = { ...plan.faults };
-    for (const kind of on) faults[kind] = kinds.includes(kind);
+    for (const kind of enabled) faults[kind] = kinds.includes(kind);
     return faults;
   };
-  if (on.length > 0) add('no faults', { faults: only([]) });
-  if (on.length > 2) for (const kind of on) add(`${kind} alone`, { faults: only([kind]) });
-  if (on.length > 1) {
-    for (const kind of on) add(`no ${kind}`, { faults: only(on.filter((other) => other !== kind)) });
+  if (enabled.length > 0) add('no faults', { faults: keepOnly([]) });
+  if (enabled.length > 2) for (const kind of enabled) add(`${kind} alone`, { faults: keepOnly([kind]) });
+  if (enabled.length > 1) {
+    for (const kind of enabled)
+      add(`no ${kind}`, { faults: keepOnly(enabled.filter((other) => other !== kind)) });
   }
 }
 
-function addSizes(plan: SwarmPlan, add: Add): void {
+function addSizes(plan: SwarmPlan, add: AddReduction): void {
   const { nodes, workers, quorum, workload } = plan;
   if (workers > 1) add('no workers', { nodes: nodes / workers, workers: 1 });
-  for (let fewer = workers > 1 ? 2 : 1; fewer < nodes / workers; fewer++) {
-    const bounded = (count: number): number => Math.min(count, fewer);
+  for (let machines = workers > 1 ? 2 : 1; machines < nodes / workers; machines++) {
+    const clamp = (count: number): number => Math.min(count, machines);
     const { n, r, w } = quorum;
-    const less = { n: bounded(n), r: bounded(r), w: bounded(w) };
+    const less = { n: clamp(n), r: clamp(r), w: clamp(w) };
     // Fewer replicas tolerate fewer frail nodes (nodes that may lose durable data). Skip this cluster size if the plan has too many frail
     // nodes for it.
     if (plan.frailNodes > frailNodesMax(less)) continue;
-    add(`nodes ${fewer * workers}`, { nodes: fewer * workers, quorum: less });
+    add(`nodes ${machines * workers}`, { nodes: machines * workers, quorum: less });
   }
   for (const mixedKeys of [0, 6, 18])
     if (mixedKeys < plan.mixedKeys) add(`mixedKeys ${mixedKeys}`, { mixedKeys });
@@ -136,7 +137,7 @@ function addSizes(plan: SwarmPlan, add: Add): void {
   if (plan.partitions > 1) add('one partition', { partitions: 1 });
 }
 
-function addConditions(plan: SwarmPlan, add: Add): void {
+function addConditions(plan: SwarmPlan, add: AddReduction): void {
   const { conditions, disk, timing } = plan;
   if (!isSame(conditions, healthyLink)) add('a healthy network', { conditions: healthyLink });
   for (const field of [
@@ -147,7 +148,7 @@ function addConditions(plan: SwarmPlan, add: Add): void {
   ] as const) {
     if (conditions[field] > 0) add(`${field} 0`, { conditions: { ...conditions, [field]: 0 } });
   }
-  if (!isSame(disk, ordinaryDisk)) add('ordinary disks', { disk: ordinaryDisk });
+  if (!isSame(disk, typicalDisk)) add('ordinary disks', { disk: typicalDisk });
   if (!isSame(timing, defaultTiming)) add('ordinary timing', { timing: defaultTiming });
   if (plan.clockOffsetMsMax > 0) add('clocks without skew', { clockOffsetMsMax: 0 });
   if (plan.clockDriftPerMillionMax > 0) add('clocks without drift', { clockDriftPerMillionMax: 0 });

@@ -97,13 +97,13 @@ export function frailNodesMax({ n, r, w }: QuorumSettings): number {
  * Whether the plan's faults can destroy durable data on frail nodes. Read errors count, because a segment that is unreadable at startup is
  * lost.
  */
-export function losesDurableBytes(plan: SwarmPlan): boolean {
+export function canLoseDurableData(plan: SwarmPlan): boolean {
   const { bitRot, oldDisks, emptyDisks, lyingSyncs, readErrors } = plan.faults;
   return plan.frailNodes > 0 && (bitRot || oldDisks || emptyDisks || lyingSyncs || readErrors);
 }
 
 /** Whether a power loss may destroy acknowledged writes, which the durability modes `interval` and `never` allow. */
-export function powerTakesWrites(plan: SwarmPlan): boolean {
+export function canPowerLossDropWrites(plan: SwarmPlan): boolean {
   const { powerLosses, powerLossesOfAll, armedCrashes } = plan.faults;
   return plan.durability.mode !== 'always' && (powerLosses || powerLossesOfAll || armedCrashes);
 }
@@ -114,7 +114,7 @@ export function isSloppy({ quorumMode, nodes, workers, quorum }: SwarmPlan): boo
 }
 
 /** The members of a list, in node order, whose disks may lose durable data. */
-export function frailAmong<Node>(
+export function selectFrailNodes<Node>(
   nodes: readonly Node[],
   { frailNodes, workers }: SwarmPlan,
 ): readonly Node[] {

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { describe, test } from 'node:test';
 import { parseScenario } from '../../cli/simulate/scenario-file.ts';
 import { inMacrotask } from '../kernel/drain.ts';
-import { judgeSeed } from '../plans/seed-verdict.ts';
+import { runSeed } from '../plans/run-seed.ts';
 
 const seedsEach = 2;
 const folder = import.meta.dirname;
@@ -27,8 +27,8 @@ describe('bugs that the simulator once found stay fixed', () => {
       assert.ok((why ?? '').length > 20, 'a scenario says why it is kept');
       let writes = 0;
       for (let next = seed; next < seed + seedsEach; next++) {
-        const { broken, acknowledged } = await inMacrotask(() => judgeSeed(next, { plan }));
-        assert.deepEqual(broken, [], `npx mini-dynamo simulate --scenario ${file} --seed ${next}`);
+        const { violations, acknowledged } = await inMacrotask(() => runSeed(next, { plan }));
+        assert.deepEqual(violations, [], `npx mini-dynamo simulate --scenario ${file} --seed ${next}`);
         writes += acknowledged;
       }
       assert.ok(writes > 0, 'nothing was written');

@@ -4,11 +4,11 @@ import { test } from 'node:test';
 
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { caches } from './caches.ts';
 
 test('caches stay within their size, and evicted keys never come back, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, resets: true };
-  const plan = caches.planFrom({ ...ordinaryPlan, nodes: 3, partitions: 4, faults });
+  const plan = caches.adaptPlan({ ...benchmarkPlan, nodes: 3, partitions: 4, faults });
   await playRarePaths(plan, { paths: ['caches.trimmed', 'caches.kept'], firstSeed: 1 });
 });

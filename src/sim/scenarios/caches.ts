@@ -9,25 +9,25 @@
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import {
-  cachesKeepTheirSize,
-  usedKeysStay,
-  whatHasGoneStaysAway,
-  type AgreedCut,
-} from '../checkers/caches-forget.ts';
-import { replicasConverge } from '../checkers/replicas-converge.ts';
+  checkCacheSize,
+  checkHotKeysRetained,
+  checkEvictedKeysStayEvicted,
+  type QuorumCutoff,
+} from '../checkers/cache-eviction.ts';
+import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
 import type { History } from '../clients/history.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import { runWorkload } from '../clients/workload.ts';
-import { sumsOf } from '../held-by-nodes.ts';
+import { collectPartitionHashes } from '../cluster-inspection.ts';
 import type { World } from '../kernel/simulation.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
-import { withFloors } from './deletes-stay.ts';
-import { rest } from './rest.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { withFastTombstoneGc } from './tombstone-gc.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { brokenBy, startWithinMicros, workUnderFaults } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, workUnderFaults } from './under-faults.ts';
 
 const rarePaths = ['caches.trimmed', 'caches.kept', 'caches.away', 'reads.past-versions'];
 
@@ -35,7 +35,7 @@ const decoder = new TextDecoder();
 const second = 1_000_000;
 const prefix = 'key-';
 const bytesMax = 6_000;
-const usedKeys = ['key-used-1', 'key-used-2', 'key-used-3'];
+const hotKeys = ['key-used-1', 'key-used-2', 'key-used-3'];
 const valueBytes = 200;
 /**
  * The number of keys written after the last fault, enough to fill the cache several times. The writes are slow, so that the cache has time
@@ -43,14 +43,14 @@ const valueBytes = 200;
  */
 const laterKeys = 90;
 const writePauseMicros = second;
-const keysThatFill = 30;
+const keysPerFill = 30;
 const readPauseMicros = second / 2;
-const lookPauseMicros = second / 20;
+const pollMicros = second / 20;
 
-export const caches: Scenario = { name: 'caches', rarePaths, planFrom, play };
+export const caches: Scenario = { name: 'caches', rarePaths, adaptPlan, play };
 
-function planFrom(drawn: SwarmPlan): SwarmPlan {
-  const plan = withFloors(drawn);
+function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
+  const plan = withFastTombstoneGc(basePlan);
   const workload = {
     ...plan.workload,
     keys: Math.max(plan.workload.keys, 100),
@@ -63,28 +63,28 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, {
-    caches: [{ prefix, bytes: bytesMax }, ...(mixedCaches(plan).caches ?? [])],
+  const cluster = createPlannedCluster(world, plan, openStore, {
+    caches: [{ prefix, bytes: bytesMax }, ...(mixedCacheConfig(plan).caches ?? [])],
   });
   const mixed = new MixedLoad({ world, cluster, plan });
   const random = world.random.fork('caches');
-  await cluster.startAll(startWithinMicros);
-  const watch = new CutWatch(world, cluster, plan);
-  const watching = watch.run();
-  const reader = new Reader(world, cluster, history);
-  let reading = reader.run();
+  await cluster.startAll(startTimeoutMicros);
+  const tracker = new CutoffTracker(world, cluster, plan);
+  const trackerDone = tracker.run();
+  const reader = new HotKeyReader(world, cluster, history);
+  let readerDone = reader.run();
   const faults = await workUnderFaults({ world, cluster, plan }, async () => {
-    const leaving = takeOneAway(world, cluster, history);
-    await mixed.beside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
-    await leaving;
+    const isolationDone = isolateOneNode(world, cluster, history);
+    await mixed.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
+    await isolationDone;
   });
   reader.isStopped = true;
-  await reading;
-  const troubles = await rest({ world, cluster, plan });
-  troubles.push(...(await cluster.whenUpgraded(60 * second)));
+  await readerDone;
+  const errors = await awaitQuiescence({ world, cluster, plan });
+  errors.push(...(await cluster.waitForUpgrade(60 * second)));
   await reader.writeAll();
   reader.isStopped = false;
-  reading = reader.run();
+  readerDone = reader.run();
   const client = new SimClient({ world, history, random: random.fork('filling') });
   for (let key = 0; key < laterKeys; key++) {
     await client.put(random.pick(cluster.nodes), `${prefix}later-${key}`, valueBytes);
@@ -92,22 +92,22 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   }
   await world.sleep(10 * second);
   reader.isStopped = true;
-  await reading;
-  watch.isStopped = true;
-  await watching;
-  const bytes = await bytesHeld(cluster, plan);
+  await readerDone;
+  tracker.isStopped = true;
+  await trackerDone;
+  const bytes = await measureCacheBytes(cluster, plan);
   return {
-    broken: [
-      ...brokenBy('caches-come-to-rest', troubles),
-      ...whatHasGoneStaysAway({
+    violations: [
+      ...toViolations('caches-come-to-rest', errors),
+      ...checkEvictedKeysStayEvicted({
         history: history.operations,
-        cuts: watch.cuts,
+        cutoffs: tracker.cutoffs,
         isCached: (key) => key.startsWith(prefix),
       }),
-      ...cachesKeepTheirSize({ bytes, bytesMax }),
-      ...usedKeysStay({ missing: await reader.missing(), isFull: bytes > bytesMax / 2 }),
-      ...replicasConverge({ copies: [], sums: sumsOf(cluster, plan.partitions) }),
-      ...(await mixed.judge()),
+      ...checkCacheSize({ bytes, bytesMax }),
+      ...checkHotKeysRetained({ missing: await reader.findMissing(), isFull: bytes > bytesMax / 2 }),
+      ...checkReplicasConverge({ copies: [], hashes: collectPartitionHashes(cluster, plan.partitions) }),
+      ...(await mixed.check()),
     ],
     operations: history.operations.length,
     acknowledged: history.operations.filter((operation) => operation.end?.outcome.kind === 'stored').length,
@@ -119,35 +119,35 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
  * Isolates one node until the rest of the cluster has evicted every key that this node stores. Then reconnects the node and reads those
  * keys.
  */
-async function takeOneAway(world: World, cluster: SimCluster, history: History): Promise<void> {
+async function isolateOneNode(world: World, cluster: SimCluster, history: History): Promise<void> {
   if (cluster.nodes.length === 1) return;
   const random = world.random.fork('away');
   const client = new SimClient({ world, history, random: random.fork('travel') });
-  const away = random.pick(cluster.nodes);
-  const others = cluster.nodes.filter((node) => node !== away);
+  const isolated = random.pick(cluster.nodes);
+  const others = cluster.nodes.filter((node) => node !== isolated);
   const fill = async (name: string): Promise<void> => {
-    for (let key = 0; key < keysThatFill; key++) {
+    for (let key = 0; key < keysPerFill; key++) {
       await client.put(random.pick(others), `${prefix}${name}-${key}`, valueBytes);
     }
   };
   await fill('before');
   await world.sleep(random.between(1, 2 * second));
-  const sides = [[away.id], others.map(({ id }) => id)] as const;
+  const sides = [[isolated.id], others.map(({ id }) => id)] as const;
   cluster.network.partition(...sides);
-  away.crash({ kind: 'powerLost', unsynced: 'lose' });
+  isolated.crash({ kind: 'powerLost', unsynced: 'lose' });
   await world.sleep(random.between(second, 5 * second));
   await fill('meanwhile');
   await world.sleep(10 * second);
   cluster.network.rejoin(...sides);
-  world.sometimes.count('caches.away');
-  for (let read = 0; read < 4 * keysThatFill; read++) {
+  world.coverage.count('caches.away');
+  for (let read = 0; read < 4 * keysPerFill; read++) {
     await world.sleep(random.between(1, second / 10));
-    await client.get(random.pick(cluster.nodes), `${prefix}before-${random.below(keysThatFill)}`);
+    await client.get(random.pick(cluster.nodes), `${prefix}before-${random.below(keysPerFill)}`);
   }
 }
 
-/** A cache client that reads the hot keys (`usedKeys`) in a loop. */
-class Reader {
+/** A cache client that reads the hot keys (`hotKeys`) in a loop. */
+class HotKeyReader {
   isStopped = false;
   readonly #world: World;
   readonly #cluster: SimCluster;
@@ -163,59 +163,59 @@ class Reader {
 
   async run(): Promise<void> {
     while (!this.isStopped) {
-      for (const key of usedKeys) await this.#client.get(this.#random.pick(this.#cluster.nodes), key);
+      for (const key of hotKeys) await this.#client.get(this.#random.pick(this.#cluster.nodes), key);
       await this.#world.sleep(readPauseMicros);
     }
   }
 
   async writeAll(): Promise<void> {
-    for (const key of usedKeys) {
+    for (const key of hotKeys) {
       await this.#client.put(this.#random.pick(this.#cluster.nodes), key, valueBytes);
     }
   }
 
-  async missing(): Promise<readonly string[]> {
+  async findMissing(): Promise<readonly string[]> {
     const reads = await Promise.all(
-      usedKeys.map((key) => this.#client.get(this.#random.pick(this.#cluster.nodes), key)),
+      hotKeys.map((key) => this.#client.get(this.#random.pick(this.#cluster.nodes), key)),
     );
     return reads.filter(({ end }) => end?.outcome.kind !== 'found').map(({ key }) => key);
   }
 }
 
 /** Records each eviction cutoff as soon as every possible read quorum includes a node that knows it. */
-class CutWatch {
+class CutoffTracker {
   isStopped = false;
-  readonly cuts: AgreedCut[] = [];
+  readonly cutoffs: QuorumCutoff[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
-  readonly #needed: number;
+  readonly #requiredNodes: number;
   /** The latest cutoff known to each node. Entries are kept while a node is down, because the node stores its cutoff on disk. */
-  readonly #known = new Map<string, number>();
+  readonly #cutoffByNode = new Map<string, number>();
 
   constructor(world: World, cluster: SimCluster, { nodes, quorum }: SwarmPlan) {
     this.#world = world;
     this.#cluster = cluster;
-    this.#needed = nodes - quorum.r + 1;
+    this.#requiredNodes = nodes - quorum.r + 1;
   }
 
   async run(): Promise<void> {
     const key = keyBytes(new TextEncoder().encode(prefix));
     while (!this.isStopped) {
-      for (const { id, caches: kept } of this.#cluster.nodes) {
-        const cutMs = kept?.cutoffFor(key) ?? 0;
-        this.#known.set(id, Math.max(cutMs, this.#known.get(id) ?? 0));
+      for (const { id, caches: evictor } of this.#cluster.nodes) {
+        const cutoffMs = evictor?.cutoffFor(key) ?? 0;
+        this.#cutoffByNode.set(id, Math.max(cutoffMs, this.#cutoffByNode.get(id) ?? 0));
       }
-      const known = [...this.#known.values()].toSorted((left, right) => right - left);
-      const cutMs = known[this.#needed - 1] ?? 0;
+      const sorted = [...this.#cutoffByNode.values()].toSorted((left, right) => right - left);
+      const cutoffMs = sorted[this.#requiredNodes - 1] ?? 0;
       const micros = this.#world.scheduler.nowMicros;
-      if (cutMs > (this.cuts.at(-1)?.cutMs ?? 0)) this.cuts.push({ micros, cutMs });
-      await this.#world.sleep(lookPauseMicros);
+      if (cutoffMs > (this.cutoffs.at(-1)?.cutoffMs ?? 0)) this.cutoffs.push({ micros, cutoffMs });
+      await this.#world.sleep(pollMicros);
     }
   }
 }
 
 /** Total size of the keys and values in the cache, measured on the first replica of each partition. */
-async function bytesHeld(cluster: SimCluster, { partitions }: SwarmPlan): Promise<number> {
+async function measureCacheBytes(cluster: SimCluster, { partitions }: SwarmPlan): Promise<number> {
   let bytes = 0;
   for (let partition = 0; partition < partitions; partition++) {
     const [first] = cluster.placement.replicaIds(partition);

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inMacrotask } from '../kernel/drain.ts';
 import { Narrator } from '../narrator.ts';
-import { judgeSeed } from '../plans/seed-verdict.ts';
+import { runSeed } from '../plans/run-seed.ts';
 
 test('a seed gives the same history with or without a listener', async () => {
   for (const seed of [7, 1074]) {
-    const { broken, traceHash } = await inMacrotask(() => judgeSeed(seed));
-    assert.deepEqual(broken, [], `npx mini-dynamo simulate --seed ${seed}`);
+    const { violations, traceHash } = await inMacrotask(() => runSeed(seed));
+    assert.deepEqual(violations, [], `npx mini-dynamo simulate --seed ${seed}`);
     const narrator = new Narrator(new TextEncoder().encode('key-0'));
-    const told = await inMacrotask(() => judgeSeed(seed, { narrator }));
+    const told = await inMacrotask(() => runSeed(seed, { narrator }));
     assert.equal(told.traceHash, traceHash);
     assert.ok(narrator.lines.length > 20);
   }

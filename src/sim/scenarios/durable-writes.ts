@@ -10,57 +10,69 @@
  * hold again.
  */
 
-import type { Violation } from '../checkers/broken-promise.ts';
-import { type KeysOfNode, copiesAreExactlyN } from '../checkers/copies-are-exactly-n.ts';
-import { type IndexOfNode, indexSurvivesRestarts } from '../checkers/index-survives-restarts.ts';
-import { keysAreRegisters } from '../checkers/keys-are-registers.ts';
-import { mayBeLostToPower, lossesStayWithinTheLevel } from '../checkers/losses-stay-within-the-level.ts';
+import type { Violation } from '../checkers/violation.ts';
+import { type NodeKeys, checkReplicaCount } from '../checkers/copies-are-exactly-n.ts';
+import { type NodeIndex, checkIndexSurvivesRestarts } from '../checkers/index-survives-restarts.ts';
+import { checkKeysAreRegisters } from '../checkers/keys-are-registers.ts';
+import { mayBeLostInPowerLoss, checkDurabilityBounds } from '../checkers/durability-bounds.ts';
 import {
-  nothingIsLeftOver,
+  checkNoLeaks,
   type LoadBounds,
   type LoadSample,
   type NetworkLoad,
-  nothingPilesUp,
-} from '../checkers/nothing-piles-up.ts';
-import { readsNeverGoBack } from '../checkers/reads-never-go-back.ts';
-import { replicasConverge, type CopiesOfKey, type SumsOfPartition } from '../checkers/replicas-converge.ts';
-import { stampsFollowTime } from '../checkers/stamps-follow-time.ts';
-import { whoHasGoneWritesNothing } from '../checkers/who-has-gone-writes-nothing.ts';
+  checkLoadBounds,
+} from '../checkers/resource-bounds.ts';
+import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import {
+  checkReplicasConverge,
+  type KeyCopies,
+  type PartitionHashes,
+} from '../checkers/replicas-converge.ts';
+import { checkTimestampsFollowTime } from '../checkers/timestamps-follow-time.ts';
+import { checkNoWritesAfterDisconnect } from '../checkers/no-writes-after-disconnect.ts';
 import { slowDisk } from '../disk/disk-latency.ts';
 import { FaultInjector, pauseMicrosMax } from '../fault-injector.ts';
 import type { History, Operation, ReadOperation, WriteOperation } from '../clients/history.ts';
-import { copiesOf, indexOf, keysHeld, ownersOf, readKeys, scrubAll, sumsOf } from '../held-by-nodes.ts';
-import { LoadWatch } from '../load-watch.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
+import {
+  readCopies,
+  dumpIndex,
+  listStoredKeys,
+  findReplicas,
+  readKeys,
+  scrubAll,
+  collectPartitionHashes,
+} from '../cluster-inspection.ts';
+import { LoadSampler } from '../load-sampler.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { World } from '../kernel/simulation.ts';
 import {
-  frailAmong,
+  selectFrailNodes,
   isSloppy,
-  losesDurableBytes,
-  powerTakesWrites,
+  canLoseDurableData,
+  canPowerLossDropWrites,
   type SwarmPlan,
 } from '../plans/swarm-plan.ts';
-import { rest } from './rest.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import {
-  impatientMicrosMin,
+  shortTimeoutMicrosMin,
   keyName,
   keyNames,
-  requestsAtOnceMax,
+  inFlightRequestsMax,
   runWorkload,
 } from '../clients/workload.ts';
-import { letHoursPass, mendMicros } from './under-faults.ts';
-import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
-import { causallyLaterWins } from '../checkers/causally-later-wins.ts';
-import { clocksNeverRunBack } from '../checkers/clocks-never-run-back.ts';
-import { everythingIsServed } from '../checkers/everything-is-served.ts';
-import { hintsDrain } from '../checkers/hints-drain.ts';
-import { noInventedValues } from '../checkers/no-invented-values.ts';
-import { restartsAreLetIn } from '../checkers/restarts-are-let-in.ts';
-import { valuesExpireOnTime } from '../checkers/values-expire-on-time.ts';
+import { skipPastClockSteps, settleMicros } from './under-faults.ts';
+import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
+import { checkCausalOrder } from '../checkers/causally-later-wins.ts';
+import { checkClocksMonotonic } from '../checkers/clocks-never-run-back.ts';
+import { checkLiveness } from '../checkers/liveness.ts';
+import { checkHintsDrained } from '../checkers/hints-drain.ts';
+import { checkNoInventedValues } from '../checkers/no-invented-values.ts';
+import { checkRestartsAdmitted } from '../checkers/restarts-are-admitted.ts';
+import { checkValuesExpireOnTime } from '../checkers/values-expire-on-time.ts';
 
 const rarePaths: readonly string[] = [
   'anti-entropy.fetched',
@@ -102,18 +114,18 @@ const rarePaths: readonly string[] = [
 /**
  * Maximum startup time of a node. A restarted node may wait two seconds for its wall clock to pass every timestamp that it issued earlier.
  */
-const startWithinMicros = 5_000_000;
+const startTimeoutMicros = 5_000_000;
 /** Maximum time for all nodes to reconnect. A silent connection times out within six seconds, and is redialled within another second. */
-const readyWithinMicros = 10_000_000;
+const readyTimeoutMicros = 10_000_000;
 /** Maximum read latency in a healthy cluster: a few round trips and an fsync. */
-const servedWithinMicros = 200_000;
+const servedTimeoutMicros = 200_000;
 /**
  * Two writes that are more than this far apart must get timestamps in real-time order. Correct clocks differ by less than half a second,
  * but a node's readings of its peers' clocks may be several seconds old.
  */
 const timestampToleranceMicros = 3_000_000;
 /** Upper bound on how far a node's clock and timestamps are ahead of true time, in runs without large clock jumps. */
-const clocksAheadMsMax = 600;
+const clockLeadMsMax = 600;
 /** The number of consecutive process pauses to allow for. Each pause delays the fsync timer by its full length. */
 const pausesInARow = 4;
 /** Time allowed for the read repairs that the final reads trigger. */
@@ -122,7 +134,7 @@ const repairMicros = 5_000_000;
 export const durableWrites: Scenario = {
   name: 'durable-writes',
   rarePaths,
-  planFrom: (drawn) => drawn,
+  adaptPlan: (basePlan) => basePlan,
   play: (run) => new DurableWrites(run).run(),
 };
 
@@ -133,7 +145,7 @@ class DurableWrites {
   readonly #history: History;
   readonly #client: SimClient;
   readonly #mixed: MixedLoad;
-  readonly #troubles: string[] = [];
+  readonly #errors: string[] = [];
   /** Nodes whose disks may have lost durable data. The durability and index checks do not rely on their copies. */
   readonly #frail: ReadonlySet<string>;
 
@@ -141,9 +153,9 @@ class DurableWrites {
     this.#world = world;
     this.#plan = plan;
     this.#history = history;
-    this.#cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
+    this.#cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
     this.#mixed = new MixedLoad({ world, plan, cluster: this.#cluster });
-    const frail = losesDurableBytes(plan) ? frailAmong(this.#cluster.nodes, plan) : [];
+    const frail = canLoseDurableData(plan) ? selectFrailNodes(this.#cluster.nodes, plan) : [];
     this.#frail = new Set(frail.map((node) => node.id));
     const random = world.random.fork('checking client');
     this.#client = new SimClient({ world, history: this.#history, random });
@@ -151,134 +163,137 @@ class DurableWrites {
 
   async run(): Promise<ScenarioReport> {
     const { operations } = this.#history;
-    const { bounds, samples, faults } = await this.#letThingsFail();
+    const { bounds, samples, faults } = await this.#runUnderFaults();
     const { clockSteps, clockStepsOfAll } = this.#plan.faults;
-    const haveStepped = clockSteps || clockStepsOfAll;
-    if (haveStepped) await this.#writeByRightClocks();
-    const faultyHistory = [...operations];
+    const hasClockSteps = clockSteps || clockStepsOfAll;
+    if (hasClockSteps) await this.#checkWritesAfterClockFix();
+    const faultPhaseHistory = [...operations];
     const powerLosses = this.#cluster.nodes.flatMap((node) => node.powerLosses);
-    if (haveStepped) letHoursPass(this.#world, this.#cluster);
-    await this.#forgiveFailedDisks();
-    await this.#rest();
+    if (hasClockSteps) skipPastClockSteps(this.#world, this.#cluster);
+    await this.#discardDiskStartFailures();
+    await this.#awaitQuiescence();
     // Capture the replicas' state before any read can repair it. Anti-entropy alone must have delivered all versions that hinted handoff
     // missed.
-    const levelled = await this.#whatIsHeld();
+    const afterAntiEntropy = await this.#captureState();
     const firstReads = await this.#readAll({});
     const hints = this.#cluster.nodes.map((node) => ({ node: node.id, hints: node.store?.hints() ?? [] }));
     await this.#readAll({ r: this.#plan.quorum.n });
     await this.#world.sleep(repairMicros);
-    const repaired = await this.#whatIsHeld();
-    const leftOver = nothingIsLeftOver({ ...this.#loadNow(), bounds });
-    await this.#losePowerOnceMore();
-    const afterPower = await this.#whatIsHeld();
+    const repaired = await this.#captureState();
+    const leaks = checkNoLeaks({ ...this.#sampleLoad(), bounds });
+    await this.#cutPowerAgain();
+    const afterPower = await this.#captureState();
     const lastReads = await this.#readAll({});
-    const fromLog = await this.#startFromLogAlone();
+    const fromLog = await this.#restartWithoutCheckpoints();
     const finalReads = [...firstReads, ...lastReads];
     this.#countRarePaths();
-    const mayBeLost = (write: WriteOperation): boolean => mayBeLostToPower(write, powerLosses, this.#frail);
+    const mayBeLost = (write: WriteOperation): boolean =>
+      mayBeLostInPowerLoss(write, powerLosses, this.#frail);
     return {
-      broken: [
-        ...acknowledgedWritesSurvive({
-          history: faultyHistory,
+      violations: [
+        ...checkAcknowledgedWritesSurvive({
+          history: faultPhaseHistory,
           finalReads,
-          ...(powerTakesWrites(this.#plan) ? { mayBeLost } : {}),
+          ...(canPowerLossDropWrites(this.#plan) ? { mayBeLost } : {}),
         }),
-        ...lossesStayWithinTheLevel({
+        ...checkDurabilityBounds({
           durability: this.#plan.durability,
           powerLosses,
           slackMicros: syncSlackMicros(this.#plan),
         }),
-        ...this.#judgeHistory(operations),
-        ...hintsDrain({ hints }),
-        ...restartsAreLetIn({
+        ...this.#checkHistory(operations),
+        ...checkHintsDrained({ hints }),
+        ...checkRestartsAdmitted({
           plan: this.#plan,
-          doubted: this.#world.sometimes.read('log node.rolled-back'),
+          rejections: this.#world.coverage.read('log node.rolled-back'),
         }),
-        ...[levelled, repaired, afterPower].flatMap((held) => replicasConverge(held)),
-        ...copiesAreExactlyN({
-          holdings: levelled.holdings,
-          ownersOf: (key) => ownersOf(this.#cluster, key),
+        ...[afterAntiEntropy, repaired, afterPower].flatMap((state) => checkReplicasConverge(state)),
+        ...checkReplicaCount({
+          nodeKeys: afterAntiEntropy.nodeKeys,
+          replicasOf: (key) => findReplicas(this.#cluster, key),
         }),
-        ...indexSurvivesRestarts({
+        ...checkIndexSurvivesRestarts({
           before: repaired.indexes,
           after: afterPower.indexes,
           startedFrom: 'checkpoint and log',
         }),
-        ...indexSurvivesRestarts({
+        ...checkIndexSurvivesRestarts({
           before: repaired.indexes,
           after: fromLog,
           startedFrom: 'the log alone',
         }),
-        ...nothingPilesUp({ samples, bounds }),
-        ...leftOver,
-        ...everythingIsServed({
-          troubles: this.#troubles,
+        ...checkLoadBounds({ samples, bounds }),
+        ...leaks,
+        ...checkLiveness({
+          startErrors: this.#errors,
           finalOperations: finalReads,
-          withinMicros: servedWithinMicros,
+          timeoutMicros: servedTimeoutMicros,
         }),
-        ...(await this.#mixed.judge()),
+        ...(await this.#mixed.check()),
       ],
       operations: operations.length,
-      acknowledged: faultyHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
+      acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
       faults,
     };
   }
 
   /** Runs the client workload under fault injection. Stops injecting faults when the workload has finished. */
-  async #letThingsFail(): Promise<{
+  async #runUnderFaults(): Promise<{
     readonly bounds: LoadBounds;
     readonly samples: readonly LoadSample[];
     readonly faults: number;
   }> {
     const { workload } = this.#plan;
     const [world, cluster] = [this.#world, this.#cluster];
-    await cluster.startAll(startWithinMicros);
-    const watch = new LoadWatch({ world, cluster });
-    void watch.run();
+    await cluster.startAll(startTimeoutMicros);
+    const sampler = new LoadSampler({ world, cluster });
+    void sampler.run();
     const injector = new FaultInjector({ world, cluster, plan: this.#plan });
     injector.start();
-    const areImpatient = this.#plan.faults.pauses;
-    await this.#mixed.beside(() =>
-      runWorkload({ world, cluster, workload, history: this.#history, areImpatient }),
+    const hasShortTimeouts = this.#plan.faults.pauses;
+    await this.#mixed.runAlongside(() =>
+      runWorkload({ world, cluster, workload, history: this.#history, hasShortTimeouts }),
     );
     injector.stop();
-    watch.stop();
+    sampler.stop();
     // While a node is paused, a client with a short timeout may time out repeatedly. Each timeout leaves a pending request on the node.
-    const impatience = areImpatient ? { requestsOfClient: pauseMicrosMax / impatientMicrosMin } : {};
+    const retryBounds = hasShortTimeouts ? { requestsPerClient: pauseMicrosMax / shortTimeoutMicrosMin } : {};
     const bounds = {
-      clients: requestsAtOnceMax(workload) + 2 * this.#plan.mixedKeys,
+      clients: inFlightRequestsMax(workload) + 2 * this.#plan.mixedKeys,
       nodes: this.#plan.nodes,
       hasFrontends: this.#plan.mixedKeys > 0,
-      ...impatience,
+      ...retryBounds,
     };
-    return { bounds, samples: watch.samples, faults: injector.injected };
+    return { bounds, samples: sampler.samples, faults: injector.injected };
   }
 
   /** Checks the guarantees that need only the history. */
-  #judgeHistory(history: readonly Operation[]): Violation[] {
+  #checkHistory(history: readonly Operation[]): Violation[] {
     const { r, n } = this.#plan.quorum;
-    const readQuorumsMeet = 2 * r > n;
-    const holdersKeep = this.#frail.size === 0 && !powerTakesWrites(this.#plan);
-    const registers = !isSloppy(this.#plan) && holdersKeep;
+    const readQuorumsIntersect = 2 * r > n;
+    const isDurable = this.#frail.size === 0 && !canPowerLossDropWrites(this.#plan);
+    const isRegister = !isSloppy(this.#plan) && isDurable;
     // A disk that fakes fsyncs or is rolled back also loses the persisted upper bound on its node's timestamps. The node notices the loss
     // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
-    const forgetful: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
+    const clockLosingNodes: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
     return [
-      ...noInventedValues({ history }),
-      ...valuesExpireOnTime({ history }),
-      ...(registers ? readsNeverGoBack({ history, readQuorumsMeet }) : []),
+      ...checkNoInventedValues({ history }),
+      ...checkValuesExpireOnTime({ history }),
+      ...(isRegister ? checkMonotonicReads({ history, readQuorumsIntersect }) : []),
       // Timestamps follow real time exactly only in a single-node cluster. With several nodes, a write is guaranteed to supersede only the
       // versions that its client has seen.
-      ...(registers && readQuorumsMeet
-        ? keysAreRegisters({ history, stampsFollowTime: this.#plan.nodes === 1 })
+      ...(isRegister && readQuorumsIntersect
+        ? checkKeysAreRegisters({ history, timestampsFollowTime: this.#plan.nodes === 1 })
         : []),
-      ...(this.#mostClocksAreRight()
-        ? stampsFollowTime({ history, toleranceMicros: timestampToleranceMicros })
+      ...(this.#hasCorrectClockMajority()
+        ? checkTimestampsFollowTime({ history, toleranceMicros: timestampToleranceMicros })
         : []),
-      ...(this.#noClockIsSet() ? whoHasGoneWritesNothing({ history, toleranceMs: clocksAheadMsMax }) : []),
-      ...causallyLaterWins({ history }),
-      ...clocksNeverRunBack({ history: history.filter(({ node }) => !forgetful.has(node)) }),
+      ...(this.#hasNoClockSteps()
+        ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax })
+        : []),
+      ...checkCausalOrder({ history }),
+      ...checkClocksMonotonic({ history: history.filter(({ node }) => !clockLosingNodes.has(node)) }),
     ];
   }
 
@@ -288,11 +303,11 @@ class DurableWrites {
    * After a jump of all clocks, one node may still refuse writes, because it may be the only node that remembers a future timestamp. Two
    * nodes must not refuse: once two members have issued or accepted a future timestamp, the whole cluster adopts that time.
    */
-  async #writeByRightClocks(): Promise<void> {
+  async #checkWritesAfterClockFix(): Promise<void> {
     const { nodes } = this.#cluster;
-    await this.#cluster.startAll(startWithinMicros);
-    await this.#cluster.waitUntil(() => this.#cluster.isConnected, readyWithinMicros);
-    await this.#world.sleep(mendMicros);
+    await this.#cluster.startAll(startTimeoutMicros);
+    await this.#cluster.waitUntil(() => this.#cluster.isConnected, readyTimeoutMicros);
+    await this.#world.sleep(settleMicros);
     const refusals: string[] = [];
     for (const node of nodes) {
       const { end } = await this.#client.put(node, keyName(0), this.#plan.workload.valueBytesMin);
@@ -301,34 +316,34 @@ class DurableWrites {
       refusals.push(`${node.id} refuses writes, although all clocks are correct: ${outcome.message}`);
     }
     const refusalsMax = this.#plan.faults.clockStepsOfAll && nodes.length > 1 ? 1 : 0;
-    if (refusals.length > refusalsMax) this.#troubles.push(...refusals);
+    if (refusals.length > refusalsMax) this.#errors.push(...refusals);
   }
 
   /** Discards the failed starts recorded during disk faults, because a node may legitimately fail to start on a failing disk. */
-  async #forgiveFailedDisks(): Promise<void> {
+  async #discardDiskStartFailures(): Promise<void> {
     const { diskErrors, readErrors, fullDisks } = this.#plan.faults;
     if (!diskErrors && !readErrors && !fullDisks) return;
-    await this.#world.sleep(mendMicros);
+    await this.#world.sleep(settleMicros);
     this.#cluster.failedStarts.length = 0;
   }
 
   /** Waits until all nodes are serving and the cluster is quiescent. Records a failure if a node misses its deadline. */
-  async #rest(): Promise<void> {
+  async #awaitQuiescence(): Promise<void> {
     const [world, cluster] = [this.#world, this.#cluster];
     if (!(await this.#startAll())) return;
-    if (!(await cluster.waitUntil(() => cluster.isConnected, readyWithinMicros))) {
+    if (!(await cluster.waitUntil(() => cluster.isConnected, readyTimeoutMicros))) {
       for (const { id, api } of cluster.nodes)
-        this.#troubles.push(`${id} is not ready: ${api?.readiness().message}`);
+        this.#errors.push(`${id} is not ready: ${api?.readiness().message}`);
     }
     await this.#readFrailDisks();
-    this.#troubles.push(...(await rest({ world, cluster, plan: this.#plan })));
+    this.#errors.push(...(await awaitQuiescence({ world, cluster, plan: this.#plan })));
   }
 
   async #startAll(): Promise<boolean> {
     const { nodes, failedStarts } = this.#cluster;
-    if (await this.#cluster.startAll(startWithinMicros)) return true;
+    if (await this.#cluster.startAll(startTimeoutMicros)) return true;
     const down = nodes.filter((node) => node.api === undefined).map((node) => node.id);
-    this.#troubles.push(`these nodes did not start in time: ${down.join(', ')}`, ...failedStarts);
+    this.#errors.push(`these nodes did not start in time: ${down.join(', ')}`, ...failedStarts);
     return false;
   }
 
@@ -347,19 +362,19 @@ class DurableWrites {
   }
 
   /** Cuts the power of all nodes. Everything that was read and repaired must be durable by then. */
-  async #losePowerOnceMore(): Promise<void> {
+  async #cutPowerAgain(): Promise<void> {
     const { nodes } = this.#cluster;
     if (this.#plan.durability.mode !== 'always') {
       await Promise.all(nodes.map(async (node) => await node.store?.sync()));
     }
-    this.#world.narrator?.tell('all nodes lose power once more');
+    this.#world.narrator?.log('all nodes lose power once more');
     this.#cluster.powerLoss('lose');
-    await this.#rest();
+    await this.#awaitQuiescence();
   }
 
   /** Restarts all nodes without their checkpoints, so that they rebuild their indexes from the log. Returns the indexes. */
-  async #startFromLogAlone(): Promise<readonly IndexOfNode[]> {
-    this.#world.narrator?.tell('all nodes are killed, and restart from their logs without checkpoints');
+  async #restartWithoutCheckpoints(): Promise<readonly NodeIndex[]> {
+    this.#world.narrator?.log('all nodes are killed, and restart from their logs without checkpoints');
     for (const node of this.#cluster.nodes) {
       node.crash({ kind: 'killed', unsynced: 'lose' });
       for (const path of node.disk.paths()) {
@@ -371,21 +386,21 @@ class DurableWrites {
   }
 
   /** Returns the index of each node, except for nodes whose disks may have lost durable data. */
-  async #indexes(): Promise<IndexOfNode[]> {
+  async #indexes(): Promise<NodeIndex[]> {
     const nodes = this.#cluster.nodes.filter(({ id }) => !this.#frail.has(id));
-    return await Promise.all(nodes.map((node) => indexOf(node)));
+    return await Promise.all(nodes.map((node) => dumpIndex(node)));
   }
 
-  async #whatIsHeld(): Promise<{
-    readonly copies: readonly CopiesOfKey[];
-    readonly sums: readonly SumsOfPartition[];
-    readonly holdings: readonly KeysOfNode[];
-    readonly indexes: readonly IndexOfNode[];
+  async #captureState(): Promise<{
+    readonly copies: readonly KeyCopies[];
+    readonly hashes: readonly PartitionHashes[];
+    readonly nodeKeys: readonly NodeKeys[];
+    readonly indexes: readonly NodeIndex[];
   }> {
     return {
-      copies: await copiesOf(this.#cluster, keyNames(this.#plan.workload)),
-      sums: sumsOf(this.#cluster, this.#plan.partitions),
-      holdings: await keysHeld(this.#cluster),
+      copies: await readCopies(this.#cluster, keyNames(this.#plan.workload)),
+      hashes: collectPartitionHashes(this.#cluster, this.#plan.partitions),
+      nodeKeys: await listStoredKeys(this.#cluster),
       indexes: await this.#indexes(),
     };
   }
@@ -399,20 +414,20 @@ class DurableWrites {
     );
   }
 
-  #loadNow(): { readonly samples: readonly LoadSample[]; readonly network: NetworkLoad } {
+  #sampleLoad(): { readonly samples: readonly LoadSample[]; readonly network: NetworkLoad } {
     const [world, cluster] = [this.#world, this.#cluster];
     const { connections, heldBytes } = cluster.network;
     const network = { connections, heldBytes, events: world.scheduler.pending };
-    return { samples: new LoadWatch({ world, cluster }).look(), network };
+    return { samples: new LoadSampler({ world, cluster }).sample(), network };
   }
 
   /** Adds coverage counts for rare events that are visible only in the simulated network or the client history. */
   #countRarePaths(): void {
-    const { sometimes } = this.#world;
-    sometimes.count('network.frame-cut', this.#cluster.network.framesCut);
+    const { coverage } = this.#world;
+    coverage.count('network.frame-cut', this.#cluster.network.framesCut);
     for (const { end } of this.#history.operations) {
       if (end?.outcome.kind !== 'missing' || end.outcome.fingerprint === undefined) continue;
-      if (!end.outcome.fingerprint.tombstone) sometimes.count('reads.expired');
+      if (!end.outcome.fingerprint.tombstone) coverage.count('reads.expired');
     }
   }
 
@@ -420,12 +435,12 @@ class DurableWrites {
    * Whether most clocks are correct and every write needs a majority of the nodes. If so, an isolated node with a wrong clock cannot get a
    * write acknowledged.
    */
-  #mostClocksAreRight(): boolean {
+  #hasCorrectClockMajority(): boolean {
     const { nodes, quorum, faults } = this.#plan;
     return nodes > 2 && 2 * quorum.w > nodes && !faults.clockStepsOfAll;
   }
 
-  #noClockIsSet(): boolean {
+  #hasNoClockSteps(): boolean {
     const { clockSteps, clockStepsOfAll } = this.#plan.faults;
     return !clockSteps && !clockStepsOfAll;
   }

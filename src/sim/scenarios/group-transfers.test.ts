@@ -3,7 +3,7 @@
 import { test } from 'node:test';
 
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { groupTransfers } from './group-transfers.ts';
 
@@ -18,16 +18,16 @@ test('transactions on the keys of a group are atomic under any faults', async ()
     emptyDisks: true,
     bitRot: true,
   };
-  const plan = groupTransfers.planFrom({
-    ...ordinaryPlan,
+  const plan = groupTransfers.adaptPlan({
+    ...benchmarkPlan,
     nodes: 3,
     faults,
     frailNodes: 1,
     faultPauseMicros: 1_500_000,
     restartMicrosMax: 400_000,
-    timing: { ...ordinaryPlan.timing, requestTimeoutMs: 300 },
-    conditions: { ...ordinaryPlan.conditions, delayMicrosMax: 20_000 },
-    workload: { ...ordinaryPlan.workload, pauseMicrosMax: 300_000 },
+    timing: { ...benchmarkPlan.timing, requestTimeoutMs: 300 },
+    conditions: { ...benchmarkPlan.conditions, delayMicrosMax: 20_000 },
+    workload: { ...benchmarkPlan.workload, pauseMicrosMax: 300_000 },
   });
   await playRarePaths(plan, { paths: groupTransfers.rarePaths, firstSeed: 71, seedsMin: 2 });
 });

@@ -6,15 +6,15 @@
  * At the end, all replicas must hold the same versions. No B+tree may be missing a page, and only a few unreferenced pages may remain.
  */
 
-import { homesOf } from '../clients/atomic-client.ts';
+import { createCoordinatorMap } from '../clients/atomic-client.ts';
 import { transferGroups, Transfers, type TransferClient } from '../clients/group-transfers.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
-import { agreedChanges, reportOf } from './agreed-changes.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
+import { atomicUpdates, buildReport } from './atomic-updates.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
-import { rest } from './rest.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { workUnderFaults, startWithinMicros } from './under-faults.ts';
+import { workUnderFaults, startTimeoutMicros } from './under-faults.ts';
 
 const rarePaths = [
   'agreement.quick',
@@ -30,19 +30,19 @@ const rarePaths = [
 ];
 
 /** Maximum retries of each final verification request, which may fail on a slow network. */
-const lastTriesMax = 30;
-const restMicros = 300_000;
+const finalAttemptsMax = 30;
+const retryMicros = 300_000;
 const lossPerMillionMax = 20_000;
 const clients = 5;
 const stepsPerClient = 40;
-const beginWithinMicros = 60_000_000;
+const groupsTimeoutMicros = 60_000_000;
 
 export const groupTransfers: Scenario = {
   name: 'group-transfers',
   rarePaths,
-  planFrom: (drawn) => {
+  adaptPlan: (basePlan) => {
     // Remove the plan's rolling upgrade, because key groups require all nodes to run the current release.
-    const { upgradedAtMicros: _, ...plan } = agreedChanges.planFrom(drawn);
+    const { upgradedAtMicros: _, ...plan } = atomicUpdates.adaptPlan(basePlan);
     return { ...plan, scenario: 'group-transfers' };
   },
   play,
@@ -57,12 +57,12 @@ function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, group: string): bo
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCaches(plan) });
-  await cluster.startAll(startWithinMicros);
-  const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
+  const cluster = createPlannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCacheConfig(plan) });
+  await cluster.startAll(startTimeoutMicros);
+  const transfers = new Transfers({ world, cluster, history, coordinators: createCoordinatorMap(world) });
   await transfers.open();
   // Wait until key groups are enabled. Existing keys then migrate into their groups, concurrently with the clients and the faults.
-  const hasBegun = await transfers.whenBegun(beginWithinMicros);
+  const hasGroups = await transfers.waitForGroups(groupsTimeoutMicros);
   const random = world.random.fork('transfers');
   const work = async (client: TransferClient): Promise<void> => {
     for (let done = 0; done < stepsPerClient; done++) {
@@ -70,25 +70,29 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       await client.step();
     }
   };
-  const stage = { world, cluster, plan };
-  const mixed = new MixedLoad(stage);
-  const all = Array.from({ length: clients }, (_, index) => transfers.client(random.fork(`client ${index}`)));
-  const faults = await workUnderFaults(stage, () => mixed.beside(() => Promise.all(all.map(work))));
-  const troubles = await rest(stage);
-  if (!hasBegun) troubles.push('key groups were not enabled in time');
+  const context = { world, cluster, plan };
+  const mixed = new MixedLoad(context);
+  const transferClients = Array.from({ length: clients }, (_, index) =>
+    transfers.client(random.fork(`client ${index}`)),
+  );
+  const faults = await workUnderFaults(context, () =>
+    mixed.runAlongside(() => Promise.all(transferClients.map(work))),
+  );
+  const errors = await awaitQuiescence(context);
+  if (!hasGroups) errors.push('key groups were not enabled in time');
   const last = transfers.client(random.fork('last'));
   for (const group of transferGroups) {
     for (const request of ['read', 'transfer', 'read'] as const) {
-      let triesLeft = group.startsWith('{') ? 0 : lastTriesMax;
-      while (!(await last[request](group)) && triesLeft-- > 0) await world.sleep(restMicros);
-      if (triesLeft < 0 && !mayFail(plan, group))
-        troubles.push(`the final ${request} on ${group} did not succeed`);
+      let attemptsLeft = group.startsWith('{') ? 0 : finalAttemptsMax;
+      while (!(await last[request](group)) && attemptsLeft-- > 0) await world.sleep(retryMicros);
+      if (attemptsLeft < 0 && !mayFail(plan, group))
+        errors.push(`the final ${request} on ${group} did not succeed`);
     }
   }
-  troubles.push(...(await rest(stage)));
-  return reportOf(transfers.operations, {
+  errors.push(...(await awaitQuiescence(context)));
+  return buildReport(transfers.operations, {
     faults,
-    troubles,
-    broken: [...transfers.judge(), ...(await mixed.judge())],
+    errors,
+    violations: [...transfers.check(), ...(await mixed.check())],
   });
 }

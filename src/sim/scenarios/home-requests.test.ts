@@ -4,14 +4,14 @@ import { test } from 'node:test';
 
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { homeRequests } from './home-requests.ts';
 
 test('an update that is forwarded to the home region takes effect at most once, and its reply is correct', async () => {
   const faults = { ...noFaults, kills: true, partitions: true };
-  const conditions = { ...ordinaryPlan.conditions, duplicatePerMillion: 20_000, lossPerMillion: 5_000 };
-  const plan = homeRequests.planFrom({
-    ...ordinaryPlan,
+  const conditions = { ...benchmarkPlan.conditions, duplicatePerMillion: 20_000, lossPerMillion: 5_000 };
+  const plan = homeRequests.adaptPlan({
+    ...benchmarkPlan,
     nodes: 3,
     faults,
     conditions,

@@ -3,21 +3,21 @@
  * region forward updates there. Meanwhile nodes crash in both regions, the regions are partitioned from each other, and one list changes
  * its home region. The contents of the lists show whether each update took effect at most once, and whether its reply was correct.
  *
- * In a third of the runs, a forced failover to the region `us` replaces the planned change of home region (`taken-home.ts`).
+ * In a third of the runs, a forced failover to the region `us` replaces the planned change of home region (`forced-failover.ts`).
  */
 
-import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
+import { checkUpdatesLinearizable, type ListOperation } from '../checkers/updates-are-linearizable.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { UpdateOutcome } from '../../replica/requests/api/update-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
-import { changeList, ListClient, type ListRequest } from './agreed-changes.ts';
+import { updateList, ListClient, type ListRequest } from './atomic-updates.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { TakenHome } from './taken-home.ts';
+import { ForcedFailover } from './forced-failover.ts';
 import { TwoRegions } from './two-regions.ts';
-import { brokenBy } from './under-faults.ts';
+import { toViolations } from './under-faults.ts';
 
 const rarePaths = [
   'home.answered',
@@ -32,44 +32,51 @@ const rarePaths = [
 
 /** The keys of the lists. The second list is stored as a B+tree. */
 const keys = ['list-0', 'list-1'] as const;
-const clientsOfRegion = 3;
-const changesPerClient = 30;
-const movesTried = 8;
-const lastTries = 60;
+const clientsPerRegion = 3;
+const updatesPerClient = 30;
+const moveAttempts = 8;
+const finalAttemptsMax = 60;
 /** Timeout for a forwarded update. It is longer than any update takes in its home region. */
-const answerMsMax = 6_000;
+const replyTimeoutMs = 6_000;
 const service = 'lists';
 
-export const homeRequests: Scenario = { name: 'home-requests', rarePaths, planFrom, play };
+export const homeRequests: Scenario = { name: 'home-requests', rarePaths, adaptPlan, play };
 
 /**
  * Removes upgrades and large clock jumps from the random plan. A list can change its home region only after the new region's clocks have
  * caught up with the list's timestamps. After a large jump, that would take hours.
  */
-function planFrom(drawn: SwarmPlan): SwarmPlan {
-  const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
+function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
+  const { upgradedAtMicros: _, ...plan } = withMajorityReads(basePlan);
   const timing = { ...plan.timing, requestTimeoutMs: Math.min(plan.timing.requestTimeoutMs, 1_000) };
   const faults = { ...plan.faults, clockSteps: false, clockStepsOfAll: false };
   return { ...plan, scenario: 'home-requests', timing, faults };
 }
 
 async function play(run: ScenarioRun): Promise<ScenarioReport> {
-  const stage = new TwoRegions(run);
-  const lists = new DistantLists(run, stage);
-  const taken = stage.random.fork('force').below(3) === 0 ? new TakenHome(run, stage) : undefined;
-  const troubles = await stage.meet();
-  await taken?.untilFilled();
-  const faults = await stage.underFaults(
-    () => Promise.all([lists.work(taken !== undefined), taken === undefined ? lists.move() : taken.take()]),
-    { hasCuts: taken === undefined },
+  const regionPair = new TwoRegions(run);
+  const lists = new CrossRegionLists(run, regionPair);
+  const failover =
+    regionPair.random.fork('force').below(3) === 0 ? new ForcedFailover(run, regionPair) : undefined;
+  const errors = await regionPair.link();
+  await failover?.waitForInitialReplication();
+  const faults = await regionPair.runUnderFaults(
+    () =>
+      Promise.all([
+        lists.work(failover !== undefined),
+        failover === undefined ? lists.move() : failover.run(),
+      ]),
+    { hasPartitions: failover === undefined },
   );
-  troubles.push(...(await stage.rest()), ...(await lists.end()));
-  const { operations, decidedByUs } = lists;
+  errors.push(...(await regionPair.awaitQuiescence()), ...(await lists.checkFinalUpdates()));
+  const { operations, executedInUs } = lists;
   return {
-    broken: [
-      ...(taken === undefined ? changesFormOneLine(operations) : await taken.judge(operations, decidedByUs)),
-      ...brokenBy('requests-reach-their-home', troubles),
-      ...(await stage.mixed.judge()),
+    violations: [
+      ...(failover === undefined
+        ? checkUpdatesLinearizable(operations)
+        : await failover.check(operations, executedInUs)),
+      ...toViolations('requests-reach-their-home', errors),
+      ...(await regionPair.mixed.check()),
     ],
     operations: operations.length,
     acknowledged: operations.filter(({ endMicros }) => endMicros !== undefined).length,
@@ -78,33 +85,33 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
 }
 
 /** The workload: clients in both regions update all lists, regardless of each list's home region. */
-class DistantLists {
+class CrossRegionLists {
   readonly operations: ListOperation[] = [];
   /** The ids of the updates that were executed in the region `us`. */
-  readonly decidedByUs = new Set<number>();
+  readonly executedInUs = new Set<number>();
   readonly #run: ScenarioRun;
-  readonly #stage: TwoRegions;
+  readonly #regionPair: TwoRegions;
   readonly #served = new WeakSet<NodeApi>();
 
-  constructor(run: ScenarioRun, stage: TwoRegions) {
+  constructor(run: ScenarioRun, regionPair: TwoRegions) {
     this.#run = run;
-    this.#stage = stage;
+    this.#regionPair = regionPair;
   }
 
-  async work(areAppendsOnly: boolean): Promise<void> {
-    const { eu, us } = this.#stage;
-    const kinds = areAppendsOnly
+  async work(isAppendOnly: boolean): Promise<void> {
+    const { eu, us } = this.#regionPair;
+    const kinds = isAppendOnly
       ? (['append'] as const)
       : (['append', 'append', 'append', 'begin', 'replace', 'delete'] as const);
     const workIn = async (cluster: SimCluster, stream: string): Promise<void> => {
-      const random = this.#stage.random.fork(stream);
+      const random = this.#regionPair.random.fork(stream);
       const client = this.#client(cluster.nodes, random);
-      for (let done = 0; done < changesPerClient; done++) {
+      for (let done = 0; done < updatesPerClient; done++) {
         await this.#run.world.sleep(random.skewed(0, 400_000));
-        await client.do(random.pick(keys), random.pick(kinds));
+        await client.perform(random.pick(keys), random.pick(kinds));
       }
     };
-    const numbers = Array.from({ length: clientsOfRegion }, (_, index) => index);
+    const numbers = Array.from({ length: clientsPerRegion }, (_, index) => index);
     await Promise.all(
       numbers.flatMap((index) => [workIn(eu, `client here ${index}`), workIn(us, `client there ${index}`)]),
     );
@@ -113,10 +120,10 @@ class DistantLists {
   /** Moves the second list to another home region from time to time. A move needs all nodes to be up. */
   async move(): Promise<void> {
     const { world } = this.#run;
-    const { eu, us } = this.#stage;
-    const random = this.#stage.random.fork('moves');
+    const { eu, us } = this.#regionPair;
+    const random = this.#regionPair.random.fork('moves');
     const client = new SimClient({ ...this.#run, random: random.fork('travel') });
-    for (let tries = 0; tries < movesTried; tries++) {
+    for (let attempts = 0; attempts < moveAttempts; attempts++) {
       await world.sleep(random.skewed(0, 3_000_000));
       const [from, to] = random.below(2) === 0 ? [eu, 'us'] : [us, 'eu'];
       const moved = await client.call(random.pick(from.nodes), (api) =>
@@ -125,40 +132,40 @@ class DistantLists {
           () => ({ kind: 'refused' }),
         ),
       );
-      if (moved.kind === 'moved') world.sometimes.count('home-requests.moved');
+      if (moved.kind === 'moved') world.coverage.count('home-requests.moved');
     }
   }
 
   /** Checks that each list can be updated through both regions after the faults. Returns an error message for each update that fails. */
-  async end(): Promise<string[]> {
-    const { eu, us, random } = this.#stage;
-    const troubles: string[] = [];
+  async checkFinalUpdates(): Promise<string[]> {
+    const { eu, us, random } = this.#regionPair;
+    const errors: string[] = [];
     for (const { nodes } of [us, eu, us]) {
       const client = this.#client(nodes, random.fork('last changes'));
       for (const key of keys) {
         let isDone = false;
         // Retry, because after a move the new home region may need a moment before it accepts updates.
-        for (let tries = 0; tries < lastTries && !isDone; tries++) {
-          if (tries > 0) await this.#run.world.sleep(500_000);
-          isDone = (await client.do(key, 'append')).shown !== undefined;
+        for (let attempts = 0; attempts < finalAttemptsMax && !isDone; attempts++) {
+          if (attempts > 0) await this.#run.world.sleep(500_000);
+          isDone = (await client.perform(key, 'append')).result !== undefined;
         }
-        if (!isDone) troubles.push(`the final update of ${key} did not succeed`);
+        if (!isDone) errors.push(`the final update of ${key} did not succeed`);
       }
     }
-    return troubles;
+    return errors;
   }
 
   #client(nodes: SimCluster['nodes'], random: SimRandom): ListClient {
-    const waitUntil: SimCluster['waitUntil'] = (...how) => this.#stage.eu.waitUntil(...how);
+    const waitUntil: SimCluster['waitUntil'] = (...args) => this.#regionPair.eu.waitUntil(...args);
     const { operations } = this;
-    const ask: typeof changeList = (api, request) => this.#ask(api, request, random);
+    const sendUpdate: typeof updateList = (api, request) => this.#route(api, request, random);
     return new ListClient(
       {
         ...this.#run,
         cluster: { nodes, waitUntil },
         operations,
-        homes: undefined,
-        ask,
+        coordinators: undefined,
+        ask: sendUpdate,
         isSloppy: isSloppy(this.#run.plan),
       },
       random,
@@ -169,7 +176,7 @@ class DistantLists {
    * Sends an update to the region that the receiving node believes to be the key's home. One update in twenty is deliberately sent to the
    * wrong region.
    */
-  async #ask(
+  async #route(
     api: NodeApi,
     request: ListRequest,
     random: SimRandom,
@@ -177,34 +184,34 @@ class DistantLists {
     this.#serveAll();
     const { home, regions } = api.members.regions;
     const key = encoder.encode(request.key);
-    const believed = home.remoteHomeOf(key);
-    const isAstray = random.below(20) === 0;
-    if (isAstray) this.#run.world.sometimes.count('home-requests.sent-astray');
-    const elsewhere = believed === undefined ? regions?.others[0]?.name : undefined;
-    const to = isAstray ? elsewhere : believed;
-    if (to === undefined) return await this.#decide(api, request);
+    const presumedHome = home.remoteHomeOf(key);
+    const isMisrouted = random.below(20) === 0;
+    if (isMisrouted) this.#run.world.coverage.count('home-requests.sent-astray');
+    const wrongRegion = presumedHome === undefined ? regions?.others[0]?.name : undefined;
+    const to = isMisrouted ? wrongRegion : presumedHome;
+    if (to === undefined) return await this.#execute(api, request);
     const content = encoder.encode(JSON.stringify(request));
-    const answer = await home.send(to, { service, key, content, timeoutMs: answerMsMax });
-    if (answer.kind === 'unknown') return { ...answer, code: 'REQUEST_TIMEOUT', attempts: [] };
-    if (answer.kind === 'refused') return answer;
-    return JSON.parse(decoder.decode(answer.content)) as UpdateOutcome<readonly number[]>;
+    const reply = await home.send(to, { service, key, content, timeoutMs: replyTimeoutMs });
+    if (reply.kind === 'unknown') return { ...reply, code: 'REQUEST_TIMEOUT', attempts: [] };
+    if (reply.kind === 'refused') return reply;
+    return JSON.parse(decoder.decode(reply.content)) as UpdateOutcome<readonly number[]>;
   }
 
-  async #decide(api: NodeApi, request: ListRequest): Promise<UpdateOutcome<readonly number[]>> {
-    const outcome = await changeList(api, request);
-    const isOfUs = this.#stage.us.nodes.some((node) => node.api === api);
-    if (outcome.kind === 'done' && isOfUs) this.decidedByUs.add(request.id);
+  async #execute(api: NodeApi, request: ListRequest): Promise<UpdateOutcome<readonly number[]>> {
+    const outcome = await updateList(api, request);
+    const isInUs = this.#regionPair.us.nodes.some((node) => node.api === api);
+    if (outcome.kind === 'done' && isInUs) this.executedInUs.add(request.id);
     return outcome;
   }
 
   /** Registers the handler for forwarded updates on every serving node that lacks it, such as a node that has just restarted. */
   #serveAll(): void {
-    for (const { api } of [...this.#stage.eu.nodes, ...this.#stage.us.nodes]) {
+    for (const { api } of [...this.#regionPair.eu.nodes, ...this.#regionPair.us.nodes]) {
       if (api === undefined || this.#served.has(api)) continue;
       this.#served.add(api);
       api.members.regions.home.serve(service, async (content) => {
         const request = JSON.parse(decoder.decode(content)) as ListRequest;
-        return encoder.encode(JSON.stringify(await this.#decide(api, request)));
+        return encoder.encode(JSON.stringify(await this.#execute(api, request)));
       });
     }
   }

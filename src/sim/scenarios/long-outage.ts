@@ -10,14 +10,14 @@
 import { Sessions } from '../clients/sessions.ts';
 import type { MixedCluster } from '../clients/mixed-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
-import { frailAmong, frailNodesMax, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
+import { selectFrailNodes, frailNodesMax, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { mergeBackup, takeBackup } from '../sim-backup.ts';
-import { withFloors } from './deletes-stay.ts';
-import { connectClients, mixedCaches, MixedLoad } from './mixed-load.ts';
-import { rest } from './rest.ts';
+import { withFastTombstoneGc } from './tombstone-gc.ts';
+import { connectClients, mixedCacheConfig, MixedLoad } from './mixed-load.ts';
+import { awaitQuiescence } from './quiescence.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { brokenBy, startWithinMicros, workUnderFaults, type Stage } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, workUnderFaults, type ScenarioContext } from './under-faults.ts';
 
 const rarePaths = ['outage.minutes', 'outage.hours', 'outage.disk-lost', 'outage.backup-merged'];
 
@@ -32,12 +32,12 @@ const filler = 'x'.repeat(1_200);
 const phaseMicros = 12 * second;
 const sessionsPerPhase = 24;
 
-export const longOutage: Scenario = { name: 'long-outage', rarePaths, planFrom, play };
+export const longOutage: Scenario = { name: 'long-outage', rarePaths, adaptPlan, play };
 
 /** Keeps the clocks right, since deletes must get later timestamps than their writes. A machine may lose its disk if the quorum allows. */
-function planFrom(drawn: SwarmPlan): SwarmPlan {
-  const { upgradedAtMicros: _, ...plan } = withFloors(drawn);
-  const frailNodes = drawn.frailNodes > 0 || plan.workers > 1 ? frailNodesMax(plan.quorum) : 0;
+function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
+  const { upgradedAtMicros: _, ...plan } = withFastTombstoneGc(basePlan);
+  const frailNodes = basePlan.frailNodes > 0 || plan.workers > 1 ? frailNodesMax(plan.quorum) : 0;
   const faults = {
     ...plan.faults,
     clockJumps: false,
@@ -49,22 +49,22 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
-  const caches = [{ prefix: cachePrefix, bytes: cacheBytes }, ...(mixedCaches(plan).caches ?? [])];
-  const cluster = plannedCluster(world, plan, openStore, { caches });
-  const stage = { world, cluster, plan };
-  const mixed = new MixedLoad(stage);
-  const load = new SessionLoad(stage);
-  await cluster.startAll(startWithinMicros);
-  const faults = await workUnderFaults(stage, () => mixed.beside(() => load.send()));
-  await cluster.startAll(startWithinMicros);
-  await outage(stage, load);
-  const troubles = await rest(stage);
+  const caches = [{ prefix: cachePrefix, bytes: cacheBytes }, ...(mixedCacheConfig(plan).caches ?? [])];
+  const cluster = createPlannedCluster(world, plan, openStore, { caches });
+  const context = { world, cluster, plan };
+  const mixed = new MixedLoad(context);
+  const load = new SessionLoad(context);
+  await cluster.startAll(startTimeoutMicros);
+  const faults = await workUnderFaults(context, () => mixed.runAlongside(() => load.send()));
+  await cluster.startAll(startTimeoutMicros);
+  await runOutage(context, load);
+  const errors = await awaitQuiescence(context);
   const { all } = load.sessions;
   return {
-    broken: [
-      ...brokenBy('outages-leave-nothing-behind', troubles),
-      ...(await load.sessions.judge(load.clients, (key) => key.startsWith(cachePrefix))),
-      ...(troubles.length === 0 ? await mixed.judge() : []),
+    violations: [
+      ...toViolations('outages-leave-nothing-behind', errors),
+      ...(await load.sessions.check(load.clients, (key) => key.startsWith(cachePrefix))),
+      ...(errors.length === 0 ? await mixed.check() : []),
     ],
     operations: all.length,
     acknowledged: all.filter(({ state }) => state !== 'uncertain').length,
@@ -72,18 +72,18 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   };
 }
 
-async function outage(stage: Stage, load: SessionLoad): Promise<void> {
-  const { world, cluster, plan } = stage;
+async function runOutage(context: ScenarioContext, load: SessionLoad): Promise<void> {
+  const { world, cluster, plan } = context;
   const random = world.random.fork('outage');
   const machines = plan.nodes / plan.workers;
   const count = Math.min(machines - 1, random.pick([1, 1, machines, random.between(1, machines)]));
-  const away = cluster.nodes.slice(plan.nodes - count * plan.workers);
-  world.note(`an outage of [${away.map(({ id }) => id).join()}] begins`);
-  for (const node of away) node.crash({ kind: 'powerLost', unsynced: 'lose' });
+  const downNodes = cluster.nodes.slice(plan.nodes - count * plan.workers);
+  world.note(`an outage of [${downNodes.map(({ id }) => id).join()}] begins`);
+  for (const node of downNodes) node.crash({ kind: 'powerLost', unsynced: 'lose' });
   await load.send();
-  await Promise.all([load.send(), random.below(3) === 0 ? undefined : backUpAndMerge(stage, load, random)]);
+  await Promise.all([load.send(), random.below(3) === 0 ? undefined : backUpAndMerge(context, load, random)]);
   const length = random.pick(['seconds', 'minutes', 'hours', 'hours'] as const);
-  world.sometimes.count(`outage.${length}`);
+  world.coverage.count(`outage.${length}`);
   if (length === 'minutes') await world.sleep(random.between(60, 180) * second);
   if (length === 'hours') {
     // Simulating hours of heartbeats would take too long, so only the wall clocks advance.
@@ -92,29 +92,33 @@ async function outage(stage: Stage, load: SessionLoad): Promise<void> {
     await world.sleep(5 * second);
   }
   if (plan.frailNodes > 0 && random.below(4) !== 0) {
-    world.sometimes.count('outage.disk-lost');
-    for (const node of frailAmong(cluster.nodes, plan)) node.replaceDisk();
+    world.coverage.count('outage.disk-lost');
+    for (const node of selectFrailNodes(cluster.nodes, plan)) node.replaceDisk();
   }
   world.note('the outage ends');
 }
 
-async function backUpAndMerge(stage: Stage, { sessions }: SessionLoad, random: SimRandom): Promise<void> {
-  const { world } = stage;
+async function backUpAndMerge(
+  context: ScenarioContext,
+  { sessions }: SessionLoad,
+  random: SimRandom,
+): Promise<void> {
+  const { world } = context;
   await world.sleep(random.between(phaseMicros / 2, phaseMicros));
-  const beganAtMicros = world.scheduler.nowMicros;
+  const startedAtMicros = world.scheduler.nowMicros;
   const keys = new Set(sessions.all.map(({ key }) => key));
-  const records = await takeBackup(stage);
+  const records = await takeBackup(context);
   if (records === undefined) return;
   await world.sleep(random.skewed(0, 5 * second));
   const decoder = new TextDecoder();
   await mergeBackup(
-    stage,
+    context,
     records.filter(({ key }) => keys.has(decoder.decode(key))),
   );
-  world.sometimes.count('outage.backup-merged');
+  world.coverage.count('outage.backup-merged');
   // A merge restores a key that was deleted after the backup began, once that delete's tombstone is gone.
   for (const session of sessions.all) {
-    if (session.state === 'deleted' && (session.deletedAtMicros ?? 0) > beganAtMicros)
+    if (session.state === 'deleted' && (session.deletedAtMicros ?? 0) > startedAtMicros)
       session.state = 'uncertain';
   }
 }
@@ -124,24 +128,24 @@ class SessionLoad {
   readonly clients: MixedCluster;
   readonly #random: SimRandom;
 
-  constructor(stage: Stage) {
-    this.clients = connectClients(stage, { stream: 'session clients', avoidsDownNodes: true });
-    this.#random = stage.world.random.fork('sessions');
+  constructor(context: ScenarioContext) {
+    this.clients = connectClients(context, { stream: 'session clients', avoidsDownNodes: true });
+    this.#random = context.world.random.fork('sessions');
   }
 
   /** Runs one phase of sessions and filler values. */
   async send(): Promise<void> {
     const { clients, sessions } = this;
-    const live = async (): Promise<void> => {
+    const runSession = async (): Promise<void> => {
       await clients.sleep(this.#random.below(phaseMicros / 2));
-      await sessions.live(clients, this.#random.pick(prefixes), this.#random);
+      await sessions.runSession(clients, this.#random.pick(prefixes), this.#random);
     };
     const fill = async (_: unknown, at: number): Promise<void> => {
       await clients.sleep(Math.floor((at * phaseMicros) / fillers));
       await clients.redis([['SET', `${cachePrefix}filler-${at}`, filler]]);
     };
     await Promise.all([
-      ...Array.from({ length: sessionsPerPhase }, live),
+      ...Array.from({ length: sessionsPerPhase }, runSession),
       ...Array.from({ length: fillers }, fill),
     ]);
   }

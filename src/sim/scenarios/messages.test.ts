@@ -2,12 +2,12 @@
 
 import { test } from 'node:test';
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { messages } from './messages.ts';
 
 test('no pub/sub message is delivered twice or out of order, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, partitions: true, slowLinks: true, resets: true, pauses: true };
-  const plan = messages.planFrom({ ...ordinaryPlan, faults, faultPauseMicros: 1_000_000 });
+  const plan = messages.adaptPlan({ ...benchmarkPlan, faults, faultPauseMicros: 1_000_000 });
   await playRarePaths(plan, { paths: messages.rarePaths, firstSeed: 1 });
 });

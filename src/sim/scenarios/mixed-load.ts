@@ -9,9 +9,9 @@
  */
 
 import type { NodeConfig } from '../../core/config.ts';
-import { allOrNothing } from '../checkers/all-or-nothing.ts';
-import type { Violation } from '../checkers/broken-promise.ts';
-import { describeOperation, onlyLaterWritesWin } from '../checkers/only-later-writes-win.ts';
+import { checkAllOrNothing } from '../checkers/all-or-nothing.ts';
+import type { Violation } from '../checkers/violation.ts';
+import { describeOperation, checkOnlyLaterWritesWin } from '../checkers/only-later-writes-win.ts';
 import { History } from '../clients/history.ts';
 import { MarkingTransactions } from '../clients/marking-transactions.ts';
 import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
@@ -22,14 +22,14 @@ import { limitMemory } from '../clients/scarce-memory.ts';
 import { StoreErrors } from '../clients/store-errors.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
-import { isSloppy, losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { isSloppy, canLoseDurableData, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimNode } from '../sim-node.ts';
-import { rest } from './rest.ts';
-import { brokenBy, type Stage } from './under-faults.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { toViolations, type ScenarioContext } from './under-faults.ts';
 
 const second = 1_000_000;
-const besideMicros = 12 * second;
-const levelWithinMicros = 60 * second;
+const backgroundMicros = 12 * second;
+const levelTimeoutMicros = 60 * second;
 const cachePrefix = 'mixed-cache:';
 /**
  * The cache size, and the number and size of the filler values that force evictions. With these settings, an unread key is evicted after
@@ -41,26 +41,29 @@ const fillerBytes = 300;
 
 const encoder = new TextEncoder();
 
-/** Returns the cache configuration that the mixed workload needs. Pass it to `plannedCluster`. */
-export function mixedCaches({ mixedKeys }: SwarmPlan): Pick<NodeConfig, 'caches'> {
+/** Returns the cache configuration that the mixed workload needs. Pass it to `createPlannedCluster`. */
+export function mixedCacheConfig({ mixedKeys }: SwarmPlan): Pick<NodeConfig, 'caches'> {
   return mixedKeys === 0 ? {} : { caches: [{ prefix: cachePrefix, bytes: cacheBytes }] };
 }
 
 export class MixedLoad {
   readonly client: MixedClient;
   readonly keys: readonly string[];
-  readonly #stage: Stage;
+  readonly #context: ScenarioContext;
   readonly #storeErrors: StoreErrors;
   readonly #transactions: MarkingTransactions;
   #rounds = 0;
   #endMicros = 0;
 
   /** Set `membersChange` if the scenario adds nodes, or removes nodes along with their data. */
-  constructor(stage: Stage, { membersChange = false }: { readonly membersChange?: boolean } = {}) {
-    const { plan } = stage;
-    this.#stage = stage;
-    this.#storeErrors = new StoreErrors(stage.world);
-    this.client = new MixedClient(connectClients(stage, { membersChange, storeErrors: this.#storeErrors }));
+  constructor(
+    context: ScenarioContext,
+    { membersChange = false }: { readonly membersChange?: boolean } = {},
+  ) {
+    const { plan } = context;
+    this.#context = context;
+    this.#storeErrors = new StoreErrors(context.world);
+    this.client = new MixedClient(connectClients(context, { membersChange, storeErrors: this.#storeErrors }));
     this.#transactions = new MarkingTransactions(this.client.cluster);
     this.keys = Array.from({ length: plan.mixedKeys }, (_, index) => keyName(index));
   }
@@ -69,54 +72,60 @@ export class MixedLoad {
    * Runs a scenario's own `work` concurrently with the mixed workload. The mixed workload starts once the cluster has reached the latest
    * compatibility level.
    */
-  async beside(work: () => Promise<unknown>): Promise<void> {
-    const { cluster } = this.#stage;
+  async runAlongside(work: () => Promise<unknown>): Promise<void> {
+    const { cluster } = this.#context;
     const isLatest = (): boolean =>
       cluster.nodes.every(({ api }) => api?.members.record.level === latestLevel);
     const mix = async (): Promise<void> => {
       if (this.keys.length === 0) return;
-      if (this.#rounds > 0 || (await cluster.waitUntil(isLatest, levelWithinMicros)))
-        await this.send(besideMicros);
+      if (this.#rounds > 0 || (await cluster.waitUntil(isLatest, levelTimeoutMicros)))
+        await this.send(backgroundMicros);
     };
     await Promise.all([work(), mix()]);
   }
 
   /** Sends requests on all workload keys for `durationMicros`, while writing filler values to the cache to force evictions. */
-  async send(durationMicros: number, rush: { readonly rushAfterMicros?: number } = {}): Promise<void> {
-    const { world } = this.#stage;
+  async send(
+    durationMicros: number,
+    extraBurst: { readonly extraBurstAfterMicros?: number } = {},
+  ): Promise<void> {
+    const { world } = this.#context;
     const random = world.random.fork(`mixed writes ${++this.#rounds}`);
     const fill = async (_: unknown, index: number): Promise<void> => {
       await world.sleep(Math.floor((index * durationMicros) / fillers));
       await this.client.cluster.redis([['SET', `${cachePrefix}filler-${index}`, 'x'.repeat(fillerBytes)]]);
     };
-    this.#storeErrors.isOn = this.#stage.plan.faults.storeErrors;
+    this.#storeErrors.isEnabled = this.#context.plan.faults.storeErrors;
     await Promise.all([
       this.#transactions.send(
-        this.#stage.plan.transactionBursts,
+        this.#context.plan.transactionBursts,
         durationMicros,
         random.fork('transactions'),
       ),
-      sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...rush }),
+      sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...extraBurst }),
       ...Array.from({ length: fillers }, fill),
     ]);
-    this.#storeErrors.isOn = false;
+    this.#storeErrors.isEnabled = false;
     this.#endMicros = world.scheduler.nowMicros;
   }
 
   /** Waits until the cluster is quiescent, reads every key, and checks all requests. Call it after the last fault. */
-  async judge(): Promise<Violation[]> {
+  async check(): Promise<Violation[]> {
     if (this.#rounds === 0) return [];
-    const troubles = await rest(this.#stage);
-    const unread = troubles.length === 0 ? await readSettled(this.client, this.keys) : [];
-    if (troubles.length === 0) unread.push(...(await this.#transactions.readSettled()));
+    const errors = await awaitQuiescence(this.#context);
+    const unreadable = errors.length === 0 ? await readSettled(this.client, this.keys) : [];
+    if (errors.length === 0) unreadable.push(...(await this.#transactions.readSettled()));
     return [
-      ...allOrNothing(this.#transactions),
-      ...onlyLaterWritesWin({
+      ...checkAllOrNothing(this.#transactions),
+      ...checkOnlyLaterWritesWin({
         operations: this.client.operations,
-        skewMicros: skewMicrosOf(this.#stage.plan, this.#endMicros),
+        skewMicros: computeSkewMicros(this.#context.plan, this.#endMicros),
         isEvictable: (key) => key.startsWith(cachePrefix),
       }),
-      ...brokenBy('changes-come-to-rest', [...troubles, ...unread.map((key) => `${key} cannot be read`)]),
+      ...toViolations('changes-come-to-rest', [
+        ...errors,
+        ...unreadable.map((key) => `${key} cannot be read`),
+      ]),
     ];
   }
 }
@@ -134,7 +143,7 @@ function keyName(index: number): string {
  * Upper bound on the skew between the timestamps of two nodes. It covers clock offsets, drift and lag. It also covers restarts, after which
  * a node's timestamps may be ahead by `clockSkewMsMax`.
  */
-function skewMicrosOf(plan: SwarmPlan, elapsedMicros: number): number {
+function computeSkewMicros(plan: SwarmPlan, elapsedMicros: number): number {
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) return Infinity;
   const driftMicros = (elapsedMicros * plan.clockDriftPerMillionMax) / second;
   const lagMs = plan.faults.clockLags ? clockLagMsMax : 0;
@@ -143,7 +152,7 @@ function skewMicrosOf(plan: SwarmPlan, elapsedMicros: number): number {
 
 /** The simulated cluster as clients see it. Each request goes to a random node. */
 export function connectClients(
-  { world, cluster, plan }: Stage,
+  { world, cluster, plan }: ScenarioContext,
   options: {
     readonly membersChange?: boolean;
     readonly storeErrors?: StoreErrors;
@@ -160,7 +169,7 @@ export function connectClients(
   const client = new SimClient({ world, history: new History(), random: random.fork('travel') });
   const frontends = new SimRedis(world, storeErrors);
   const memoryRandom = random.fork('memory');
-  const mayLoseDisk = membersChange || losesDurableBytes(plan);
+  const mayLoseDisk = membersChange || canLoseDurableData(plan);
   return {
     quorum: plan.quorum,
     isSloppy: membersChange ? plan.quorumMode === 'sloppy' : isSloppy(plan),
@@ -168,18 +177,18 @@ export function connectClients(
     sleep: (micros) => world.sleep(micros),
     redis: async (commands) => {
       const node = pickNode();
-      const answer = await client.call(node, async (api) => {
+      const outcome = await client.call(node, async (api) => {
         if (node.scope === undefined) return { kind: 'not-sent' } as const;
         if (plan.workers > 1) frontends.startAll(cluster.nodes);
-        const session = frontends.sessionAt(api, node.scope);
+        const session = frontends.openSession(api, node.scope);
         if (plan.isMemoryScarce === true) limitMemory(session, world, memoryRandom);
         const reply = await runCommands(session, commands);
         return { kind: 'reply', reply } as const;
       });
-      if (answer.kind === 'reply') return answer.reply;
-      return { error: answer.kind === 'lost' ? 'UNKNOWN no answer' : 'TRYAGAIN not sent' };
+      if (outcome.kind === 'reply') return outcome.reply;
+      return { error: outcome.kind === 'lost' ? 'UNKNOWN no answer' : 'TRYAGAIN not sent' };
     },
-    writeAtOne: async (key, value) => {
+    writeWithW1: async (key, value) => {
       const request = { key: encoder.encode(key), w: 1 };
       const { kind } = await client.call(pickNode(), (api) =>
         value === undefined ? api.delete(request) : api.put({ ...request, value: encoder.encode(value) }),
@@ -189,10 +198,11 @@ export function connectClients(
       return kind === 'stored' && !mayLoseDisk ? 'acknowledged' : 'unknown';
     },
     onOperation: (operation, request) => {
-      if (operation.outcome === 'acknowledged') world.sometimes.count(`mixed.${request}`);
-      if (world.narrator?.concerns(encoder.encode(operation.key)) !== true) return;
-      const seen = operation.seen === undefined ? '' : `, saw [${operation.seen.join(' ')}]`;
-      world.narrator.tell(`client: ${request} ${describeOperation(operation)}${seen}`);
+      if (operation.outcome === 'acknowledged') world.coverage.count(`mixed.${request}`);
+      if (world.narrator?.isTracked(encoder.encode(operation.key)) !== true) return;
+      const observedText =
+        operation.observedList === undefined ? '' : `, saw [${operation.observedList.join(' ')}]`;
+      world.narrator.log(`client: ${request} ${describeOperation(operation)}${observedText}`);
     },
   };
 }

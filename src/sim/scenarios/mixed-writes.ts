@@ -9,17 +9,17 @@
  */
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import { locksExclude } from '../checkers/locks-exclude.ts';
+import { checkMutualExclusion } from '../checkers/locks-exclude.ts';
 import type { RequestName } from '../clients/mixed-client.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
-import { nameGroup } from '../clients/name-group.ts';
+import { addKeyGroup } from '../clients/add-key-group.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
-import { withFloors } from './deletes-stay.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { withFastTombstoneGc } from './tombstone-gc.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { brokenBy, startWithinMicros, workUnderFaults, type Stage } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, workUnderFaults, type ScenarioContext } from './under-faults.ts';
 
 const rarePaths = [
   'mixed.script',
@@ -36,69 +36,74 @@ const rarePaths = [
 const second = 1_000_000;
 const durationMicros = 20 * second;
 const lockMicros = 4 * second;
-const upgradedWithinMicros = 120 * second;
+const upgradeTimeoutMicros = 120 * second;
 /**
  * Candidate prefixes for the key group that is defined during the run. A prefix that ends in a digit is also the name of a workload key.
  */
 const lateGroups = ['mixed:', 'mixed:', 'mixed:1', 'mixed:3', 'mixed-cache:2'];
 const lockKeys = ['lock', '{0}lock'];
 
-export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, planFrom, play };
+export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, adaptPlan, play };
 
 /**
  * Adjusts the random plan, leaving its quorums unchanged. All writes are fsynced. Disk rollbacks are disabled, because a rolled-back node
  * would vote after losing its Paxos promises.
  */
-function planFrom(drawn: SwarmPlan): SwarmPlan {
-  const { faults, workload } = drawn;
-  const forgetsDeletes =
+function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
+  const { faults, workload } = basePlan;
+  const purgesTombstones =
     workload.deletePerMillion === 0 &&
-    drawn.frailNodes === 0 &&
+    basePlan.frailNodes === 0 &&
     !faults.clockSteps &&
     !faults.clockStepsOfAll;
   // If the plan allows no clock offset, clock jumps would have no effect, so make one clock lag instead.
-  const clockLags = faults.clockJumps && drawn.clockOffsetMsMax === 0;
+  const clockLags = faults.clockJumps && basePlan.clockOffsetMsMax === 0;
   return {
-    ...drawn,
+    ...basePlan,
     scenario: 'mixed-writes',
     mixedKeys: 60,
     durability: { mode: 'always' },
-    timing: forgetsDeletes ? withFloors(drawn).timing : drawn.timing,
+    timing: purgesTombstones ? withFastTombstoneGc(basePlan).timing : basePlan.timing,
     faults: { ...faults, oldDisks: false, clockLags, clockJumps: faults.clockJumps && !clockLags },
   };
 }
 
 async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCaches(plan) });
-  await cluster.startAll(startWithinMicros);
+  const cluster = createPlannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCacheConfig(plan) });
+  await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('mixed writes');
-  const stage = { world, cluster, plan };
-  const mixed = new MixedLoad(stage);
-  const { operations, grants } = mixed.client;
-  const troubles = await upgrade(stage, mixed);
+  const context = { world, cluster, plan };
+  const mixed = new MixedLoad(context);
+  const { operations, lockAcquisitions } = mixed.client;
+  const errors = await upgrade(context, mixed);
   const fromMicros = random.below(durationMicros / 2);
   const toMicros = random.between(fromMicros + 2 * second, durationMicros);
   const takeLocks = async (): Promise<void> => {
     await world.sleep(random.below(durationMicros - lockMicros));
     await contendForLocks(mixed.client, { keys: lockKeys, durationMicros: lockMicros, random });
   };
-  const faults = await workUnderFaults(stage, () =>
+  const faults = await workUnderFaults(context, () =>
     Promise.all([
-      mixed.send(durationMicros, { rushAfterMicros: toMicros }),
-      cutOff(stage, { fromMicros, toMicros, random }),
+      mixed.send(durationMicros, { extraBurstAfterMicros: toMicros }),
+      isolateMinority(context, { fromMicros, toMicros, random }),
       takeLocks(),
-      defineLateGroup(stage, { fromMicros, toMicros }),
+      defineLateGroup(context, { fromMicros, toMicros }),
     ]),
   );
-  world.sometimes.count('mixed.locks', grants.length);
+  world.coverage.count('mixed.locks', lockAcquisitions.length);
   const { clockJumps, clockSteps, clockStepsOfAll } = plan.faults;
-  const stepsForward = clockJumps || clockSteps || clockStepsOfAll;
+  const mayJumpForward = clockJumps || clockSteps || clockStepsOfAll;
   const writes = operations.filter(({ kind }) => kind !== 'read' && kind !== 'check');
   return {
-    broken: [
-      ...(await mixed.judge()),
-      ...(stepsForward ? [] : locksExclude({ grants, driftPerMillion: plan.clockDriftPerMillionMax })),
-      ...brokenBy('changes-come-to-rest', troubles),
+    violations: [
+      ...(await mixed.check()),
+      ...(mayJumpForward
+        ? []
+        : checkMutualExclusion({
+            acquisitions: lockAcquisitions,
+            driftPerMillion: plan.clockDriftPerMillionMax,
+          })),
+      ...toViolations('changes-come-to-rest', errors),
     ],
     operations: operations.length,
     acknowledged: writes.filter(({ outcome }) => outcome === 'acknowledged').length,
@@ -110,42 +115,49 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
  * Completes the rolling upgrade, because the guarantee under test needs the latest compatibility level (protocol and format version). Half
  * of the keys are written before the upgrade, so that they are stored in older formats.
  */
-async function upgrade({ world, cluster }: Stage, { client, keys }: MixedLoad): Promise<string[]> {
+async function upgrade({ world, cluster }: ScenarioContext, { client, keys }: MixedLoad): Promise<string[]> {
   const tagged = new TextEncoder().encode('{0}');
   const isUpgraded = (): boolean =>
     cluster.nodes.every(
       ({ api }) => api?.members.record.level === latestLevel && api.groupOf(tagged) !== undefined,
     );
-  const early = isUpgraded() ? [] : keys.slice(0, keys.length / 2);
+  const earlyKeys = isUpgraded() ? [] : keys.slice(0, keys.length / 2);
   // The simulator's Redis frontend cannot run on a node of another release. `set-w1` calls the node directly.
-  const nameOf = (index: number): RequestName =>
+  const pickRequest = (index: number): RequestName =>
     world.otherRelease !== undefined ? 'set-w1' : index % 4 < 2 ? 'set' : 'append';
-  await Promise.all(early.map((key, index) => client.send({ name: nameOf(index), key })));
-  const troubles = [...(await cluster.whenUpgraded(upgradedWithinMicros))];
-  if (!(await cluster.waitUntil(isUpgraded, upgradedWithinMicros)))
-    troubles.push('key groups were not enabled in time');
-  return troubles;
+  await Promise.all(earlyKeys.map((key, index) => client.send({ name: pickRequest(index), key })));
+  const errors = [...(await cluster.waitForUpgrade(upgradeTimeoutMicros))];
+  if (!(await cluster.waitUntil(isUpgraded, upgradeTimeoutMicros)))
+    errors.push('key groups were not enabled in time');
+  return errors;
 }
 
 async function defineLateGroup(
-  { world, cluster }: Stage,
+  { world, cluster }: ScenarioContext,
   { fromMicros, toMicros }: { readonly fromMicros: number; readonly toMicros: number },
 ): Promise<void> {
   const random = world.random.fork('late group');
   if (random.below(2) === 0) return;
   const endMicros = world.scheduler.nowMicros + durationMicros;
-  const isOver = (): boolean => world.scheduler.nowMicros > endMicros;
+  const isDone = (): boolean => world.scheduler.nowMicros > endMicros;
   await world.sleep(fromMicros);
-  const withinMicros = toMicros - fromMicros;
-  await nameGroup(random.pick(lateGroups), { world, cluster, random, withinMicros, hasFirst: true, isOver });
+  const delayMicrosMax = toMicros - fromMicros;
+  await addKeyGroup(random.pick(lateGroups), {
+    world,
+    cluster,
+    random,
+    delayMicrosMax,
+    hasDefaultGroups: true,
+    isDone,
+  });
 }
 
 /**
  * Isolates up to half of the nodes with a network partition, long enough for hints to accumulate and for the cache to evict keys. Clients
  * can still reach both sides.
  */
-async function cutOff(
-  { world, cluster }: Stage,
+async function isolateMinority(
+  { world, cluster }: ScenarioContext,
   {
     fromMicros,
     toMicros,
@@ -153,11 +165,11 @@ async function cutOff(
   }: { readonly fromMicros: number; readonly toMicros: number; readonly random: SimRandom },
 ): Promise<void> {
   const ids = cluster.nodes.map(({ id }) => id);
-  const away = ids.splice(random.below(ids.length), random.between(1, Math.max(1, ids.length >>> 1)));
+  const isolated = ids.splice(random.below(ids.length), random.between(1, Math.max(1, ids.length >>> 1)));
   await world.sleep(fromMicros);
-  world.note(`a network partition isolates ${away.join(', ')}`);
-  cluster.network.partition(away, ids);
+  world.note(`a network partition isolates ${isolated.join(', ')}`);
+  cluster.network.partition(isolated, ids);
   await world.sleep(toMicros - fromMicros);
-  world.note(`the network partition that isolated ${away.join(', ')} heals`);
-  cluster.network.rejoin(away, ids);
+  world.note(`the network partition that isolated ${isolated.join(', ')} heals`);
+  cluster.network.rejoin(isolated, ids);
 }

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { oneRegister, withTrueClocks, type WriteDiscipline } from '../../../test/support/sim/one-register.ts';
-import { byKey } from '../checkers/broken-promise.ts';
-import { keysAreRegisters } from '../checkers/keys-are-registers.ts';
-import { readsNeverGoBack } from '../checkers/reads-never-go-back.ts';
+import { groupByKey } from '../checkers/violation.ts';
+import { checkKeysAreRegisters } from '../checkers/keys-are-registers.ts';
+import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import type { Operation } from '../clients/history.ts';
 import { KeyRegister } from '../linearizability/key-register.ts';
-import { logStoreOf, planOfSeed } from '../plans/seed-verdict.ts';
+import { createStoreOpener, derivePlan } from '../plans/run-seed.ts';
 import { runWorld } from '../kernel/simulation.ts';
 import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 
@@ -21,20 +21,20 @@ async function historyOf(
   plan: SwarmPlan,
   discipline: WriteDiscipline,
 ): Promise<readonly Operation[]> {
-  const openStore = logStoreOf(plan);
+  const openStore = createStoreOpener(plan);
   const run = (): readonly Operation[] =>
     runWorld({ seed }, (world) => oneRegister(world, { plan, discipline, openStore })).result;
   return await inMacrotask(run);
 }
 
 function strictPlan(seed: number): SwarmPlan {
-  return { ...withMajorityReads(planOfSeed(seed, 'durable-writes')), quorumMode: 'strict', mixedKeys: 0 };
+  return { ...withMajorityReads(derivePlan(seed, 'durable-writes')), quorumMode: 'strict', mixedKeys: 0 };
 }
 
 async function assertLinearizable(discipline: WriteDiscipline): Promise<void> {
   for (let seed = 1; seed <= seeds; seed++) {
     const history = await historyOf(seed, strictPlan(seed), discipline);
-    assert.deepEqual(keysAreRegisters({ history, stampsFollowTime: true }), [], `seed ${seed}`);
+    assert.deepEqual(checkKeysAreRegisters({ history, timestampsFollowTime: true }), [], `seed ${seed}`);
   }
 }
 
@@ -49,9 +49,9 @@ describe('a key under strict quorums', () => {
     const overtaken: number[] = [];
     for (let seed = 1; seed <= seeds; seed++) {
       const history = await historyOf(seed, strictPlan(seed), 'anywhere');
-      assert.deepEqual(keysAreRegisters({ history, stampsFollowTime: false }), [], `seed ${seed}`);
-      assert.deepEqual(readsNeverGoBack({ history, readQuorumsMeet: true }), [], `seed ${seed}`);
-      if (keysAreRegisters({ history, stampsFollowTime: true }).length > 0) overtaken.push(seed);
+      assert.deepEqual(checkKeysAreRegisters({ history, timestampsFollowTime: false }), [], `seed ${seed}`);
+      assert.deepEqual(checkMonotonicReads({ history, readQuorumsIntersect: true }), [], `seed ${seed}`);
+      if (checkKeysAreRegisters({ history, timestampsFollowTime: true }).length > 0) overtaken.push(seed);
     }
     assert.ok(overtaken.length > 0, 'some seed has to show that the stronger promise would be broken');
   });
@@ -59,7 +59,7 @@ describe('a key under strict quorums', () => {
   test('has no write overtaken by more than a millisecond while all clocks are exact', async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const history = await historyOf(seed, withTrueClocks(strictPlan(seed)), 'anywhere');
-      for (const operations of byKey(history).values()) {
+      for (const operations of groupByKey(history).values()) {
         for (const { dot, by } of new KeyRegister(operations).overtakenWrites()) {
           assert.ok(by.dot.wallMs - dot.wallMs <= 1, `seed ${seed}`);
         }
@@ -73,8 +73,8 @@ describe('a key under strict quorums', () => {
       const plan = strictPlan(seed);
       const { n } = plan.quorum;
       const history = await historyOf(seed, { ...plan, quorum: { n, r: 1, w: n } }, 'hand-on');
-      assert.deepEqual(readsNeverGoBack({ history, readQuorumsMeet: false }), [], `seed ${seed}`);
-      if (keysAreRegisters({ history, stampsFollowTime: true }).length > 0) wentBack.push(seed);
+      assert.deepEqual(checkMonotonicReads({ history, readQuorumsIntersect: false }), [], `seed ${seed}`);
+      if (checkKeysAreRegisters({ history, timestampsFollowTime: true }).length > 0) wentBack.push(seed);
     }
     assert.ok(wentBack.length > 0, 'some seed has to show that the stronger promise would be broken');
   });

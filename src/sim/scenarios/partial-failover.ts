@@ -6,9 +6,9 @@
  * At the end each list must hold every acknowledged entry once, in order, and no deleted session may have returned.
  */
 
-import type { Violation } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/violation.ts';
 import { History } from '../clients/history.ts';
-import { outcomeOf, type MixedCluster } from '../clients/mixed-client.ts';
+import { classifyReply, type MixedCluster } from '../clients/mixed-client.ts';
 import { Sessions } from '../clients/sessions.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -17,7 +17,7 @@ import type { SimCluster } from '../sim-cluster.ts';
 import { connectClients } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { TwoRegions } from './two-regions.ts';
-import { brokenBy } from './under-faults.ts';
+import { toViolations } from './under-faults.ts';
 
 const rarePaths = ['failover.second-prefix', 'failover.sessions'];
 
@@ -32,15 +32,15 @@ const lists = [
 ];
 const sessionPrefix = 'session:';
 const sessionCount = 30;
-const triesMax = 40;
+const attemptsMax = 40;
 const retryMicros = second / 2;
-const settledWithinMicros = 60 * second;
+const settledTimeoutMicros = 60 * second;
 
-export const partialFailover: Scenario = { name: 'partial-failover', rarePaths, planFrom, play };
+export const partialFailover: Scenario = { name: 'partial-failover', rarePaths, adaptPlan, play };
 
 /** Keeps the clocks right, because a region can take over keys only once its clocks have passed their timestamps. */
-function planFrom(drawn: SwarmPlan): SwarmPlan {
-  const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
+function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
+  const { upgradedAtMicros: _, ...plan } = withMajorityReads(basePlan);
   const timing = { ...plan.timing, requestTimeoutMs: Math.min(plan.timing.requestTimeoutMs, 1_000) };
   const faults = { ...plan.faults, clockJumps: false, clockSteps: false, clockStepsOfAll: false };
   return { ...plan, scenario: 'partial-failover', timing, faults };
@@ -48,35 +48,35 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
 
 async function play(run: ScenarioRun): Promise<ScenarioReport> {
   const { world, plan } = run;
-  const stage = new TwoRegions(run);
-  const { eu, us, random } = stage;
-  const inEu = connectClients({ world, plan, cluster: eu }, { stream: 'clients of eu' });
-  const inUs = connectClients({ world, plan, cluster: us }, { stream: 'clients of us' });
-  const troubles = await stage.meet();
+  const regionPair = new TwoRegions(run);
+  const { eu, us, random } = regionPair;
+  const euClients = connectClients({ world, plan, cluster: eu }, { stream: 'clients of eu' });
+  const usClients = connectClients({ world, plan, cluster: us }, { stream: 'clients of us' });
+  const errors = await regionPair.link();
   const sessions = new Sessions();
-  const isFree = await makeActiveActive(run, stage);
-  if (isFree) world.sometimes.count('failover.sessions');
-  const keepSession = async (): Promise<void> => {
+  const isActiveActive = await makeActiveActive(run, regionPair);
+  if (isActiveActive) world.coverage.count('failover.sessions');
+  const runSession = async (): Promise<void> => {
     await world.sleep(random.below(durationMicros));
-    await sessions.liveInRegions([inEu, inUs], sessionPrefix, random);
+    await sessions.runMultiRegionSession([euClients, usClients], sessionPrefix, random);
   };
   const writers = lists.map((list) => new ListWriter(list, random.fork(list.key)));
-  const faults = await stage.underFaults(
+  const faults = await regionPair.runUnderFaults(
     () =>
       Promise.all([
-        failOver(run, stage),
-        ...writers.flatMap((writer) => [writer.append(inEu), writer.changeNothing(inUs)]),
-        ...Array.from({ length: isFree ? sessionCount : 0 }, keepSession),
+        failOver(run, regionPair),
+        ...writers.flatMap((writer) => [writer.append(euClients), writer.runNoOpUpdates(usClients)]),
+        ...Array.from({ length: isActiveActive ? sessionCount : 0 }, runSession),
       ]),
-    { hasCuts: false },
+    { hasPartitions: false },
   );
-  troubles.push(...(await stage.rest()), ...(await untilReconciled(stage)));
+  errors.push(...(await regionPair.awaitQuiescence()), ...(await waitForReconciliation(regionPair)));
   return {
-    broken: [
-      ...brokenBy('failovers-come-to-rest', troubles),
-      ...(await Promise.all(writers.map((writer) => writer.judge(inUs)))).flat(),
-      ...(await sessions.judge(inEu, () => false)),
-      ...(await stage.mixed.judge()),
+    violations: [
+      ...toViolations('failovers-come-to-rest', errors),
+      ...(await Promise.all(writers.map((writer) => writer.check(usClients)))).flat(),
+      ...(await sessions.check(euClients, () => false)),
+      ...(await regionPair.mixed.check()),
     ],
     operations: sessions.all.length + writers.reduce((sum, { sent }) => sum + sent, 0),
     acknowledged: writers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0),
@@ -92,7 +92,7 @@ async function changeHome(
 ): Promise<boolean> {
   const random = world.random.fork(`home of ${prefix}`);
   const client = new SimClient({ world, history: new History(), random });
-  for (let tries = 0; tries < triesMax; tries++) {
+  for (let attempts = 0; attempts < attemptsMax; attempts++) {
     const { kind } = await client.call(random.pick(cluster.nodes), (api) =>
       api.members.regions.moveKeys(new Map([[prefix, home]]), { acceptLoss: home === 'us' }).then(
         () => ({ kind: 'changed' }),
@@ -107,34 +107,35 @@ async function changeHome(
 
 async function makeActiveActive(run: ScenarioRun, { eu, us }: TwoRegions): Promise<boolean> {
   const key = new TextEncoder().encode(sessionPrefix);
-  const isFree = (): boolean =>
+  const isActiveActive = (): boolean =>
     [...eu.nodes, ...us.nodes].every(({ api }) => api?.isActiveActive(key) === true && api.readiness().read);
   return (
-    (await changeHome(run, eu, [sessionPrefix, 'any'])) && (await eu.waitUntil(isFree, settledWithinMicros))
+    (await changeHome(run, eu, [sessionPrefix, 'any'])) &&
+    (await eu.waitUntil(isActiveActive, settledTimeoutMicros))
   );
 }
 
-async function failOver(run: ScenarioRun, stage: TwoRegions): Promise<void> {
+async function failOver(run: ScenarioRun, regionPair: TwoRegions): Promise<void> {
   const { world } = run;
-  const random = stage.random.fork('failover');
+  const random = regionPair.random.fork('failover');
   await world.sleep(random.between(second, 8 * second));
-  stage.cut();
+  regionPair.partition();
   for (const prefix of prefixes) {
-    const isTaken = await changeHome(run, stage.us, [prefix, 'us']);
-    if (isTaken && prefix !== prefixes[0]) world.sometimes.count('failover.second-prefix');
+    const didFailOver = await changeHome(run, regionPair.us, [prefix, 'us']);
+    if (didFailOver && prefix !== prefixes[0]) world.coverage.count('failover.second-prefix');
     await world.sleep(random.skewed(0, 5 * second));
   }
-  stage.mend();
+  regionPair.heal();
 }
 
 /** Waits until the failovers are reconciled, and both regions hold the same versions. */
-async function untilReconciled(stage: TwoRegions): Promise<readonly string[]> {
-  const nodes = [...stage.eu.nodes, ...stage.us.nodes];
+async function waitForReconciliation(regionPair: TwoRegions): Promise<readonly string[]> {
+  const nodes = [...regionPair.eu.nodes, ...regionPair.us.nodes];
   const isDone = (): boolean => {
     const homes = nodes.map(({ api }) => JSON.stringify(api?.members.record.regions?.homes));
-    return new Set(homes).size === 1 && !/isReconciling|filling/.test(homes.join()) && stage.areEqual();
+    return new Set(homes).size === 1 && !/isReconciling|filling/.test(homes.join()) && regionPair.areInSync();
   };
-  return (await stage.eu.waitUntil(isDone, settledWithinMicros, retryMicros))
+  return (await regionPair.eu.waitUntil(isDone, settledTimeoutMicros, retryMicros))
     ? []
     : ['the regions did not converge'];
 }
@@ -153,12 +154,12 @@ class ListWriter {
   append(cluster: MixedCluster): Promise<void> {
     return this.#repeat(cluster, this.#list.pauseMicrosMax, async () => {
       const id = ++this.sent;
-      if (outcomeOf(await cluster.redis([['RPUSH', this.#list.key, String(id)]])) === 'acknowledged')
+      if (classifyReply(await cluster.redis([['RPUSH', this.#list.key, String(id)]])) === 'acknowledged')
         this.acknowledged.push(id);
     });
   }
 
-  changeNothing(cluster: MixedCluster): Promise<void> {
+  runNoOpUpdates(cluster: MixedCluster): Promise<void> {
     return this.#repeat(cluster, 4 * second, () => cluster.redis([['LREM', this.#list.key, '0', 'absent']]));
   }
 
@@ -173,7 +174,7 @@ class ListWriter {
     }
   }
 
-  async judge(cluster: MixedCluster): Promise<readonly Violation[]> {
+  async check(cluster: MixedCluster): Promise<readonly Violation[]> {
     const { key } = this.#list;
     const reply = await cluster.redis([['LRANGE', key, '0', '-1']]);
     const ids = Array.isArray(reply) ? reply.map(Number) : [];

@@ -4,19 +4,19 @@ import { test } from 'node:test';
 
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { regions } from './regions.ts';
 
 test('two regions converge after partitions and crashes, and either may lose its disks', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
-  const plan = regions.planFrom({
-    ...ordinaryPlan,
+  const plan = regions.adaptPlan({
+    ...benchmarkPlan,
     nodes: 3,
     faults,
     faultPauseMicros: 1_500_000,
     restartMicrosMax: 400_000,
-    workload: { ...ordinaryPlan.workload, pauseMicrosMax: 300_000 },
+    workload: { ...benchmarkPlan.workload, pauseMicrosMax: 300_000 },
   });
   const paths = ['regions.follower-lost-all', 'regions.home-lost', 'regions.fetched'];
   await playRarePaths(plan, { paths, firstSeed: 24 });

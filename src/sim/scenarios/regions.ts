@@ -12,15 +12,15 @@
  * reached both regions must survive the loss of one region. Unless the quorum is sloppy, reads in each region must be monotonic.
  */
 
-import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
-import type { Violation } from '../checkers/broken-promise.ts';
-import { deletesStay } from '../checkers/deletes-stay.ts';
-import { everythingIsServed } from '../checkers/everything-is-served.ts';
-import { followersNeverGoBack } from '../checkers/followers-never-go-back.ts';
-import { readsNeverGoBack } from '../checkers/reads-never-go-back.ts';
-import { replicasConverge } from '../checkers/replicas-converge.ts';
-import { withForgottenDeletes } from '../clients/forgotten-deletes.ts';
-import { dotRead, History, type Operation, type ReadOperation } from '../clients/history.ts';
+import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
+import type { Violation } from '../checkers/violation.ts';
+import { checkNoResurrection } from '../checkers/no-resurrection.ts';
+import { checkLiveness } from '../checkers/liveness.ts';
+import { checkFollowerMonotonicReads } from '../checkers/followers-never-go-back.ts';
+import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
+import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
+import { returnedDot, History, type Operation, type ReadOperation } from '../clients/history.ts';
 import { RegionClients } from '../clients/region-clients.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
@@ -30,10 +30,10 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { isSloppy, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
-import { withFloors } from './deletes-stay.ts';
+import { withFastTombstoneGc } from './tombstone-gc.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { TwoRegions } from './two-regions.ts';
-import { startWithinMicros } from './under-faults.ts';
+import { startTimeoutMicros } from './under-faults.ts';
 
 const rarePaths = [
   'regions.cut-for-long',
@@ -48,16 +48,16 @@ const rarePaths = [
 
 /** What is lost after the fault injection phase. Each run picks one entry at random. */
 const losses = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
-const equalWithinMicros = 60_000_000;
-const endedWithinMicros = 60_000_000;
+const convergeTimeoutMicros = 60_000_000;
+const exitTimeoutMicros = 60_000_000;
 
-export const regions: Scenario = { name: 'regions', rarePaths, planFrom: withTwoRegions, play };
+export const regions: Scenario = { name: 'regions', rarePaths, adaptPlan: withTwoRegions, play };
 
 /**
  * Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run the current release.
  */
-function withTwoRegions(drawn: SwarmPlan): SwarmPlan {
-  const { upgradedAtMicros: _, ...plan } = withFloors(drawn);
+function withTwoRegions(basePlan: SwarmPlan): SwarmPlan {
+  const { upgradedAtMicros: _, ...plan } = withFastTombstoneGc(basePlan);
   const { workload } = plan;
   const operationsPerClient = Math.ceil(workload.operationsPerClient / 2);
   return { ...plan, scenario: 'regions', workload: { ...workload, operationsPerClient } };
@@ -65,59 +65,78 @@ function withTwoRegions(drawn: SwarmPlan): SwarmPlan {
 
 async function play(run: ScenarioRun): Promise<ScenarioReport> {
   const { world, plan, history } = run;
-  const story = new RegionStory(run);
-  const { eu, us } = story;
-  const troubles = await story.meet();
-  const ofFollower = new History();
-  const free = world.random.fork('free keys');
-  const freed = free.below(2) === 0 ? free.pick(['key-', 'key-0']) : undefined;
-  const keys = keyNames(plan.workload).filter((key) => key.startsWith(freed ?? ''));
+  const regionPair = new RegionScenario(run);
+  const { eu, us } = regionPair;
+  const errors = await regionPair.link();
+  const followerHistory = new History();
+  const activeActiveRandom = world.random.fork('free keys');
+  const activeActivePrefix =
+    activeActiveRandom.below(2) === 0 ? activeActiveRandom.pick(['key-', 'key-0']) : undefined;
+  const keys = keyNames(plan.workload).filter((key) => key.startsWith(activeActivePrefix ?? ''));
   const clients = [
-    new RegionClients({ world, cluster: eu, history, random: free.fork('eu'), keys }),
-    new RegionClients({ world, cluster: us, history: ofFollower, random: free.fork('us'), keys }),
+    new RegionClients({ world, cluster: eu, history, random: activeActiveRandom.fork('eu'), keys }),
+    new RegionClients({
+      world,
+      cluster: us,
+      history: followerHistory,
+      random: activeActiveRandom.fork('us'),
+      keys,
+    }),
   ];
   const { workload } = plan;
-  const faults = await story.underFaults(() =>
+  const faults = await regionPair.runUnderFaults(() =>
     Promise.all([
       runWorkload({ world, cluster: eu, workload, history }),
-      ...(freed === undefined
-        ? [story.readIn(us, ofFollower)]
+      ...(activeActivePrefix === undefined
+        ? [regionPair.readIn(us, followerHistory)]
         : [
-            story.free(freed, free),
-            runWorkload({ world, cluster: us, workload, history: ofFollower }),
-            ...clients.map((each) => each.writeInBoth(20)),
-            clients[0]?.changeKeys(20),
+            regionPair.makeActiveActive(activeActivePrefix, activeActiveRandom),
+            runWorkload({ world, cluster: us, workload, history: followerHistory }),
+            ...clients.map((each) => each.writeAndAwaitReplication(20)),
+            clients[0]?.runUpdates(20),
           ]),
     ]),
   );
-  let [home, follower, ofHome] = [eu, us, history];
-  const fate = story.random.pick(losses);
+  let [home, follower, homeHistory] = [eu, us, history];
+  const loss = regionPair.random.pick(losses);
   let lost: readonly Operation[] = [];
-  if (fate === 'follower' || fate === 'some disks') {
-    lost = ofFollower.operations;
-    troubles.push(...(await story.loseDisksOfFollower(fate === 'follower')));
-  } else if (fate === 'home') {
+  if (loss === 'follower' || loss === 'some disks') {
+    lost = followerHistory.operations;
+    errors.push(...(await regionPair.wipeFollowerDisks(loss === 'follower')));
+  } else if (loss === 'home') {
     lost = history.operations;
-    troubles.push(...(await story.loseHome()));
-    troubles.push(...(await story.endHome()));
-    [home, follower, ofHome] = [us, eu, new History()];
-    await runWorkload({ world, cluster: us, workload, history: ofHome });
-    troubles.push(...(await story.startAnew(us, eu)));
+    errors.push(...(await regionPair.loseHome()));
+    errors.push(...(await regionPair.checkRemovedHomeExits()));
+    [home, follower, homeHistory] = [us, eu, new History()];
+    await runWorkload({ world, cluster: us, workload, history: homeHistory });
+    errors.push(...(await regionPair.rebuildFollower(us, eu)));
   }
-  troubles.push(...(await story.rest()));
+  errors.push(...(await regionPair.awaitQuiescence()));
   const mayBeLost = new Set(
-    lost.filter((operation) => !clients.some(({ reached }) => reached.has(operation))),
+    lost.filter((operation) => !clients.some(({ replicatedWrites }) => replicatedWrites.has(operation))),
   );
-  const judged = { home, follower, ofHome, first: history, ofFollower, freed, mayBeLost, troubles };
+  const checked = {
+    home,
+    follower,
+    homeHistory,
+    originalHistory: history,
+    followerHistory,
+    activeActivePrefix,
+    mayBeLost,
+    errors,
+  };
   return {
-    broken: [...(await story.judge(judged)), ...(home === eu ? await story.mixed.judge() : [])],
+    violations: [
+      ...(await regionPair.check(checked)),
+      ...(home === eu ? await regionPair.mixed.check() : []),
+    ],
     operations: history.operations.length,
     acknowledged: history.operations.filter(({ end }) => end?.outcome.kind === 'stored').length,
     faults,
   };
 }
 
-class RegionStory extends TwoRegions {
+class RegionScenario extends TwoRegions {
   readonly #world: World;
   readonly #plan: SwarmPlan;
 
@@ -128,22 +147,22 @@ class RegionStory extends TwoRegions {
   }
 
   /** Makes the keys with this prefix active-active, retrying until enough nodes are available. */
-  async free(prefix: string, random: SimRandom): Promise<void> {
+  async makeActiveActive(prefix: string, random: SimRandom): Promise<void> {
     await this.#world.sleep(random.skewed(0, 10_000_000));
     const client = new SimClient({
       world: this.#world,
       history: new History(),
       random: random.fork('command'),
     });
-    for (let tries = 0; tries < 40; tries++) {
-      const freed = await client.call(random.pick(this.eu.nodes), async (api) => {
-        const wanted = api.members.regions.moveKeys(new Map([[prefix, 'any']]));
-        return await wanted.then(
+    for (let attempts = 0; attempts < 40; attempts++) {
+      const outcome = await client.call(random.pick(this.eu.nodes), async (api) => {
+        const request = api.members.regions.moveKeys(new Map([[prefix, 'any']]));
+        return await request.then(
           () => ({ kind: 'done' }),
           () => ({ kind: 'failed' }),
         );
       });
-      if (freed.kind === 'done') return this.#world.sometimes.count('regions.freed');
+      if (outcome.kind === 'done') return this.#world.coverage.count('regions.freed');
       await this.#world.sleep(500_000);
     }
   }
@@ -158,26 +177,26 @@ class RegionStory extends TwoRegions {
     }
   }
 
-  /** Wipes the disks of the follower region: on all nodes if `areAll` is set, and otherwise on all nodes except one. */
-  async loseDisksOfFollower(areAll: boolean): Promise<string[]> {
-    this.#world.sometimes.count(areAll ? 'regions.follower-lost-all' : 'regions.follower-lost-disks');
+  /** Wipes the disks of the follower region: on all nodes if `isTotal` is set, and otherwise on all nodes except one. */
+  async wipeFollowerDisks(isTotal: boolean): Promise<string[]> {
+    this.#world.coverage.count(isTotal ? 'regions.follower-lost-all' : 'regions.follower-lost-disks');
     await this.#world.sleep(this.random.skewed(0, 5_000_000));
-    if (areAll) return await this.startAnew(this.eu, this.us);
+    if (isTotal) return await this.rebuildFollower(this.eu, this.us);
     for (const node of this.us.nodes.slice(1)) node.replaceDisk();
     return [];
   }
 
   /** Restarts the nodes of `follower` on empty disks, and makes that region follow `home`. */
-  async startAnew(home: SimCluster, follower: SimCluster): Promise<string[]> {
+  async rebuildFollower(home: SimCluster, follower: SimCluster): Promise<string[]> {
     for (const node of follower.nodes) node.replaceDisk();
-    return await this.meet(home, follower);
+    return await this.link(home, follower);
   }
 
   /** Powers off the home region, and fails over to its follower. */
   async loseHome(): Promise<string[]> {
-    this.#world.sometimes.count('regions.home-lost');
+    this.#world.coverage.count('regions.home-lost');
     // Let replication run for a random time. Writes that are still unreplicated after that are lost with the home region.
-    await this.us.startAll(startWithinMicros);
+    await this.us.startAll(startTimeoutMicros);
     await this.#world.sleep(this.random.skewed(0, 10_000_000));
     this.eu.powerLoss('lose');
     const regions = this.us.nodes[0]?.api?.members.regions;
@@ -190,67 +209,78 @@ class RegionStory extends TwoRegions {
   }
 
   /** Restarts nodes of the removed home region on their old disks, and checks that they exit. */
-  async endHome(): Promise<string[]> {
+  async checkRemovedHomeExits(): Promise<string[]> {
     const { nodes } = this.eu;
     for (const node of nodes.slice(this.random.below(nodes.length))) this.eu.start(node);
     await this.#world.sleep(1_000_000);
-    const haveEnded = (): boolean => nodes.every(({ isRunning }) => !isRunning);
-    const areGone = await this.eu.waitUntil(haveEnded, endedWithinMicros, 200_000);
+    const haveExited = (): boolean => nodes.every(({ isRunning }) => !isRunning);
+    const didExit = await this.eu.waitUntil(haveExited, exitTimeoutMicros, 200_000);
     this.eu.failedStarts.length = 0;
-    return areGone ? [] : ['nodes of the removed home region did not exit'];
+    return didExit ? [] : ['nodes of the removed home region did not exit'];
   }
 
-  async judge({
+  async check({
     home,
     follower,
-    ofHome,
-    first,
-    ofFollower,
-    freed,
+    homeHistory,
+    originalHistory,
+    followerHistory,
+    activeActivePrefix,
     mayBeLost,
-    troubles,
+    errors,
   }: {
     readonly home: SimCluster;
     readonly follower: SimCluster;
-    readonly ofHome: History;
+    readonly homeHistory: History;
     /** Operations in the original home region, before any failover. */
-    readonly first: History;
-    readonly ofFollower: History;
+    readonly originalHistory: History;
+    readonly followerHistory: History;
     /** The prefix of active-active keys. */
-    readonly freed: string | undefined;
+    readonly activeActivePrefix: string | undefined;
     /** Operations in the region that lost its data, except writes that had already reached the other region. */
     readonly mayBeLost: ReadonlySet<Operation>;
-    readonly troubles: readonly string[];
+    readonly errors: readonly string[];
   }): Promise<Violation[]> {
     const { quorum } = this.#plan;
-    const all = [...new Set([first, ofFollower, ofHome])].flatMap(({ operations }) => operations);
-    const certain = all.filter((operation) => !mayBeLost.has(operation));
-    const others = all.filter((operation) => !ofHome.operations.includes(operation));
-    const readQuorumsMeet = 2 * quorum.r > quorum.n;
-    const here = await this.#readAll(home, ofHome);
-    const there = await this.#readAll(follower, new History());
-    const judged = withForgottenDeletes(ofHome.operations, ofHome.operations, others);
-    const isFree = ({ key }: Operation): boolean => freed !== undefined && key.startsWith(freed);
-    const writtenThere = ofFollower.operations.filter(isFree);
-    const judgedThere = withForgottenDeletes(writtenThere, writtenThere, first.operations);
+    const all = [...new Set([originalHistory, followerHistory, homeHistory])].flatMap(
+      ({ operations }) => operations,
+    );
+    const durableOperations = all.filter((operation) => !mayBeLost.has(operation));
+    const others = all.filter((operation) => !homeHistory.operations.includes(operation));
+    const readQuorumsIntersect = 2 * quorum.r > quorum.n;
+    const homeReads = await this.#readAll(home, homeHistory);
+    const followerReads = await this.#readAll(follower, new History());
+    const checked = attributePurgedDeletes(homeHistory.operations, homeHistory.operations, others);
+    const isActiveActive = ({ key }: Operation): boolean =>
+      activeActivePrefix !== undefined && key.startsWith(activeActivePrefix);
+    const followerWrites = followerHistory.operations.filter(isActiveActive);
+    const checkedFollower = attributePurgedDeletes(
+      followerWrites,
+      followerWrites,
+      originalHistory.operations,
+    );
     // Wait for the regions to converge, since each region purges expired values at a slightly different time.
-    await home.waitUntil(() => this.areEqual(), equalWithinMicros, 200_000);
+    await home.waitUntil(() => this.areInSync(), convergeTimeoutMicros, 200_000);
     return [
-      ...acknowledgedWritesSurvive({
-        history: certain,
-        finalReads: withForgottenDeletes(here, certain, [...mayBeLost]),
+      ...checkAcknowledgedWritesSurvive({
+        history: durableOperations,
+        finalReads: attributePurgedDeletes(homeReads, durableOperations, [...mayBeLost]),
       }),
       ...(isSloppy(this.#plan)
         ? []
         : [
-            ...deletesStay({ history: judged, readQuorumsMeet }),
-            ...readsNeverGoBack({ history: judged, readQuorumsMeet }),
-            ...readsNeverGoBack({ history: judgedThere, readQuorumsMeet }),
-            ...followersNeverGoBack({ reads: ofFollower.operations, writes: all }),
+            ...checkNoResurrection({ history: checked, readQuorumsIntersect }),
+            ...checkMonotonicReads({ history: checked, readQuorumsIntersect }),
+            ...checkMonotonicReads({ history: checkedFollower, readQuorumsIntersect }),
+            ...checkFollowerMonotonicReads({ reads: followerHistory.operations, writes: all }),
           ]),
-      ...replicasConverge({ copies: [], sums: this.sums() }),
-      ...regionsShowTheSame(here, there),
-      ...everythingIsServed({ troubles, finalOperations: [...here, ...there], withinMicros: 10_000_000 }),
+      ...checkReplicasConverge({ copies: [], hashes: this.hashes() }),
+      ...checkRegionsAgree(homeReads, followerReads),
+      ...checkLiveness({
+        startErrors: errors,
+        finalOperations: [...homeReads, ...followerReads],
+        timeoutMicros: 10_000_000,
+      }),
     ];
   }
 
@@ -263,16 +293,16 @@ class RegionStory extends TwoRegions {
   }
 }
 
-function regionsShowTheSame(
-  here: readonly ReadOperation[],
-  there: readonly ReadOperation[],
+function checkRegionsAgree(
+  homeReads: readonly ReadOperation[],
+  followerReads: readonly ReadOperation[],
 ): readonly Violation[] {
-  const shown = (read: ReadOperation | undefined): string => {
-    const dot = read?.end?.outcome.kind === 'found' ? dotRead(read) : undefined;
+  const formatResult = (read: ReadOperation | undefined): string => {
+    const dot = read?.end?.outcome.kind === 'found' ? returnedDot(read) : undefined;
     return dot === undefined ? 'nothing' : formatDot(dot);
   };
-  return here.flatMap((read, index) => {
-    const [one, other] = [shown(read), shown(there[index])];
+  return homeReads.flatMap((read, index) => {
+    const [one, other] = [formatResult(read), formatResult(followerReads[index])];
     if (one === other) return [];
     const message = `the home region has ${one}, but its follower has ${other}`;
     return [{ guarantee: 'regions-show-the-same', key: read.key, message }];

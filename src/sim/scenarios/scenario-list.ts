@@ -1,9 +1,9 @@
 /** All simulation scenarios, and the probability that a seed picks each of them. */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { agreedChanges } from './agreed-changes.ts';
+import { atomicUpdates } from './atomic-updates.ts';
 import { caches } from './caches.ts';
-import { deletesStayScenario } from './deletes-stay.ts';
+import { tombstoneGc } from './tombstone-gc.ts';
 import { durableWrites } from './durable-writes.ts';
 import { groupTransfers } from './group-transfers.ts';
 import { homeRequests } from './home-requests.ts';
@@ -11,7 +11,7 @@ import { longOutage } from './long-outage.ts';
 import { membersChange } from './members-change.ts';
 import { messages } from './messages.ts';
 import { mixedWrites } from './mixed-writes.ts';
-import { ownersMove } from './owners-move.ts';
+import { rebalancing } from './rebalancing.ts';
 import { partialFailover } from './partial-failover.ts';
 import { regions } from './regions.ts';
 import type { Scenario } from './scenario.ts';
@@ -30,12 +30,12 @@ const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; r
   { scenario: regions, oneIn: 16, stream: 'regions' },
   { scenario: siblings, oneIn: 12, stream: 'siblings' },
   { scenario: caches, oneIn: 16, stream: 'caches' },
-  { scenario: ownersMove, oneIn: 16, stream: 'owners' },
+  { scenario: rebalancing, oneIn: 16, stream: 'owners' },
   { scenario: groupTransfers, oneIn: 12, stream: 'groups' },
-  { scenario: agreedChanges, oneIn: 5, stream: 'agreement' },
+  { scenario: atomicUpdates, oneIn: 5, stream: 'agreement' },
   { scenario: mixedWrites, oneIn: 5, stream: 'mixed' },
   { scenario: membersChange, oneIn: 8, stream: 'members' },
-  { scenario: deletesStayScenario, oneIn: 4, stream: 'scenario' },
+  { scenario: tombstoneGc, oneIn: 4, stream: 'scenario' },
   { scenario: messages, oneIn: 8, stream: 'messages' },
   { scenario: settingsChange, oneIn: 6, stream: 'settings' },
   { scenario: smallDisks, oneIn: 8, stream: 'small disks' },
@@ -44,7 +44,7 @@ const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; r
 
 export const scenarios: readonly Scenario[] = choices.map(({ scenario }) => scenario);
 
-export function scenarioNamed(name: string): Scenario {
+export function getScenario(name: string): Scenario {
   const found = scenarios.find((scenario) => scenario.name === name);
   if (found === undefined) throw new Error(`unknown scenario: ${name}`);
   return found;
@@ -52,6 +52,6 @@ export function scenarioNamed(name: string): Scenario {
 
 /** Picks the scenario for a seed. */
 export function drawScenario(random: SimRandom): Scenario {
-  const drawn = choices.find(({ oneIn, stream }) => random.fork(stream).below(oneIn) === 0);
-  return drawn?.scenario ?? durableWrites;
+  const choice = choices.find(({ oneIn, stream }) => random.fork(stream).below(oneIn) === 0);
+  return choice?.scenario ?? durableWrites;
 }

@@ -1,6 +1,6 @@
 /** A scenario is a kind of simulation run. `scenario-list.ts` lists all scenarios. */
 
-import type { Violation } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/violation.ts';
 import type { History } from '../clients/history.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
@@ -14,7 +14,7 @@ export interface Scenario {
    */
   readonly rarePaths: readonly string[];
   /** Adapts the random plan that was generated from the seed to this scenario. */
-  readonly planFrom: (drawn: SwarmPlan) => SwarmPlan;
+  readonly adaptPlan: (basePlan: SwarmPlan) => SwarmPlan;
   readonly play: (run: ScenarioRun) => Promise<ScenarioReport>;
 }
 
@@ -29,7 +29,7 @@ export interface ScenarioRun {
 
 /** The result of a run: the violations found, and the operation and fault counts. */
 export interface ScenarioReport {
-  readonly broken: readonly Violation[];
+  readonly violations: readonly Violation[];
   readonly operations: number;
   readonly acknowledged: number;
   readonly faults: number;

@@ -1,6 +1,6 @@
 /**
  * Scenario: a cluster-wide setting changes repeatedly while clients write. The setting determines whether a key keeps siblings
- * (`clients/changing-key.ts`).
+ * (`clients/sibling-toggle-key.ts`).
  *
  * At first the setting comes from each node's configuration (its nodes file). In half of the runs these files are changed once while all
  * nodes are stopped, possibly with the replicas out of sync. Then operators change the setting through any node. Meanwhile nodes crash,
@@ -8,84 +8,92 @@
  */
 
 import type { History } from '../clients/history.ts';
-import { ChangingKey, rules } from '../clients/changing-key.ts';
+import { SiblingToggleKey, siblingSettings } from '../clients/sibling-toggle-key.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
+import { createPlannedCluster, createPlannedMember } from '../plans/planned-cluster.ts';
 import { withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
-import { rest } from './rest.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { siblings } from './siblings.ts';
-import { brokenBy, startWithinMicros, mendMicros, letHoursPass, whileFaultsStrike } from './under-faults.ts';
+import {
+  toViolations,
+  startTimeoutMicros,
+  settleMicros,
+  skipPastClockSteps,
+  injectFaultsDuring,
+} from './under-faults.ts';
 
 const rarePaths = ['settings.changed', 'settings.changed-in-files', 'settings.changed-with-moves'];
 
 const clients = 4;
-const stepsOfClient = 40;
+const stepsPerClient = 40;
 const stepPauseMicrosMax = 3_000_000;
 const changePauseMicros = { min: 100_000, max: 2_000_000 };
-const settledWithinMicros = 60_000_000;
+const settledTimeoutMicros = 60_000_000;
 /** Clusters grow up to this many nodes. A cluster that starts with this many or more may still grow by one node. */
 const nodesMax = 6;
 
 export const settingsChange: Scenario = {
   name: 'settings-change',
   rarePaths,
-  planFrom: (plan) => ({ ...siblings.planFrom(withoutWorkers(plan)), scenario: 'settings-change' }),
+  adaptPlan: (plan) => ({ ...siblings.adaptPlan(withoutWorkers(plan)), scenario: 'settings-change' }),
   play,
 };
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
+  const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('settings');
-  const key = new ChangingKey({ world, cluster, plan, history });
-  const members = Array.from({ length: plan.nodes }, (_, index) => plannedMember(plan, index + 1));
+  const key = new SiblingToggleKey({ world, cluster, plan, history });
+  const members = Array.from({ length: plan.nodes }, (_, index) => createPlannedMember(plan, index + 1));
   const stepAll = async (client: SimRandom): Promise<void> => {
-    for (let step = 0; step < stepsOfClient / 2; step++) {
+    for (let step = 0; step < stepsPerClient / 2; step++) {
       await world.sleep(client.skewed(0, stepPauseMicrosMax));
       await key.step(client);
     }
   };
   const mixed = new MixedLoad({ world, cluster, plan }, { membersChange: true });
   const work = (phase: string): Promise<number> => {
-    const own = Array.from({ length: clients }, (_, index) => random.fork(`${phase} of client ${index}`));
-    return whileFaultsStrike({ world, cluster, plan }, () =>
-      mixed.beside(() => Promise.all(own.map(stepAll))),
+    const clientRandoms = Array.from({ length: clients }, (_, index) =>
+      random.fork(`${phase} of client ${index}`),
+    );
+    return injectFaultsDuring({ world, cluster, plan }, () =>
+      mixed.runAlongside(() => Promise.all(clientRandoms.map(stepAll))),
     );
   };
-  cluster.changeMembers(members, rules.plain);
-  await cluster.startAll(startWithinMicros);
+  cluster.changeMembers(members, siblingSettings.plain);
+  await cluster.startAll(startTimeoutMicros);
   let faults = await work('first half');
-  await world.sleep(mendMicros);
+  await world.sleep(settleMicros);
   cluster.failedStarts.length = 0;
   if (random.below(2) === 0) {
     // Some replicas lack the latest writes at this point, because the faults kept their nodes down.
     cluster.powerLoss('lose');
-    cluster.changeMembers(members, rules.siblings);
-    await cluster.startAll(startWithinMicros);
-    world.sometimes.count('settings.changed-in-files');
+    cluster.changeMembers(members, siblingSettings.siblings);
+    await cluster.startAll(startTimeoutMicros);
+    world.coverage.count('settings.changed-in-files');
   }
   const operator = new Operator(world, cluster, plan, history);
-  const changing = operator.run();
+  const operatorDone = operator.run();
   faults += await work('second half');
   operator.isStopped = true;
-  await changing;
-  await world.sleep(mendMicros);
-  if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) letHoursPass(world, cluster);
+  await operatorDone;
+  await world.sleep(settleMicros);
+  if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) skipPastClockSteps(world, cluster);
   cluster.failedStarts.length = 0;
-  const troubles = [
-    ...(await cluster.whenUpgraded(settledWithinMicros, () => operator.startJoined())),
+  const errors = [
+    ...(await cluster.waitForUpgrade(settledTimeoutMicros, () => operator.startJoined())),
     ...(await operator.finish()),
-    ...(await rest({ world, cluster, plan })),
+    ...(await awaitQuiescence({ world, cluster, plan })),
   ];
   return {
-    broken: [
-      ...brokenBy('settings-come-to-rest', troubles),
-      ...(await key.judge(random.fork('last readers'))),
-      ...(await mixed.judge()),
+    violations: [
+      ...toViolations('settings-come-to-rest', errors),
+      ...(await key.check(random.fork('last readers'))),
+      ...(await mixed.check()),
     ],
     operations: key.count,
     acknowledged: key.acknowledged,
@@ -126,14 +134,14 @@ class Operator {
     await this.#client.call(this.#random.pick(nodes), async ({ members }) => {
       try {
         if (nodes.length < Math.max(nodesMax, this.#plan.nodes + 1) && this.#random.below(2) === 0) {
-          const joining = plannedMember(this.#plan, members.record.members.length + 1);
+          const joining = createPlannedMember(this.#plan, members.record.members.length + 1);
           await members.join([{ ...joining, address: '', clients: '', disk: '' }]);
           this.startJoined();
         }
         const { id } = this.#random.pick(members.record.members);
         await members.wish(new Map([[id, { weight: this.#random.between(1, 3) }]]));
         await members.apply({ version: members.plan().version, acceptLoss: false });
-        this.#world.sometimes.count('settings.changed-with-moves');
+        this.#world.coverage.count('settings.changed-with-moves');
         return { kind: 'stored' };
       } catch {
         // Another membership change is in progress, or there is no quorum.
@@ -147,41 +155,41 @@ class Operator {
     for (const { api } of this.#cluster.nodes) {
       for (const { id, weight, zone } of api?.members.record.members ?? []) {
         if (api === undefined || this.#cluster.nodes.some((node) => node.id === id)) continue;
-        this.#cluster.start(this.#cluster.addJoined({ id, weight, zone }, api.members.record));
+        this.#cluster.start(this.#cluster.addJoinedMember({ id, weight, zone }, api.members.record));
       }
     }
   }
 
   /** Enables siblings for the final check, and waits until all nodes have the new setting. Resolves to a message for each problem. */
   async finish(): Promise<readonly string[]> {
-    const isStill = (): boolean => {
+    const isIdle = (): boolean => {
       this.startJoined();
       for (const node of this.#cluster.nodes) this.#cluster.start(node);
       return this.#cluster.nodes.every(
         ({ api }) => api !== undefined && api.members.record.next === undefined,
       );
     };
-    if (!(await this.#cluster.waitUntil(isStill, settledWithinMicros)))
+    if (!(await this.#cluster.waitUntil(isIdle, settledTimeoutMicros)))
       return ['a membership change did not finish'];
     const isSettled = (): boolean =>
       this.#cluster.nodes.every(({ api }) => api?.siblings.keys.prefixes.length === 1);
-    for (let tries = 0; tries < 5; tries++) {
+    for (let attempts = 0; attempts < 5; attempts++) {
       const isSet = await this.#set('siblings');
-      if (isSet && (await this.#cluster.waitUntil(isSettled, settledWithinMicros))) return [];
-      await this.#world.sleep(mendMicros);
+      if (isSet && (await this.#cluster.waitUntil(isSettled, settledTimeoutMicros))) return [];
+      await this.#world.sleep(settleMicros);
     }
     return ['the setting did not reach all members'];
   }
 
-  async #set(rule: keyof typeof rules): Promise<boolean> {
+  async #set(setting: keyof typeof siblingSettings): Promise<boolean> {
     const node = this.#random.pick(this.#cluster.nodes);
-    this.#world.narrator?.tell(`an operator at ${node.id} requests that the setting be changed to ${rule}`);
+    this.#world.narrator?.log(`an operator at ${node.id} requests that the setting be changed to ${setting}`);
     const outcome = await this.#client.call(node, async ({ members }) => {
       // This may fail because there is no quorum, or because some members do not yet support the required compatibility level.
-      const record = await members.set(rules[rule]).catch(() => undefined);
+      const record = await members.set(siblingSettings[setting]).catch(() => undefined);
       return { kind: record === undefined ? 'refused' : 'stored' };
     });
-    if (outcome.kind === 'stored') this.#world.sometimes.count('settings.changed');
+    if (outcome.kind === 'stored') this.#world.coverage.count('settings.changed');
     return outcome.kind === 'stored';
   }
 }

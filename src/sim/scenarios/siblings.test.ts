@@ -3,7 +3,7 @@
 import { test } from 'node:test';
 
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { siblings } from './siblings.ts';
 
@@ -20,6 +20,6 @@ test('no concurrent write of a key with siblings is lost, while a plain key lose
     clockSteps: true,
     emptyDisks: true,
   };
-  const plan = siblings.planFrom({ ...ordinaryPlan, faults, frailNodes: 1, faultPauseMicros: 2_000_000 });
+  const plan = siblings.adaptPlan({ ...benchmarkPlan, faults, frailNodes: 1, faultPauseMicros: 2_000_000 });
   await playRarePaths(plan, { paths: siblings.rarePaths, firstSeed: 1, seedsMin: 6 });
 });

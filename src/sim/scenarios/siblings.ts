@@ -7,60 +7,62 @@
 import { SiblingWrites, type SiblingRun } from '../clients/sibling-writers.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import { frailNodesMax, type SwarmPlan } from '../plans/swarm-plan.ts';
-import { withFloors } from './deletes-stay.ts';
-import { rest } from './rest.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { withFastTombstoneGc } from './tombstone-gc.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { brokenBy, workUnderFaults, startWithinMicros } from './under-faults.ts';
+import { toViolations, workUnderFaults, startTimeoutMicros } from './under-faults.ts';
 
 const rarePaths = ['siblings.several', 'plain-set.lost'];
 
 const plainKey = new TextEncoder().encode('plain/cart');
 const clients = 4;
-const stepsOfClient = 25;
+const stepsPerClient = 25;
 
-export const siblings: Scenario = { name: 'siblings', rarePaths, planFrom: withSiblings, play };
+export const siblings: Scenario = { name: 'siblings', rarePaths, adaptPlan: withSiblings, play };
 
 /**
  * Adjusts the seed's plan: the tombstone GC watermark advances fast, and clocks may jump by hours. Disks may lose data, but only on as many
  * nodes as the quorums tolerate.
  */
 function withSiblings(plan: SwarmPlan): SwarmPlan {
-  const floors = withFloors(plan);
-  const frailNodes = Math.min(plan.frailNodes, frailNodesMax(floors.quorum));
+  const basePlan = withFastTombstoneGc(plan);
+  const frailNodes = Math.min(plan.frailNodes, frailNodesMax(basePlan.quorum));
   const { clockSteps, clockStepsOfAll, emptyDisks, bitRot, oldDisks } = plan.faults;
   const frail = frailNodes > 0 ? { emptyDisks, bitRot, oldDisks } : {};
-  const faults = { ...floors.faults, clockSteps, clockStepsOfAll, ...frail };
-  return { ...floors, scenario: 'siblings', frailNodes, faults };
+  const faults = { ...basePlan.faults, clockSteps, clockStepsOfAll, ...frail };
+  return { ...basePlan, scenario: 'siblings', frailNodes, faults };
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
-  await cluster.startAll(startWithinMicros);
+  const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
+  await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('writers of siblings');
   const run = { world, cluster, plan, history };
   const writes = new SiblingWrites(run);
   const plainSet = new PlainSet(run, random.fork('plain set'));
   const work = async (client: SimRandom): Promise<void> => {
     const writer = writes.writer(client);
-    for (let step = 0; step < stepsOfClient; step++) {
+    for (let step = 0; step < stepsPerClient; step++) {
       if (client.below(2) === 0) await world.sleep(client.skewed(0, plan.workload.pauseMicrosMax));
       await (client.below(5) === 0 ? plainSet.add() : writer.step());
     }
   };
   const mixed = new MixedLoad(run);
-  const own = Array.from({ length: clients }, (_, index) => random.fork(`client ${index}`));
-  const faults = await workUnderFaults(run, () => mixed.beside(() => Promise.all(own.map(work))));
-  const troubles = await rest({ world, cluster, plan });
-  world.sometimes.count('plain-set.added', plainSet.added.size);
-  world.sometimes.count('plain-set.lost', await plainSet.countLost());
+  const clientRandoms = Array.from({ length: clients }, (_, index) => random.fork(`client ${index}`));
+  const faults = await workUnderFaults(run, () =>
+    mixed.runAlongside(() => Promise.all(clientRandoms.map(work))),
+  );
+  const errors = await awaitQuiescence({ world, cluster, plan });
+  world.coverage.count('plain-set.added', plainSet.added.size);
+  world.coverage.count('plain-set.lost', await plainSet.countLost());
   return {
-    broken: [
-      ...brokenBy('siblings-come-to-rest', troubles),
-      ...(await writes.judge()),
-      ...(await mixed.judge()),
+    violations: [
+      ...toViolations('siblings-come-to-rest', errors),
+      ...(await writes.check()),
+      ...(await mixed.check()),
     ],
     operations: writes.count,
     acknowledged: writes.acknowledged,
@@ -87,9 +89,9 @@ class PlainSet {
     const { world, plan, cluster } = this.#run;
     const id = ++this.#additions;
     const node = this.#random.pick(cluster.nodes);
-    const held = await this.#client.call(node, (api) => api.get({ key: plainKey }));
-    if (held.kind !== 'found' && held.kind !== 'missing') return;
-    const members = held.kind === 'found' ? membersOf(held.version.value) : [];
+    const read = await this.#client.call(node, (api) => api.get({ key: plainKey }));
+    if (read.kind !== 'found' && read.kind !== 'missing') return;
+    const members = read.kind === 'found' ? parseMembers(read.version.value) : [];
     await world.sleep(this.#random.skewed(0, plan.workload.pauseMicrosMax));
     const value = new TextEncoder().encode([...members, id].join(','));
     const outcome = await this.#client.call(node, (api) => api.put({ key: plainKey, value }));
@@ -98,12 +100,12 @@ class PlainSet {
 
   async countLost(): Promise<number> {
     const node = this.#random.pick(this.#run.cluster.nodes);
-    const held = await this.#client.call(node, (api) => api.get({ key: plainKey }));
-    const members = new Set(held.kind === 'found' ? membersOf(held.version.value) : []);
+    const read = await this.#client.call(node, (api) => api.get({ key: plainKey }));
+    const members = new Set(read.kind === 'found' ? parseMembers(read.version.value) : []);
     return [...this.added].filter((id) => !members.has(id)).length;
   }
 }
 
-function membersOf(value: Uint8Array): number[] {
+function parseMembers(value: Uint8Array): number[] {
   return new TextDecoder().decode(value).split(',').map(Number);
 }

@@ -3,11 +3,11 @@
 import { test } from 'node:test';
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { smallDisks } from './small-disks.ts';
 
 test('full disks regain space when values are deleted, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, armedCrashes: true, tornWrites: true };
-  const plan = smallDisks.planFrom({ ...ordinaryPlan, nodes: 3, faults, faultPauseMicros: 2_000_000 });
+  const plan = smallDisks.adaptPlan({ ...benchmarkPlan, nodes: 3, faults, faultPauseMicros: 2_000_000 });
   await playRarePaths(plan, { paths: smallDisks.rarePaths, firstSeed: 1 });
 });

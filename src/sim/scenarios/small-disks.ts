@@ -3,25 +3,30 @@
  * values. The nodes must accept writes again without operator intervention, and must not lose any acknowledged value.
  */
 
-import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
-import { withForgottenDeletes } from '../clients/forgotten-deletes.ts';
+import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
+import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
 import type { WriteOperation } from '../clients/history.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { brokenBy, startWithinMicros, workUnderFaults, type StageWithClients } from './under-faults.ts';
+import {
+  toViolations,
+  startTimeoutMicros,
+  workUnderFaults,
+  type ClientScenarioContext,
+} from './under-faults.ts';
 
 const rarePaths = ['log log.full', 'log log.writable', 'store.compacted'];
 
 const segmentBytesMax = 8_192;
 /** Free space on each disk once its node has started. */
-const roomBytes = 8 * segmentBytesMax;
+const freeBytes = 8 * segmentBytesMax;
 const valueBytes = 1_000;
 const keysKept = 5;
 /** The disks count as full after this many consecutive refused writes, provided that some node also reports a full disk. */
@@ -31,9 +36,9 @@ const valuesMax = 300;
 const faultPauseMicrosMin = 3_000_000;
 const attemptsMax = 200;
 const attemptPauseMicros = 250_000;
-const freeWithinMicros = 120_000_000;
+const recoveryTimeoutMicros = 120_000_000;
 
-export const smallDisks: Scenario = { name: 'small-disks', rarePaths, planFrom: withSmallDisks, play };
+export const smallDisks: Scenario = { name: 'small-disks', rarePaths, adaptPlan: withSmallDisks, play };
 
 function withSmallDisks(plan: SwarmPlan): SwarmPlan {
   const { faults } = plan;
@@ -62,59 +67,63 @@ function withSmallDisks(plan: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
+  const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('small disks');
-  await cluster.startAll(startWithinMicros);
-  for (const { disk } of cluster.nodes) disk.capacityBytes = disk.usedBytes + roomBytes;
+  await cluster.startAll(startTimeoutMicros);
+  for (const { disk } of cluster.nodes) disk.capacityBytes = disk.usedBytes + freeBytes;
   const writer = new Writer({ world, cluster, plan, history, random });
   let count = 0;
   const mixed = new MixedLoad({ world, cluster, plan });
   const fillAndDelete = async (): Promise<void> => {
     count = await writer.fill('value');
-    for (let number = keysKept; number < count; number++) await writer.insist('delete', `value-${number}`);
+    for (let number = keysKept; number < count; number++)
+      await writer.writeWithRetries('delete', `value-${number}`);
   };
-  const faults = await workUnderFaults({ world, cluster, plan }, () => mixed.beside(fillAndDelete));
-  const faulty = [...history.operations];
-  const troubles: string[] = [];
-  if (!(await cluster.startAll(startWithinMicros)))
-    troubles.push('a node did not start', ...cluster.failedStarts);
-  const stateOf = ({ store }: SimNode): string =>
+  const faults = await workUnderFaults({ world, cluster, plan }, () => mixed.runAlongside(fillAndDelete));
+  const faultPhaseHistory = [...history.operations];
+  const errors: string[] = [];
+  if (!(await cluster.startAll(startTimeoutMicros)))
+    errors.push('a node did not start', ...cluster.failedStarts);
+  const describeState = ({ store }: SimNode): string =>
     `${store?.status().state}, doubt ${store?.status().lossReason}`;
   // Also wait for `lossReason` (the store may lack data) to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
   // Until it does, its "not found" does not count toward a read quorum.
-  const isFree = (): boolean => cluster.nodes.every((node) => stateOf(node) === 'open, doubt false');
-  if (!(await cluster.waitUntil(isFree, freeWithinMicros))) {
-    const states = cluster.nodes.map((node) => `${node.id} is ${stateOf(node)}`);
-    troubles.push(
+  const hasRecovered = (): boolean =>
+    cluster.nodes.every((node) => describeState(node) === 'open, doubt false');
+  if (!(await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros))) {
+    const states = cluster.nodes.map((node) => `${node.id} is ${describeState(node)}`);
+    errors.push(
       `the nodes did not recover after ${count} values were written and nearly all deleted: ${states.join(', ')}`,
     );
   }
   // `count` includes writes that reached no disk because of faults, so it can exceed the capacity.
-  const capacity = (roomBytes * plan.nodes) / (plan.quorum.n * valueBytes);
-  const fitted = Math.floor(Math.min(count, capacity));
+  const capacity = (freeBytes * plan.nodes) / (plan.quorum.n * valueBytes);
+  const firstFillCount = Math.floor(Math.min(count, capacity));
   // Expect only a third as many values to fit again, because the tombstones still occupy space.
-  const wanted = Math.floor(fitted / 3);
-  const again = await writer.fill('again', wanted);
-  if (again < wanted)
-    troubles.push(`only ${again} values fit after the deletes, although ${fitted} fit originally`);
+  const expectedCount = Math.floor(firstFillCount / 3);
+  const refillCount = await writer.fill('again', expectedCount);
+  if (refillCount < expectedCount)
+    errors.push(
+      `only ${refillCount} values fit after the deletes, although ${firstFillCount} fit originally`,
+    );
   // Lift the size limit before the final reads. A disk may be full again, and a read may need to write its result back to other replicas.
   for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
-  await cluster.waitUntil(isFree, freeWithinMicros);
+  await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await Promise.all(
     Array.from({ length: count }, (_, number) => client.get(random.pick(cluster.nodes), `value-${number}`)),
   );
   return {
-    broken: [
-      ...brokenBy('full-disks-free-themselves', troubles),
-      ...acknowledgedWritesSurvive({
-        history: faulty,
-        finalReads: withForgottenDeletes(finalReads, history.operations),
+    violations: [
+      ...toViolations('full-disks-free-themselves', errors),
+      ...checkAcknowledgedWritesSurvive({
+        history: faultPhaseHistory,
+        finalReads: attributePurgedDeletes(finalReads, history.operations),
       }),
-      ...(await mixed.judge()),
+      ...(await mixed.check()),
     ],
     operations: history.operations.length,
-    acknowledged: faulty.filter((operation) => operation.end?.outcome.kind === 'stored').length,
+    acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
     faults,
   };
 }
@@ -126,7 +135,7 @@ class Writer {
   readonly #random: SimRandom;
   readonly #client: SimClient;
 
-  constructor(options: StageWithClients) {
+  constructor(options: ClientScenarioContext) {
     this.#world = options.world;
     this.#cluster = options.cluster;
     this.#random = options.random.fork('writer');
@@ -146,7 +155,7 @@ class Writer {
     return number;
   }
 
-  async insist(kind: WriteOperation['kind'], key: string): Promise<void> {
+  async writeWithRetries(kind: WriteOperation['kind'], key: string): Promise<void> {
     for (let attempt = 0; attempt < attemptsMax && !(await this.#write(kind, key)); attempt++) {
       await this.#world.sleep(attemptPauseMicros);
     }

@@ -4,25 +4,25 @@
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
-import { replicasConverge } from '../checkers/replicas-converge.ts';
+import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
 import { FaultInjector } from '../fault-injector.ts';
-import { sumsOf } from '../held-by-nodes.ts';
+import { collectPartitionHashes } from '../cluster-inspection.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { healthyLink } from '../network/link-conditions.ts';
-import { plannedCluster } from '../plans/planned-cluster.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
-import { farApart, meet } from '../region-clusters.ts';
+import { addWanLatency, linkRegions } from '../region-clusters.ts';
 import type { SimCluster } from '../sim-cluster.ts';
-import { mixedCaches, MixedLoad } from './mixed-load.ts';
-import { rest } from './rest.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
+import { awaitQuiescence } from './quiescence.ts';
 import type { ScenarioRun } from './scenario.ts';
-import { startWithinMicros, workUnderFaults } from './under-faults.ts';
+import { startTimeoutMicros, workUnderFaults } from './under-faults.ts';
 
-const cutsMax = 2;
-const [shortCutMicros, longCutMicros] = [8_000_000, 120_000_000];
-const meetWithinMicros = 60_000_000;
-const meetAgainMicros = 500_000;
+const partitionsMax = 2;
+const [shortPartitionMicros, longPartitionMicros] = [8_000_000, 120_000_000];
+const linkTimeoutMicros = 60_000_000;
+const linkRetryMicros = 500_000;
 
 export class TwoRegions {
   readonly eu: SimCluster;
@@ -37,11 +37,11 @@ export class TwoRegions {
     this.#world = world;
     this.#plan = plan;
     this.random = world.random.fork('regions');
-    this.eu = plannedCluster(world, plan, openStore, { letter: 'e', ...mixedCaches(plan) });
-    this.us = plannedCluster(world, plan, openStore, {
-      letter: 'u',
+    this.eu = createPlannedCluster(world, plan, openStore, { namePrefix: 'e', ...mixedCacheConfig(plan) });
+    this.us = createPlannedCluster(world, plan, openStore, {
+      namePrefix: 'u',
       network: this.eu.network,
-      ...mixedCaches(plan),
+      ...mixedCacheConfig(plan),
     });
     this.mixed = new MixedLoad({ world, plan, cluster: this.eu });
   }
@@ -54,89 +54,95 @@ export class TwoRegions {
    * Starts both clusters, and links them so that `follower` replicates from `home`. `follower` must be empty. Resolves to a message for
    * each problem.
    */
-  async meet(home = this.eu, follower = this.us): Promise<string[]> {
+  async link(home = this.eu, follower = this.us): Promise<string[]> {
     const [world, { network }] = [this.#world, this.eu];
     const fromMs = this.random.between(10, 40);
-    const way = { fromMs, toMs: fromMs + this.random.between(0, 35) };
-    farApart(network, ...this.#sides, way);
-    for (const cluster of [home, follower]) await cluster.startAll(startWithinMicros);
+    const latency = { fromMs, toMs: fromMs + this.random.between(0, 35) };
+    addWanLatency(network, ...this.#sides, latency);
+    for (const cluster of [home, follower]) await cluster.startAll(startTimeoutMicros);
     const { conditions } = network;
     // Suspend network faults. The new region must prove that it has no keys, which may need a reply from every replica of each partition.
     network.conditions = healthyLink;
-    const deadline = world.scheduler.nowMicros + meetWithinMicros;
+    const deadline = world.scheduler.nowMicros + linkTimeoutMicros;
     try {
       for (;;) {
         const names = home === this.eu ? (['eu', 'us'] as const) : (['us', 'eu'] as const);
-        const problem = await meet(home, follower, names).then(() => undefined, errorMessageOf);
+        const problem = await linkRegions(home, follower, names).then(() => undefined, errorMessageOf);
         if (problem === undefined) return [];
         if (world.scheduler.nowMicros >= deadline) return [`the regions could not be linked: ${problem}`];
-        await world.sleep(meetAgainMicros);
+        await world.sleep(linkRetryMicros);
       }
     } finally {
       network.conditions = conditions;
-      farApart(network, ...this.#sides, { ...way, link: conditions });
+      addWanLatency(network, ...this.#sides, { ...latency, link: conditions });
     }
   }
 
   /**
-   * Injects faults in both regions until the work is done, and resolves to the number of faults. With `hasCuts`, the regions are also
+   * Injects faults in both regions until the work is done, and resolves to the number of faults. With `hasPartitions`, the regions are also
    * partitioned from each other now and then.
    */
-  async underFaults(
+  async runUnderFaults(
     work: () => Promise<unknown>,
-    { hasCuts = true }: { readonly hasCuts?: boolean } = {},
+    { hasPartitions = true }: { readonly hasPartitions?: boolean } = {},
   ): Promise<number> {
     const [world, plan] = [this.#world, this.#plan];
-    const there = new FaultInjector({ world, plan, cluster: this.us, stream: 'faults there' });
-    const here = await workUnderFaults({ world, plan, cluster: this.eu }, async () => {
-      there.start();
-      await Promise.all([this.mixed.beside(work), hasCuts ? this.#cutNowAndThen() : undefined]);
-      there.stop();
+    const usInjector = new FaultInjector({ world, plan, cluster: this.us, stream: 'faults there' });
+    const euFaults = await workUnderFaults({ world, plan, cluster: this.eu }, async () => {
+      usInjector.start();
+      await Promise.all([
+        this.mixed.runAlongside(work),
+        hasPartitions ? this.#partitionAtRandom() : undefined,
+      ]);
+      usInjector.stop();
     });
     this.us.failedStarts.length = 0;
-    return here + there.injected;
+    return euFaults + usInjector.injected;
   }
 
-  async #cutNowAndThen(): Promise<void> {
+  async #partitionAtRandom(): Promise<void> {
     const random = this.random.fork('cuts');
-    for (let cut = random.below(cutsMax + 1); cut > 0; cut--) {
+    for (let remaining = random.below(partitionsMax + 1); remaining > 0; remaining--) {
       await this.#world.sleep(random.skewed(0, 10_000_000));
       const isLong = random.below(4) === 0;
-      if (isLong) this.#world.sometimes.count('regions.cut-for-long');
-      this.cut(random.below(2) === 0 ? 'drop' : 'hold');
-      await this.#world.sleep(random.skewed(1, isLong ? longCutMicros : shortCutMicros));
-      this.mend();
+      if (isLong) this.#world.coverage.count('regions.cut-for-long');
+      this.partition(random.below(2) === 0 ? 'drop' : 'hold');
+      await this.#world.sleep(random.skewed(1, isLong ? longPartitionMicros : shortPartitionMicros));
+      this.heal();
     }
   }
 
   /** Partitions the network between the two regions. */
-  cut(how: 'drop' | 'hold' = 'drop'): void {
+  partition(mode: 'drop' | 'hold' = 'drop'): void {
     this.#world.note('the regions are cut off from each other');
-    this.eu.network.partition(...this.#sides, how);
+    this.eu.network.partition(...this.#sides, mode);
   }
 
-  mend(): void {
+  heal(): void {
     this.#world.note('the regions can reach each other again');
     this.eu.network.rejoin(...this.#sides);
   }
 
   /** The Merkle hashes of each partition, on its replicas in both regions. */
-  sums(): ReturnType<typeof sumsOf> {
-    const there = sumsOf(this.us, this.#plan.partitions);
-    return sumsOf(this.eu, this.#plan.partitions).map(({ partition, sums }) => ({
+  hashes(): ReturnType<typeof collectPartitionHashes> {
+    const usHashes = collectPartitionHashes(this.us, this.#plan.partitions);
+    return collectPartitionHashes(this.eu, this.#plan.partitions).map(({ partition, hashes }) => ({
       partition,
-      sums: [...sums, ...(there[partition]?.sums ?? [])],
+      hashes: [...hashes, ...(usHashes[partition]?.hashes ?? [])],
     }));
   }
 
-  areEqual(): boolean {
-    return replicasConverge({ copies: [], sums: this.sums() }).length === 0;
+  areInSync(): boolean {
+    return checkReplicasConverge({ copies: [], hashes: this.hashes() }).length === 0;
   }
 
   /** Waits until both regions are quiescent; resolves to a message for each problem. */
-  async rest(): Promise<string[]> {
-    const stage = { world: this.#world, plan: this.#plan };
-    await this.eu.startAll(startWithinMicros);
-    return [...(await rest({ ...stage, cluster: this.us })), ...(await rest({ ...stage, cluster: this.eu }))];
+  async awaitQuiescence(): Promise<string[]> {
+    const context = { world: this.#world, plan: this.#plan };
+    await this.eu.startAll(startTimeoutMicros);
+    return [
+      ...(await awaitQuiescence({ ...context, cluster: this.us })),
+      ...(await awaitQuiescence({ ...context, cluster: this.eu })),
+    ];
   }
 }

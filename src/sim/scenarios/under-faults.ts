@@ -1,7 +1,7 @@
 /** The common structure of most scenarios: faults are injected while clients work, and then all faults are undone. */
 
 import { clockStepMsMax, FaultInjector } from '../fault-injector.ts';
-import type { Violation } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/violation.ts';
 import type { History } from '../clients/history.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -9,28 +9,31 @@ import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 
 /** Maximum startup time of a node, including any wait for other nodes. */
-export const startWithinMicros = 30_000_000;
+export const startTimeoutMicros = 30_000_000;
 /** How long to wait after the last fault, so that any node that was starting on a failing disk has reported its failure. */
-export const mendMicros = 2_000_000;
+export const settleMicros = 2_000_000;
 
-export interface Stage {
+export interface ScenarioContext {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly plan: SwarmPlan;
 }
 
 /**
- * A `Stage` (the world, cluster and plan of a run) with clients. The clients record their operations in `history`, and use `random` for
+ * A `ScenarioContext` (the world, cluster and plan of a run) with clients. The clients record their operations in `history`, and use `random` for
  * their random choices.
  */
-export interface StageWithClients extends Stage {
+export interface ClientScenarioContext extends ScenarioContext {
   readonly history: History;
   readonly random: SimRandom;
 }
 
 /** Injects faults until the work is done; resolves to the number of faults. */
-export async function whileFaultsStrike(stage: Stage, work: () => Promise<unknown>): Promise<number> {
-  const injector = new FaultInjector(stage);
+export async function injectFaultsDuring(
+  context: ScenarioContext,
+  work: () => Promise<unknown>,
+): Promise<number> {
+  const injector = new FaultInjector(context);
   injector.start();
   await work();
   injector.stop();
@@ -38,27 +41,30 @@ export async function whileFaultsStrike(stage: Stage, work: () => Promise<unknow
 }
 
 /** Injects faults until the work is done, and then repairs disks and clocks; resolves to the number of faults. */
-export async function workUnderFaults(stage: Stage, work: () => Promise<unknown>): Promise<number> {
-  const { world, cluster, plan } = stage;
-  const faults = await whileFaultsStrike(stage, work);
-  await world.sleep(mendMicros);
+export async function workUnderFaults(
+  context: ScenarioContext,
+  work: () => Promise<unknown>,
+): Promise<number> {
+  const { world, cluster, plan } = context;
+  const faults = await injectFaultsDuring(context, work);
+  await world.sleep(settleMicros);
   // Let time catch up with clocks that jumped ahead, because anti-entropy skips versions whose timestamps are in the future.
-  if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) letHoursPass(world, cluster);
+  if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) skipPastClockSteps(world, cluster);
   cluster.failedStarts.length = 0;
   return faults;
 }
 
 /** Reports each problem as a violation of the named guarantee. */
-export function brokenBy(guarantee: string, troubles: readonly string[]): Violation[] {
-  return troubles.map((message) => ({ guarantee, key: undefined, message }));
+export function toViolations(guarantee: string, errors: readonly string[]): Violation[] {
+  return errors.map((message) => ({ guarantee, key: undefined, message }));
 }
 
 /**
  * Kills all nodes and advances their clocks by more than the largest clock jump, so that no stored timestamp is in the future when they
  * restart.
  */
-export function letHoursPass(world: World, cluster: SimCluster): void {
-  world.narrator?.tell('all nodes are off for some hours');
+export function skipPastClockSteps(world: World, cluster: SimCluster): void {
+  world.narrator?.log('all nodes are off for some hours');
   for (const node of cluster.nodes) {
     node.crash({ kind: 'killed', unsynced: 'lose' });
     node.hardware.jump(clockStepMsMax + 1_000);

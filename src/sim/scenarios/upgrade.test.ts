@@ -6,21 +6,21 @@ import { consensusPaths, playMixedSeeds, upgradePlan } from '../../../test/suppo
 import { movingOwnersPlan } from '../../../test/support/sim/moving-owners-plan.ts';
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
-import { drawnEarlierLevels, presentProgramAt, supportedEarlierLevels } from '../other-release.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
+import { upgradeStartLevels, emulateRelease, supportedEarlierLevels } from '../other-release.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 
 test('seeds draw upgrades from the first level and from the last two', async () => {
-  const workload = { ...ordinaryPlan.workload, clients: 1, operationsPerClient: 5 };
-  const plan = { ...ordinaryPlan, workload, upgradedAtMicros: 1_000_000 };
+  const workload = { ...benchmarkPlan.workload, clients: 1, operationsPerClient: 5 };
+  const plan = { ...benchmarkPlan, workload, upgradedAtMicros: 1_000_000 };
   await playRarePaths(plan, {
-    paths: drawnEarlierLevels.map((level) => `starts.level-${level}`),
+    paths: upgradeStartLevels.map((level) => `starts.level-${level}`),
     firstSeed: 1,
   });
 });
 
 test('while members move, a release of the first level gets no message that it would misread', async () => {
   const plan = { ...movingOwnersPlan, upgradedAtMicros: 60_000_000 };
-  await playMixedSeeds(presentProgramAt(firstLevel), {
+  await playMixedSeeds(emulateRelease(firstLevel), {
     planOf: () => plan,
     paths: ['moves.removed'],
     firstSeed: 9,
@@ -29,7 +29,7 @@ test('while members move, a release of the first level gets no message that it w
 
 for (const level of supportedEarlierLevels) {
   test(`groups and transactions keep their guarantees during an upgrade from level ${level}`, async () => {
-    const earlier = presentProgramAt(level);
+    const earlier = emulateRelease(level);
     await playMixedSeeds(earlier, {
       planOf: (seed) => upgradePlan(seed, 'group-transfers'),
       paths: consensusPaths(earlier),

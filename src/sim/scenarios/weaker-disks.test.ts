@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { Violation } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/violation.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { History } from '../clients/history.ts';
-import { ordinaryPlan } from '../plans/ordinary-plan.ts';
-import { judgeSeed, logStoreOf } from '../plans/seed-verdict.ts';
+import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { runSeed, createStoreOpener } from '../plans/run-seed.ts';
 import { runWorld } from '../kernel/simulation.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
@@ -14,28 +14,28 @@ import { durableWrites } from './durable-writes.ts';
 
 const seeds = 4;
 const plan: SwarmPlan = {
-  ...ordinaryPlan,
+  ...benchmarkPlan,
   nodes: 3,
   faults: { ...noFaults, powerLossesOfAll: true, tornWrites: true },
   faultPauseMicros: 1_000_000,
-  workload: { ...ordinaryPlan.workload, clients: 4, operationsPerClient: 60, pauseMicrosMax: 500_000 },
+  workload: { ...benchmarkPlan.workload, clients: 4, operationsPerClient: 60, pauseMicrosMax: 500_000 },
 };
 
 /** The guarantees that some seeds violate when the plan claims more durability than the stores provide. */
 async function brokenBy(claimed: SwarmPlan, actual = claimed): Promise<readonly Violation[]> {
-  const broken: Violation[] = [];
+  const violations: Violation[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
     const run = (): readonly Violation[] => {
-      const planned = { plan: claimed, openStore: logStoreOf(actual), history: new History() };
-      return runWorld({ seed }, (world) => durableWrites.play({ world, ...planned })).result.broken;
+      const planned = { plan: claimed, openStore: createStoreOpener(actual), history: new History() };
+      return runWorld({ seed }, (world) => durableWrites.play({ world, ...planned })).result.violations;
     };
-    broken.push(...(await inMacrotask(run)));
+    violations.push(...(await inMacrotask(run)));
   }
-  return broken;
+  return violations;
 }
 
-function guaranteesOf(broken: readonly Violation[]): string[] {
-  return [...new Set(broken.map(({ guarantee }) => guarantee))];
+function guaranteesOf(violations: readonly Violation[]): string[] {
+  return [...new Set(violations.map(({ guarantee }) => guarantee))];
 }
 
 describe('a durability level', () => {
@@ -46,14 +46,20 @@ describe('a durability level', () => {
   });
 
   test('that is weaker than claimed loses acknowledged writes, which is detected', async () => {
-    const broken = await brokenBy(plan, { ...plan, durability: { mode: 'never' } });
-    assert.ok(guaranteesOf(broken).includes('acknowledged-writes-survive'), guaranteesOf(broken).join());
+    const violations = await brokenBy(plan, { ...plan, durability: { mode: 'never' } });
+    assert.ok(
+      guaranteesOf(violations).includes('acknowledged-writes-survive'),
+      guaranteesOf(violations).join(),
+    );
   });
 
   test('that fsyncs later than its interval is detected', async () => {
     const claimed = { ...plan, durability: { mode: 'interval', intervalMs: 20 } } as const;
-    const broken = await brokenBy(claimed, { ...plan, durability: { mode: 'interval', intervalMs: 2_000 } });
-    assert.deepEqual(guaranteesOf(broken), ['losses-stay-within-the-level']);
+    const violations = await brokenBy(claimed, {
+      ...plan,
+      durability: { mode: 'interval', intervalMs: 2_000 },
+    });
+    assert.deepEqual(guaranteesOf(violations), ['losses-stay-within-the-level']);
   });
 });
 
@@ -66,13 +72,16 @@ describe('a disk that lies about its fsyncs', () => {
 
   test('violates no guarantee while fewer than W nodes have such a disk', async () => {
     for (let seed = 1; seed <= seeds; seed++) {
-      const { broken } = await inMacrotask(() => judgeSeed(seed, { plan: lying }));
-      assert.deepEqual(broken, [], `seed ${seed}`);
+      const { violations } = await inMacrotask(() => runSeed(seed, { plan: lying }));
+      assert.deepEqual(violations, [], `seed ${seed}`);
     }
   });
 
   test('loses acknowledged writes if all nodes have such a disk, which is detected', async () => {
-    const broken = await brokenBy({ ...lying, frailNodes: 3 });
-    assert.ok(guaranteesOf(broken).includes('acknowledged-writes-survive'), guaranteesOf(broken).join());
+    const violations = await brokenBy({ ...lying, frailNodes: 3 });
+    assert.ok(
+      guaranteesOf(violations).includes('acknowledged-writes-survive'),
+      guaranteesOf(violations).join(),
+    );
   });
 });

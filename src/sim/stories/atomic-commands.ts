@@ -10,7 +10,7 @@ import type { Mutation, CurrentValue } from '../../replica/requests/api/update-r
 
 /** Computes the update and the reply from the key's current value. */
 export type AtomicCommand = (
-  held: string | undefined,
+  current: string | undefined,
   time: TimeBounds,
 ) => { readonly mutation: Mutation; readonly result: string };
 
@@ -19,38 +19,42 @@ const lockMs = 10_000;
 
 const keep: Mutation = { kind: 'keep' };
 
-/** Adds to a number, unless the result would be below `least`. */
-export function adding(by: number, least: number | undefined): AtomicCommand {
-  return (held = '0') => {
-    const sum = Number(held) + by;
-    if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${held} is not an integer`);
-    if (least !== undefined && sum < least)
+/** Adds to a number, unless the result would be below `minimum`. */
+export function addCommand(by: number, minimum: number | undefined): AtomicCommand {
+  return (current = '0') => {
+    const sum = Number(current) + by;
+    if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${current} is not an integer`);
+    if (minimum !== undefined && sum < minimum)
       return { mutation: keep, result: `refused: the result would be ${sum}` };
     return { mutation: put(String(sum)), result: String(sum) };
   };
 }
 
 /** Compare-and-set: writes a value if the key holds the expected value. */
-export function replacing(expected: string, value: string): AtomicCommand {
-  return (held) =>
-    held === expected
+export function casCommand(expected: string, value: string): AtomicCommand {
+  return (current) =>
+    current === expected
       ? { mutation: put(value), result: 'stored' }
-      : { mutation: keep, result: `refused: the key holds ${held ?? 'nothing'}` };
+      : { mutation: keep, result: `refused: the key holds ${current ?? 'nothing'}` };
 }
 
 /** Acquires a lock, unless another client holds it. */
-export function locking(holder: string): AtomicCommand {
-  return (held, time) =>
-    held === undefined || held === holder
+export function lockCommand(holder: string): AtomicCommand {
+  return (current, time) =>
+    current === undefined || current === holder
       ? { mutation: put(holder, ttlStartMs(time) + lockMs), result: `${holder} holds the lock` }
-      : { mutation: keep, result: `refused: ${held} holds the lock` };
+      : { mutation: keep, result: `refused: ${current} holds the lock` };
 }
 
 /** Runs a command as an atomic update. Resolves to the reply for its client. */
-export async function agree(api: NodeApi, key: Uint8Array, command: AtomicCommand): Promise<string> {
+export async function runAtomicCommand(
+  api: NodeApi,
+  key: Uint8Array,
+  command: AtomicCommand,
+): Promise<string> {
   const outcome = await api.update({
     key,
-    decide: (held, time) => command(textOf(held), time),
+    decide: (current, time) => command(decodeValue(current), time),
   });
   switch (outcome.kind) {
     case 'done':
@@ -68,6 +72,6 @@ function put(text: string, expiresAtMs = 0): Mutation {
   return { kind: 'put', value: new TextEncoder().encode(text), expiresAtMs };
 }
 
-function textOf(held: CurrentValue | undefined): string | undefined {
-  return held === undefined ? undefined : new TextDecoder().decode(held.value);
+function decodeValue(current: CurrentValue | undefined): string | undefined {
+  return current === undefined ? undefined : new TextDecoder().decode(current.value);
 }

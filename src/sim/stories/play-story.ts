@@ -7,7 +7,7 @@
 
 import { runWorld } from '../kernel/simulation.ts';
 import { StoryCluster } from './story-cluster.ts';
-import { answerCommand } from './story-commands.ts';
+import { executeCommand } from './story-commands.ts';
 import { parseStory, renderStory, storySeed } from './story-script.ts';
 
 export interface PlayedStory {
@@ -25,7 +25,7 @@ export function playStory(text: string, seed = storySeed): PlayedStory {
     const outputs: (readonly string[])[] = [];
     for (const command of commands) {
       await world.afterEvent();
-      outputs.push(await answerCommand(cluster, command));
+      outputs.push(await executeCommand(cluster, command));
     }
     return outputs;
   });

@@ -6,22 +6,22 @@
 import { choosePartitionCount, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { ordinaryCluster } from '../ordinary-cluster.ts';
-import { farApart, meet } from '../region-clusters.ts';
+import { createDefaultCluster } from '../default-cluster.ts';
+import { addWanLatency, linkRegions } from '../region-clusters.ts';
 import type { SimCluster, SharedConfig } from '../sim-cluster.ts';
 import type { DiskSnapshot } from '../disk/sim-disk.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 
 const second = 1_000_000;
-/** Maximum startup time of a node. After startup, the nodes get `acquaintanceMicros` to connect to each other. */
+/** Maximum startup time of a node. After startup, the nodes get `connectMicros` to connect to each other. */
 const startMicrosMax = 10 * second;
-const acquaintanceMicros = 2 * second;
+const connectMicros = 2 * second;
 const partitionsPerNodeMin = 4;
 /** One-way latency between the regions. */
-export const farMs = 40;
+export const regionLatencyMs = 40;
 /** Timeout for the initial replication to a new region. */
-const fillMicrosMax = 30 * second;
+const replicationTimeoutMicros = 30 * second;
 
 /** The name of the first region, in stories with two regions. */
 export const firstRegion = 'eu';
@@ -54,30 +54,33 @@ export class StoryCluster {
     const { nodes, quorumMode, ...quorum } = shape;
     const partitions = choosePartitionCount(nodes, partitionsPerNodeMin);
     this.#config = { clusterName: 'story', partitions, quorum, quorumMode };
-    this.#cluster = ordinaryCluster(this.world, { nodes, config: this.#config });
+    this.#cluster = createDefaultCluster(this.world, { nodes, config: this.#config });
     await this.startAll();
   }
 
   /** Creates a distant follower region with as many nodes as the first region. If `name` is `us`, the new nodes are called us1, us2, … */
   async addRegion(name: string): Promise<void> {
-    const home = this.simulated;
+    const home = this.primary;
     if (this.#follower !== undefined)
       throw new StoreError('BAD_REQUEST', 'a story can have at most two regions');
     const { network, nodes } = home;
     const names = nodes.map((_, index) => `${name}${index + 1}`);
-    const follower = ordinaryCluster(this.world, { names, network, config: this.#config });
-    const [here, there] = [home, follower].map((cluster) => cluster.nodes.map(({ id }) => id));
-    farApart(network, here ?? [], there ?? [], { fromMs: farMs, toMs: farMs });
+    const follower = createDefaultCluster(this.world, { names, network, config: this.#config });
+    const [homeIds, followerIds] = [home, follower].map((cluster) => cluster.nodes.map(({ id }) => id));
+    addWanLatency(network, homeIds ?? [], followerIds ?? [], {
+      fromMs: regionLatencyMs,
+      toMs: regionLatencyMs,
+    });
     this.#follower = follower;
     this.#followerName = name;
     await this.start(follower.nodes);
-    await meet(home, follower, [firstRegion, name]);
+    await linkRegions(home, follower, [firstRegion, name]);
     // Wait for the initial replication. Until it finishes, the new region cannot tell an absent key from a key that has not arrived yet.
-    const isFilled = (): boolean =>
+    const isReplicated = (): boolean =>
       follower.nodes.every(
         ({ api }) => api?.antiEntropy().nonAuthoritative === undefined && api?.readiness().ready,
       );
-    if (!(await home.waitUntil(isFilled, fillMicrosMax)))
+    if (!(await home.waitUntil(isReplicated, replicationTimeoutMicros)))
       throw new StoreError('INTERNAL', `the initial replication to region ${name} timed out`);
   }
 
@@ -85,7 +88,7 @@ export class StoryCluster {
     return this.#cluster !== undefined;
   }
 
-  get simulated(): SimCluster {
+  get primary(): SimCluster {
     if (this.#cluster === undefined)
       throw new StoreError('BAD_REQUEST', 'a story must start with the "cluster" command');
     return this.#cluster;
@@ -93,22 +96,22 @@ export class StoryCluster {
 
   /** The name and cluster of each region. */
   get regions(): readonly (readonly [name: string, cluster: SimCluster])[] {
-    const home = [firstRegion, this.simulated] as const;
+    const home = [firstRegion, this.primary] as const;
     return this.#follower === undefined ? [home] : [home, [this.#followerName, this.#follower]];
   }
 
   get nodes(): readonly SimNode[] {
-    return [...this.simulated.nodes, ...(this.#follower?.nodes ?? [])];
+    return [...this.primary.nodes, ...(this.#follower?.nodes ?? [])];
   }
 
   node(id: string | undefined): SimNode {
-    const node = this.nodes.find((one) => one.id === id);
+    const node = this.nodes.find((candidate) => candidate.id === id);
     if (node === undefined) throw new StoreError('BAD_REQUEST', `there is no node ${id ?? ''}`);
     return node;
   }
 
   /** The nodes with these ids. The single id `all` selects every node. */
-  nodesNamed(ids: readonly string[]): readonly SimNode[] {
+  selectNodes(ids: readonly string[]): readonly SimNode[] {
     return ids.length === 1 && ids[0] === 'all' ? this.nodes : ids.map((id) => this.node(id));
   }
 
@@ -121,21 +124,21 @@ export class StoryCluster {
   /** Starts any of the given nodes that are down, and then gives all nodes time to connect to each other. */
   async start(nodes: readonly SimNode[]): Promise<void> {
     for (const node of nodes) this.#clusterOf(node).start(node);
-    const serve = (): boolean => nodes.every((node) => node.isServing);
-    if (!(await this.simulated.waitUntil(serve, startMicrosMax))) {
-      const why = nodes.flatMap((node) => this.#clusterOf(node).failedStarts);
-      throw new StoreError('INTERNAL', `the nodes did not start: ${why.join('; ')}`);
+    const areServing = (): boolean => nodes.every((node) => node.isServing);
+    if (!(await this.primary.waitUntil(areServing, startMicrosMax))) {
+      const errors = nodes.flatMap((node) => this.#clusterOf(node).failedStarts);
+      throw new StoreError('INTERNAL', `the nodes did not start: ${errors.join('; ')}`);
     }
-    await this.world.sleep(acquaintanceMicros);
+    await this.world.sleep(connectMicros);
   }
 
   powerLoss(unsynced: 'lose' | 'tear'): void {
-    this.simulated.powerLoss(unsynced);
+    this.primary.powerLoss(unsynced);
     this.#follower?.powerLoss(unsynced);
   }
 
   #clusterOf(node: SimNode): SimCluster {
-    return this.#follower?.nodes.includes(node) === true ? this.#follower : this.simulated;
+    return this.#follower?.nodes.includes(node) === true ? this.#follower : this.primary;
   }
 
   startAll(): Promise<void> {

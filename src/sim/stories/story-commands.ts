@@ -10,53 +10,59 @@ import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { SimNode } from '../sim-node.ts';
-import { adding, agree, locking, replacing, type AtomicCommand } from './atomic-commands.ts';
+import {
+  addCommand,
+  runAtomicCommand,
+  lockCommand,
+  casCommand,
+  type AtomicCommand,
+} from './atomic-commands.ts';
 import { firstRegion, type StoryCluster } from './story-cluster.ts';
-import { problemOfWords, wordsOf } from './story-script.ts';
+import { validateArgs, splitArgs } from './story-script.ts';
 
 type Lines = readonly string[];
 /** Runs a command, and returns its output lines, if any. */
-type StoryCommand = (cluster: StoryCluster, words: Lines) => Promise<Lines | void> | Lines | void;
+type StoryCommand = (cluster: StoryCluster, args: Lines) => Promise<Lines | void> | Lines | void;
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, min: 60_000, h: 3_600_000 };
 
 /** Maximum cluster size, as in other simulations. More nodes would not fit on the playground's page. */
 const nodesMax = 9;
 /** Virtual time that passes between two updates of the playground. */
-const sleepPieceMs = 100;
+const sleepSliceMs = 100;
 /** How long a client waits for a paused node before it times out. */
-const giveUpAfterMs = 10_000;
+const clientTimeoutMs = 10_000;
 
 /** Executes one line of a story. Throws for an unknown or invalid command. */
-export async function answerCommand(cluster: StoryCluster, command: string): Promise<readonly string[]> {
+export async function executeCommand(cluster: StoryCluster, command: string): Promise<readonly string[]> {
   try {
-    return await answerWords(cluster, wordsOf(command));
+    return await executeArgs(cluster, splitArgs(command));
   } catch (error) {
     throw new StoreError('BAD_REQUEST', `"${command}": ${errorMessageOf(error)}`, { cause: error });
   }
 }
 
-async function answerWords(cluster: StoryCluster, all: Lines): Promise<Lines> {
-  const [name = '', ...words] = all;
+async function executeArgs(cluster: StoryCluster, argv: Lines): Promise<Lines> {
+  const [name = '', ...args] = argv;
   const run = storyCommands.get(name);
-  const problem = problemOfWords(all);
+  const problem = validateArgs(argv);
   if (run === undefined) {
     const known = [...storyCommands.keys()].join(', ');
     throw new StoreError('BAD_REQUEST', `there is no such command; available commands: ${known}`);
   }
   if (problem !== undefined) throw new StoreError('BAD_REQUEST', problem);
-  return (await run(cluster, words)) ?? [];
+  return (await run(cluster, args)) ?? [];
 }
 
 const commands: Readonly<Record<string, StoryCommand>> = {
   /** `cluster 5 n=3 r=2 w=2 [strict]` */
   cluster: async (cluster, [nodes, ...rest]) => {
-    const { n, r, w } = numbersOf(rest);
-    const count = numberWithin('the number of nodes', Number(nodes), nodesMax);
+    const { n, r, w } = parseNumberOptions(rest);
+    const count = requireInteger('the number of nodes', Number(nodes), nodesMax);
     const quorum = {
-      n: numberWithin('n', n, count),
-      r: numberWithin('r', r, Number(n)),
-      w: numberWithin('w', w, Number(n)),
+      n: requireInteger('n', n, count),
+      r: requireInteger('r', r, Number(n)),
+      w: requireInteger('w', w, Number(n)),
     };
     const quorumMode = rest.includes('strict') ? 'strict' : 'sloppy';
     await cluster.create({ nodes: count, ...quorum, quorumMode });
@@ -80,55 +86,55 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   owners: (cluster, [key = '']) => {
     const up = cluster.nodes.find((node) => node.isServing)?.id;
     if (up === undefined) throw new StoreError('BAD_REQUEST', 'no node is running');
-    const { owners, fallbacks } = cluster.api(up).placementOf(bytesOf(key));
+    const { owners, fallbacks } = cluster.api(up).placementOf(encodeText(key));
     return [owners.join(' ') + (fallbacks.length > 0 ? `, then ${fallbacks.join(' ')}` : '')];
   },
   /** `put n1 cart/1 apples [w=1]` */
   put: (cluster, [id, key = '', value = '', ...rest]) => {
-    const { w } = numbersOf(rest);
-    const request = { key: bytesOf(key), value: bytesOf(value), ...(w === undefined ? {} : { w }) };
-    return answerOf(cluster, id, (api) => api.put(request).then(describeWrite));
+    const { w } = parseNumberOptions(rest);
+    const request = { key: encodeText(key), value: encodeText(value), ...(w === undefined ? {} : { w }) };
+    return sendRequest(cluster, id, (api) => api.put(request).then(describeWrite));
   },
   /** `begin-put n1 cart/1 apples`: starts a put without waiting for the reply. */
   'begin-put': (cluster, [id, key = '', value = '']) => {
-    const request = { key: bytesOf(key), value: bytesOf(value) };
-    void answerOf(cluster, id, (api) => api.put(request).then(describeWrite));
+    const request = { key: encodeText(key), value: encodeText(value) };
+    void sendRequest(cluster, id, (api) => api.put(request).then(describeWrite));
   },
   /** `delete n1 cart/1` */
   delete: (cluster, [id, key = '']) => {
-    const request = { key: bytesOf(key) };
-    return answerOf(cluster, id, (api) => api.delete(request).then(describeWrite));
+    const request = { key: encodeText(key) };
+    return sendRequest(cluster, id, (api) => api.delete(request).then(describeWrite));
   },
   /** `get n1 cart/1 [r=1]` */
   get: (cluster, [id, key = '', ...rest]) => {
-    const { r } = numbersOf(rest);
-    const request = { key: bytesOf(key), ...(r === undefined ? {} : { r }) };
-    return answerOf(cluster, id, (api) => api.get(request).then(describeRead));
+    const { r } = parseNumberOptions(rest);
+    const request = { key: encodeText(key), ...(r === undefined ? {} : { r }) };
+    return sendRequest(cluster, id, (api) => api.get(request).then(describeRead));
   },
   /** `add n1 stock/apples -1 [least=0]` */
   add: (cluster, [id, key = '', by = '', ...rest]) => {
-    const { least } = numbersOf(rest);
+    const { least } = parseNumberOptions(rest);
     if (!/^[+-]?\d{1,15}$/.test(by)) throw new StoreError('BAD_REQUEST', `${by} is not an integer`);
-    return answerAgreed(cluster, [id, key], adding(Number(by), least));
+    return sendAtomicCommand(cluster, [id, key], addCommand(Number(by), least));
   },
   /** `cas n1 stock/apples 1 0`: compare and set. */
   cas: (cluster, [id, key = '', expected = '', value = '']) =>
-    answerAgreed(cluster, [id, key], replacing(expected, value)),
+    sendAtomicCommand(cluster, [id, key], casCommand(expected, value)),
   /** `lock n1 lock/apples ada`: acquires the lock for `ada` for ten seconds, unless someone else holds it. */
-  lock: (cluster, [id, key = '', holder = '']) => answerAgreed(cluster, [id, key], locking(holder)),
+  lock: (cluster, [id, key = '', holder = '']) => sendAtomicCommand(cluster, [id, key], lockCommand(holder)),
   /** `both get n1 cart/1 | get n2 cart/1`: runs two commands concurrently. */
-  both: async (cluster, words) => {
-    const bar = words.indexOf('|');
-    const steps = [words.slice(0, bar), words.slice(bar + 1)];
+  both: async (cluster, args) => {
+    const bar = args.indexOf('|');
+    const steps = [args.slice(0, bar), args.slice(bar + 1)];
     if (steps.some(([name]) => name === 'both'))
       throw new StoreError('BAD_REQUEST', '"both" takes exactly two commands and cannot be nested');
-    const answers = await Promise.all(steps.map((step) => answerWords(cluster, step)));
-    return answers.flatMap((lines, at) => lines.map((line) => `${steps[at]?.[1] ?? ''}: ${line}`));
+    const outputs = await Promise.all(steps.map((step) => executeArgs(cluster, step)));
+    return outputs.flatMap((lines, at) => lines.map((line) => `${steps[at]?.[1] ?? ''}: ${line}`));
   },
   /** `held cart/1`: shows each node's local copy of the key. */
   held: async (cluster, [key = '']) => {
     const lines: string[] = [];
-    for (const node of cluster.nodes) lines.push(`${node.id}: ${await heldBy(node, key)}`);
+    for (const node of cluster.nodes) lines.push(`${node.id}: ${await describeLocalCopy(node, key)}`);
     return lines;
   },
   /** Shows how many hints each node stores, by target node. */
@@ -151,41 +157,42 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     return [running.map(idOf).join(' ') || 'none'];
   },
   kill: (cluster, ids) => {
-    for (const node of cluster.nodesNamed(ids)) node.crash({ kind: 'killed', unsynced: 'lose' });
+    for (const node of cluster.selectNodes(ids)) node.crash({ kind: 'killed', unsynced: 'lose' });
   },
   /** `power-loss lose|tear`: cuts the power to all machines simultaneously. Unsynced data is lost (`lose`) or torn (`tear`). */
-  'power-loss': (cluster, [fate]) => {
-    if (fate !== 'lose' && fate !== 'tear') throw new StoreError('BAD_REQUEST', 'expected lose or tear');
-    cluster.powerLoss(fate);
+  'power-loss': (cluster, [unsynced]) => {
+    if (unsynced !== 'lose' && unsynced !== 'tear')
+      throw new StoreError('BAD_REQUEST', 'expected lose or tear');
+    cluster.powerLoss(unsynced);
   },
   start: async (cluster, ids) => {
-    const nodes = cluster.nodesNamed(ids);
+    const nodes = cluster.selectNodes(ids);
     return await cluster.start(nodes).catch((error: unknown) => [errorMessageOf(error)]);
   },
   pause: (cluster, ids) => {
-    for (const node of cluster.nodesNamed(ids)) node.scope?.pause();
+    for (const node of cluster.selectNodes(ids)) node.scope?.pause();
   },
   resume: (cluster, ids) => {
-    for (const node of cluster.nodesNamed(ids)) node.scope?.resume();
+    for (const node of cluster.selectNodes(ids)) node.scope?.resume();
   },
   /** `partition n1 | n2 n3` */
-  partition: (cluster, words) => {
-    const bar = words.indexOf('|');
-    const [left, right] = [words.slice(0, bar), words.slice(bar + 1)].map((ids) =>
-      cluster.nodesNamed(ids).map(idOf),
+  partition: (cluster, args) => {
+    const bar = args.indexOf('|');
+    const [left, right] = [args.slice(0, bar), args.slice(bar + 1)].map((ids) =>
+      cluster.selectNodes(ids).map(idOf),
     );
-    cluster.simulated.network.partition(left ?? [], right ?? []);
+    cluster.primary.network.partition(left ?? [], right ?? []);
   },
-  heal: (cluster) => cluster.simulated.network.heal(),
+  heal: (cluster) => cluster.primary.network.heal(),
   /** `sleep 2s`: sleeps in short intervals, so that one long sleep produces the same run as the playground's many short sleeps. */
   sleep: async ({ world }, [duration = '']) => {
-    for (let leftMs = millisecondsOf(duration); leftMs > 0; leftMs -= sleepPieceMs) {
+    for (let remainingMs = parseDurationMs(duration); remainingMs > 0; remainingMs -= sleepSliceMs) {
       await world.afterEvent();
-      await world.sleep(Math.min(leftMs, sleepPieceMs) * 1_000);
+      await world.sleep(Math.min(remainingMs, sleepSliceMs) * 1_000);
     }
   },
   /** `clock n3 +1h` */
-  clock: (cluster, [id, jump = '']) => cluster.node(id).hardware.jump(millisecondsOf(jump)),
+  clock: (cluster, [id, jump = '']) => cluster.node(id).hardware.jump(parseDurationMs(jump)),
   /** `disk n3 full|syncs-fail|well` */
   disk: (cluster, [id, state]) => {
     const { disk } = cluster.node(id);
@@ -196,11 +203,11 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   },
   /** Takes a snapshot of the disk's durable content, for `roll-back-disk`. */
   'snapshot-disk': (cluster, ids) => {
-    for (const node of cluster.nodesNamed(ids)) cluster.diskSnapshots.set(node.id, node.snapshotDisk());
+    for (const node of cluster.selectNodes(ids)) cluster.diskSnapshots.set(node.id, node.snapshotDisk());
   },
   /** Restores the disk from its snapshot, as if from a backup. */
   'roll-back-disk': (cluster, ids) => {
-    for (const node of cluster.nodesNamed(ids)) {
+    for (const node of cluster.selectNodes(ids)) {
       const snapshot = cluster.diskSnapshots.get(node.id);
       if (snapshot === undefined)
         throw new StoreError('BAD_REQUEST', `${node.id} has no disk snapshot; run snapshot-disk first`);
@@ -209,7 +216,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   },
   /** Replaces the disk by an empty one. */
   'replace-disk': (cluster, ids) => {
-    for (const node of cluster.nodesNamed(ids)) node.replaceDisk();
+    for (const node of cluster.selectNodes(ids)) node.replaceDisk();
   },
   incarnation: (cluster, [id]) => [String(cluster.api(id).incarnation)],
   /** Shows whether a node's "not found" counts toward a read quorum, and if not, why. */
@@ -236,7 +243,7 @@ function describeWrite(outcome: WriteOutcome): readonly string[] {
 function describeRead(outcome: ReadOutcome): readonly string[] {
   switch (outcome.kind) {
     case 'found':
-      return [textOf(outcome.version.value)];
+      return [decodeText(outcome.version.value)];
     case 'missing':
       return ['nothing'];
     case 'unavailable':
@@ -245,63 +252,63 @@ function describeRead(outcome: ReadOutcome): readonly string[] {
   }
 }
 
-async function heldBy(node: SimNode, key: string): Promise<string> {
+async function describeLocalCopy(node: SimNode, key: string): Promise<string> {
   if (node.api === undefined) return '(down)';
   if (node.scope?.isPaused === true) return '(paused)';
-  const record = await node.api.local.get(bytesOf(key));
+  const record = await node.api.local.get(encodeText(key));
   if (record === undefined) return '-';
-  return record.version.tombstone ? 'tombstone' : textOf(record.version.value);
+  return record.version.tombstone ? 'tombstone' : decodeText(record.version.value);
 }
 
 /**
  * Sends a client request to a node. Resolves to the reply or, if the node is paused or dies before replying, to a line that says so. If the
  * node is paused, the client times out and the request is never executed.
  */
-function answerOf(
+function sendRequest(
   cluster: StoryCluster,
   id: string | undefined,
-  ask: (api: NodeApi) => Promise<Lines>,
+  request: (api: NodeApi) => Promise<Lines>,
 ): Promise<Lines> {
   const node = cluster.node(id);
   const api = cluster.api(id);
   if (node.scope?.isPaused === true) {
-    return cluster.world.sleep(giveUpAfterMs * 1_000).then(() => [`no answer: ${node.id} is paused`]);
+    return cluster.world.sleep(clientTimeoutMs * 1_000).then(() => [`no answer: ${node.id} is paused`]);
   }
   return new Promise((resolve, reject) => {
     node.scope?.onKilled(() => resolve([`no answer: ${node.id} died`]));
-    ask(api).then(resolve, reject);
+    request(api).then(resolve, reject);
   });
 }
 
-function answerAgreed(
+function sendAtomicCommand(
   cluster: StoryCluster,
   [id, key = '']: readonly (string | undefined)[],
   step: AtomicCommand,
 ): Promise<Lines> {
-  return answerOf(cluster, id, async (api) => [await agree(api, bytesOf(key), step)]);
+  return sendRequest(cluster, id, async (api) => [await runAtomicCommand(api, encodeText(key), step)]);
 }
 
 function idOf(node: SimNode): SimNode['id'] {
   return node.id;
 }
 
-function numberWithin(name: string, value: number | undefined, max: number): number {
+function requireInteger(name: string, value: number | undefined, max: number): number {
   if (value !== undefined && Number.isSafeInteger(value) && value >= 1 && value <= max) return value;
   throw new StoreError('BAD_REQUEST', `${name} must be an integer from 1 to ${max}`);
 }
 
 /** Parses arguments such as `w=2`. */
-function numbersOf(words: readonly string[]): Partial<Record<'n' | 'r' | 'w' | 'least', number>> {
+function parseNumberOptions(args: readonly string[]): Partial<Record<'n' | 'r' | 'w' | 'least', number>> {
   return Object.fromEntries(
-    words
-      .filter((word) => word.includes('='))
-      .map((word) => word.split('='))
+    args
+      .filter((arg) => arg.includes('='))
+      .map((arg) => arg.split('='))
       .map(([name = '', value = '']) => [name, Number(value)]),
   );
 }
 
 /** Parses a duration such as `+1h`, `-200ms` or `2s`. */
-function millisecondsOf(text: string): number {
+function parseDurationMs(text: string): number {
   const [, count = '', unit = ''] = /^([+-]?\d+)(ms|s|min|h)$/.exec(text) ?? [];
   const factor = unitMs[unit];
   if (factor === undefined)
@@ -309,10 +316,10 @@ function millisecondsOf(text: string): number {
   return Number(count) * factor;
 }
 
-function bytesOf(text: string): Uint8Array {
+function encodeText(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-function textOf(bytes: Uint8Array): string {
+function decodeText(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }

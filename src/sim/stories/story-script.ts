@@ -24,7 +24,7 @@ export const storySeed = 7;
 const indent = '    ';
 
 /** A usage example for each command. Arguments in brackets are optional, and `…` allows any number of further arguments. */
-const forms = [
+const usages = [
   'cluster 3 [n=3] [r=2] [w=2] [strict]',
   'region us',
   'home session/ any',
@@ -58,7 +58,7 @@ const forms = [
   'incarnation n1',
   'evidence n1',
 ];
-const formOf = new Map(forms.map((form) => [form.split(' ', 1)[0], form]));
+const usageByCommand = new Map(usages.map((usage) => [usage.split(' ', 1)[0], usage]));
 
 /** Parses a story into prose and command lines, and drops the recorded output. */
 export function parseStory(text: string): StoryLine[] {
@@ -79,50 +79,50 @@ export function renderStory(lines: readonly StoryLine[], outputs: readonly (read
 }
 
 /** Splits a command line into its name and arguments. */
-export function wordsOf(command: string): string[] {
-  return Array.from(command.matchAll(/"(?:[^"\\]|\\.)*"(?= |$)|\S+/g), ([word]) => {
-    if (!word.startsWith('"')) return word;
+export function splitArgs(command: string): string[] {
+  return Array.from(command.matchAll(/"(?:[^"\\]|\\.)*"(?= |$)|\S+/g), ([arg]) => {
+    if (!arg.startsWith('"')) return arg;
     try {
-      return String(JSON.parse(word));
+      return String(JSON.parse(arg));
     } catch {
       // Not a valid JSON string, so the quotation mark is taken literally.
-      return word;
+      return arg;
     }
   });
 }
 
 /** Validates the arguments of a command. Returns an error message, or undefined if they are valid or the command is unknown. */
-export function problemOfWords([name, ...words]: readonly string[]): string | undefined {
-  const form = formOf.get(name);
-  if (form === undefined) return undefined;
-  const [, ...parts] = form.split(' ');
-  const needed = parts.filter((part) => !/^\[|^…$/.test(part));
-  const hasSides = !needed.includes('|') || (words.indexOf('|') > 0 && words.at(-1) !== '|');
-  if (words.length < needed.length || !hasSides)
-    return `missing arguments; example: ${[name, ...needed].join(' ')}`;
+export function validateArgs([name, ...args]: readonly string[]): string | undefined {
+  const usage = usageByCommand.get(name);
+  if (usage === undefined) return undefined;
+  const [, ...parts] = usage.split(' ');
+  const required = parts.filter((part) => !/^\[|^…$/.test(part));
+  const hasSides = !required.includes('|') || (args.indexOf('|') > 0 && args.at(-1) !== '|');
+  if (args.length < required.length || !hasSides)
+    return `missing arguments; example: ${[name, ...required].join(' ')}`;
   if (parts.includes('…')) return undefined;
   const optional = new Set(
-    parts.filter((part) => part.startsWith('[')).map((part) => kindOf(part.slice(1, -1))),
+    parts.filter((part) => part.startsWith('[')).map((part) => optionName(part.slice(1, -1))),
   );
   // Each optional argument may occur at most once.
-  const unknown = words.slice(needed.length).find((word) => !optional.delete(kindOf(word)));
+  const unknown = args.slice(required.length).find((arg) => !optional.delete(optionName(arg)));
   return unknown === undefined
     ? undefined
-    : `${name} does not accept the argument ${unknown}; usage: ${form}`;
+    : `${name} does not accept the argument ${unknown}; usage: ${usage}`;
 }
 
 /** Returns `w=` for an argument such as `w=2`. An argument without `=` is returned unchanged. */
-function kindOf(word: string): string {
-  return word.slice(0, word.indexOf('=') + 1 || undefined);
+function optionName(arg: string): string {
+  return arg.slice(0, arg.indexOf('=') + 1 || undefined);
 }
 
 /** Joins a command name and its arguments into one line, quoting them where necessary. */
-export function commandOf(...words: readonly string[]): string {
-  return words.map((word) => (/^[^\s"\p{Cc}\p{Cs}]+$/u.test(word) ? word : quoted(word))).join(' ');
+export function formatCommand(...args: readonly string[]): string {
+  return args.map((arg) => (/^[^\s"\p{Cc}\p{Cs}]+$/u.test(arg) ? arg : quote(arg))).join(' ');
 }
 
-function quoted(word: string): string {
-  return JSON.stringify(word).replaceAll(
+function quote(arg: string): string {
+  return JSON.stringify(arg).replaceAll(
     /[\p{Cc}\u2028\u2029]/gu,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

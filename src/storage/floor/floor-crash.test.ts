@@ -13,7 +13,7 @@ import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import type { UnsyncedFate } from '../../sim/disk/sim-inode.ts';
+import type { UnsyncedPolicy } from '../../sim/disk/sim-inode.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { snapshotDirectory } from '../recovery/checkpoint-file.ts';
 import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness-contract.ts';
@@ -111,10 +111,10 @@ async function live(disk: SimDisk, guarantees: Guarantees): Promise<void> {
 }
 
 /** Cuts the power before disk operation `at` of the workload, and checks the remaining data, with checkpoints and without. */
-async function liveUntil(at: number, fate: UnsyncedFate): Promise<void> {
+async function liveUntil(at: number, fate: UnsyncedPolicy): Promise<void> {
   const disk = new SimDisk({ random: new SimRandom(at) });
   const guarantees = new Guarantees();
-  disk.crashFate = fate;
+  disk.unsyncedPolicy = fate;
   await endsBeforeCut(disk, at, () => live(disk, guarantees));
   disk.crash({ unsynced: fate });
   const store = await open(disk);

@@ -219,7 +219,7 @@ describe('a segment in a reused file', () => {
     assert.ok(reused() > 0);
     for (let at = 0; at < whole.operations; at += 3) {
       const disk = new SimDisk({ random: new SimRandom(at) });
-      disk.crashFate = 'tear';
+      disk.unsyncedPolicy = 'tear';
       let acknowledged = 0;
       const live = async (): Promise<void> => {
         const opened = await open(disk);

@@ -17,7 +17,7 @@ function withOldFile(seed: number): SimDisk {
 
 /** Publishes new content, and cuts the power before operation number `operation`. */
 async function publishUntilCrash(disk: SimDisk, operation: number): Promise<'published' | 'crashed'> {
-  disk.crashFate = 'tear';
+  disk.unsyncedPolicy = 'tear';
   const publish = (): Promise<void> =>
     writeAtomically(disk, 'folder/file', (file) => file.write([newContent], 0));
   return (await endsBeforeCut(disk, operation, publish)) ? 'published' : 'crashed';

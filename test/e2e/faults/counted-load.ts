@@ -7,7 +7,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
-import type { Violation } from '../../../src/sim/checkers/broken-promise.ts';
+import type { Violation } from '../../../src/sim/checkers/violation.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 

@@ -9,9 +9,12 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
-import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
-import type { Violation } from '../../../src/sim/checkers/broken-promise.ts';
-import { describeOperation, onlyLaterWritesWin } from '../../../src/sim/checkers/only-later-writes-win.ts';
+import { toViolations } from '../../../src/sim/scenarios/under-faults.ts';
+import type { Violation } from '../../../src/sim/checkers/violation.ts';
+import {
+  describeOperation,
+  checkOnlyLaterWritesWin,
+} from '../../../src/sim/checkers/only-later-writes-win.ts';
 import { MixedClient } from '../../../src/sim/clients/mixed-client.ts';
 import type { MixedOperation } from '../../../src/sim/clients/mixed-history.ts';
 import { readSettled, sendMixedRequests } from '../../../src/sim/clients/mixed-workload.ts';
@@ -58,7 +61,7 @@ export class MixedLoad {
       sleep: (micros) => sleep(micros / 1_000),
       redis: (commands) =>
         this.#atSomeNode(commands.flat(), (id) => this.#redis.send(cluster.node(id).address, commands)),
-      writeAtOne: (key, value) => this.#atSomeNode([key], (id) => this.#writeAtOne(id, key, value)),
+      writeWithW1: (key, value) => this.#atSomeNode([key], (id) => this.#writeAtOne(id, key, value)),
     });
     this.#waves = this.#sendWaves(story, random);
   }
@@ -101,7 +104,7 @@ export class MixedLoad {
     // After a restart, timestamps may be ahead by the tolerated skew.
     const skewMs = 2 * smallClockOffsetMsMax + this.#cluster.local.settings.config.timing.clockSkewMsMax;
     const judge = (isSkewed: boolean): readonly Violation[] =>
-      onlyLaterWritesWin({
+      checkOnlyLaterWritesWin({
         operations: operations.filter(({ key }) => this.#skewedKeys.has(key) === isSkewed),
         skewMicros: isSkewed ? Infinity : skewMs * 1_000,
         isEvictable: () => false,
@@ -109,7 +112,7 @@ export class MixedLoad {
     return [
       ...judge(false),
       ...judge(true),
-      ...brokenBy(
+      ...toViolations(
         'everything-is-served',
         unread.map((key) => `${key} cannot be read`),
       ),
@@ -121,7 +124,7 @@ export class MixedLoad {
     const operations = this.#client.operations.filter((operation) => operation.key === key);
     return operations.map(
       (operation) =>
-        `${describeOperation(operation)}${operation.seen ? ` saw [${operation.seen.join(' ')}]` : ''}`,
+        `${describeOperation(operation)}${operation.observedList ? ` saw [${operation.observedList.join(' ')}]` : ''}`,
     );
   }
 

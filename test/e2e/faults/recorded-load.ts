@@ -8,7 +8,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { Dot } from '../../../src/core/record/dot.ts';
-import { acknowledgedDot, dotRead, History, type Operation } from '../../../src/sim/clients/history.ts';
+import { acknowledgedDot, returnedDot, History, type Operation } from '../../../src/sim/clients/history.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 import { RecordedClient, type RecordedNode } from './recorded-client.ts';
@@ -85,7 +85,7 @@ export class RecordedLoad {
       const key = random.pick(this.keys);
       const context = random.chance(contextPerMillion) ? seen.get(key) : undefined;
       const operation = await this.#operate(node, key, context, random);
-      const dot = dotRead(operation) ?? acknowledgedDot(operation);
+      const dot = returnedDot(operation) ?? acknowledgedDot(operation);
       if (dot !== undefined) seen.set(key, dot);
       const isDown = operation.end?.outcome.kind === 'not-sent';
       await sleep(isDown ? pauseWhileDownMs : random.between(1, 2 * pauseMs));

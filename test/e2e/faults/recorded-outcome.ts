@@ -6,12 +6,12 @@ import { parseLatestEntityTag } from '../../../src/frontends/http/kv/entity-tag.
 import { replyFields, replyMessage } from '../../../src/program/api-client/reply-fields.ts';
 import type { NodeReply } from '../../../src/program/api-client/node-client.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/api/request-outcomes.ts';
-import type { NoAnswer } from '../../../src/sim/clients/history.ts';
+import type { NoReply } from '../../../src/sim/clients/history.ts';
 
 type Answer = NodeReply & { readonly kind: 'answered' };
 
 /** The outcome of a write. Without a definite reply, the outcome is `lost`, meaning that the write may have taken effect. */
-export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoAnswer {
+export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoReply {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);
   const fields = replyFields(reply.body);
@@ -26,7 +26,7 @@ export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoAnswer {
   return { kind: 'lost' };
 }
 
-export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoAnswer {
+export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoReply {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);
   const counts = { answered: answeredOf(reply), required: requiredOf(reply) };
@@ -45,7 +45,7 @@ export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoAnswer {
   return { kind: 'unavailable', code: codeOf(reply), message: replyMessage(reply.body), ...counts };
 }
 
-function noAnswerOf(reply: Exclude<NodeReply, Answer>): NoAnswer {
+function noAnswerOf(reply: Exclude<NodeReply, Answer>): NoReply {
   return { kind: reply.kind === 'unreachable' ? 'not-sent' : 'lost' };
 }
 

@@ -14,17 +14,17 @@ import { callRouteOrUndefined } from '../../../src/program/api-client/typed-requ
 import { hasStatus, formatStatus } from '../../../src/program/api-client/key-client.ts';
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
-import { acknowledgedWritesSurvive } from '../../../src/sim/checkers/acknowledged-writes-survive.ts';
-import type { Violation } from '../../../src/sim/checkers/broken-promise.ts';
-import { causallyLaterWins } from '../../../src/sim/checkers/causally-later-wins.ts';
-import { clocksNeverRunBack } from '../../../src/sim/checkers/clocks-never-run-back.ts';
-import { everythingIsServed } from '../../../src/sim/checkers/everything-is-served.ts';
-import { hintsDrain, type HintsOfNode } from '../../../src/sim/checkers/hints-drain.ts';
-import { keysAreRegisters } from '../../../src/sim/checkers/keys-are-registers.ts';
-import { noInventedValues } from '../../../src/sim/checkers/no-invented-values.ts';
-import { readsNeverGoBack } from '../../../src/sim/checkers/reads-never-go-back.ts';
-import { replicasConverge, type CopiesOfKey } from '../../../src/sim/checkers/replicas-converge.ts';
-import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
+import { checkAcknowledgedWritesSurvive } from '../../../src/sim/checkers/acknowledged-writes-survive.ts';
+import type { Violation } from '../../../src/sim/checkers/violation.ts';
+import { checkCausalOrder } from '../../../src/sim/checkers/causally-later-wins.ts';
+import { checkClocksMonotonic } from '../../../src/sim/checkers/clocks-never-run-back.ts';
+import { checkLiveness } from '../../../src/sim/checkers/liveness.ts';
+import { checkHintsDrained, type NodeHints } from '../../../src/sim/checkers/hints-drain.ts';
+import { checkKeysAreRegisters } from '../../../src/sim/checkers/keys-are-registers.ts';
+import { checkNoInventedValues } from '../../../src/sim/checkers/no-invented-values.ts';
+import { checkMonotonicReads } from '../../../src/sim/checkers/reads-never-go-back.ts';
+import { checkReplicasConverge, type KeyCopies } from '../../../src/sim/checkers/replicas-converge.ts';
+import { toViolations } from '../../../src/sim/scenarios/under-faults.ts';
 import { boundMs } from '../wait-bound.ts';
 import { timing, type FaultCluster } from './fault-cluster.ts';
 import type { RecordedNode } from './recorded-client.ts';
@@ -61,20 +61,20 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
   );
   const copies = await convergedCopies(cluster, load);
   return [
-    ...acknowledgedWritesSurvive({ history: faulty, finalReads }),
-    ...noInventedValues({ history: history.operations }),
+    ...checkAcknowledgedWritesSurvive({ history: faulty, finalReads }),
+    ...checkNoInventedValues({ history: history.operations }),
     // Under a sloppy quorum a read may miss a write whose hints are in flight.
     ...(cluster.isSloppy
       ? []
       : [
-          ...readsNeverGoBack({ history: history.operations, readQuorumsMeet: true }),
-          ...keysAreRegisters({ history: history.operations, stampsFollowTime: false }),
+          ...checkMonotonicReads({ history: history.operations, readQuorumsIntersect: true }),
+          ...checkKeysAreRegisters({ history: history.operations, timestampsFollowTime: false }),
         ]),
-    ...causallyLaterWins({ history: history.operations }),
-    ...clocksNeverRunBack({ history: history.operations }),
-    ...hintsDrain({ hints }),
-    ...replicasConverge({ copies }),
-    ...everythingIsServed({ troubles: [], finalOperations: finalReads }),
+    ...checkCausalOrder({ history: history.operations }),
+    ...checkClocksMonotonic({ history: history.operations }),
+    ...checkHintsDrained({ hints }),
+    ...checkReplicasConverge({ copies }),
+    ...checkLiveness({ startErrors: [], finalOperations: finalReads }),
   ];
 }
 
@@ -89,7 +89,7 @@ export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonl
     return differing.length === 0;
   };
   await waitUntil(areEqual, { timeoutMs: boundMs });
-  return brokenBy(
+  return toViolations(
     'replicas-converge',
     differing.map((id) => `${id} still differs from other replicas`),
   );
@@ -108,7 +108,7 @@ async function servedRead(load: RecordedLoad, node: RecordedNode, key: string): 
 }
 
 /** The nodes that still have undelivered hints. */
-async function hintsOf(cluster: FaultCluster): Promise<readonly HintsOfNode[]> {
+async function hintsOf(cluster: FaultCluster): Promise<readonly NodeHints[]> {
   const nodes = await Promise.all(
     cluster.ids.map(async (id) => {
       const { targets } = hintsSchema.parse(await askJson(cluster, id, 'GET', '/debug/hints'));
@@ -124,21 +124,21 @@ async function hintsOf(cluster: FaultCluster): Promise<readonly HintsOfNode[]> {
 }
 
 /** Reads every key from all its replicas, to trigger read repair. Returns each replica's record once they agree, or at the timeout. */
-async function convergedCopies(cluster: FaultCluster, load: RecordedLoad): Promise<readonly CopiesOfKey[]> {
+async function convergedCopies(cluster: FaultCluster, load: RecordedLoad): Promise<readonly KeyCopies[]> {
   const { n } = cluster.local.settings.config.quorum;
   await Promise.all(load.keys.map((key) => load.client.get(cluster.node('n1'), key, n)));
-  let copies: readonly CopiesOfKey[] = [];
+  let copies: readonly KeyCopies[] = [];
   await waitUntil(
     async () => {
       copies = await Promise.all(load.keys.map((key) => copiesOf(cluster, key)));
-      return replicasConverge({ copies }).length === 0;
+      return checkReplicasConverge({ copies }).length === 0;
     },
     { timeoutMs: boundMs },
   );
   return copies;
 }
 
-async function copiesOf(cluster: FaultCluster, key: string): Promise<CopiesOfKey> {
+async function copiesOf(cluster: FaultCluster, key: string): Promise<KeyCopies> {
   const { owners } = await cluster.client('n1').fetchPlacement(key);
   const copies = owners.map(async (node) => ({ node, record: await localRecord(cluster, node, key) }));
   return { key, copies: await Promise.all(copies) };

@@ -3,7 +3,7 @@
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { Reply } from '../../../src/frontends/redis/protocol/reply.ts';
 import type { Session } from '../../../src/frontends/redis/session.ts';
-import { runWords, SimRedis } from '../../../src/sim/clients/sim-redis.ts';
+import { runCommand, SimRedis } from '../../../src/sim/clients/sim-redis.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { valueOfReply, wordsOf } from './command-keys.ts';
@@ -24,7 +24,7 @@ export class SimulatedRedis {
   connect(machine: SimNode): SimulatedRedisClient | undefined {
     const { api, scope } = machine;
     if (api === undefined || scope === undefined || !scope.isAlive) return undefined;
-    const session = this.#redis.sessionAt(api, scope);
+    const session = this.#redis.openSession(api, scope);
     (session.server.sessions as Set<Session>).add(session);
     return new SimulatedRedisClient(session, scope);
   }
@@ -53,7 +53,7 @@ export class SimulatedRedisClient {
         resolve(valueOfReply(Buffer.concat(encoder.take()).toString('latin1')));
       };
       this.#scope.enter(() => {
-        void runWords(this.session, words).then(settle);
+        void runCommand(this.session, words).then(settle);
       });
     });
   }

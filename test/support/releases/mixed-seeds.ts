@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { levelFor } from '../../../src/core/ring/cluster-level.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
-import { judgeSeed, planOfSeed } from '../../../src/sim/plans/seed-verdict.ts';
+import { runSeed, derivePlan } from '../../../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 
 /** The two times at which an upgrade may finish: while clients are active, or after most runs have stopped injecting faults. */
@@ -20,7 +20,7 @@ const extraSeedsMax = 20;
  */
 export function upgradePlan(seed: number, scenario: string): SwarmPlan {
   const upgradedAtMicros = upgradeTimesMicros[seed % upgradeTimesMicros.length];
-  const plan = planOfSeed(seed, scenario);
+  const plan = derivePlan(seed, scenario);
   return { ...plan, upgradedAtMicros, mixedKeys: scenario === 'mixed-writes' ? plan.mixedKeys : 0 };
 }
 
@@ -51,9 +51,9 @@ export async function playMixedSeeds(
   for (let played = 0; played < seeds + (missing.length > 0 ? extraSeedsMax : 0); played++) {
     const seed = firstSeed + played;
     const plan = planOf(seed);
-    const { broken, sometimes } = await inMacrotask(() => judgeSeed(seed, { plan, otherRelease }));
-    assert.deepEqual(broken, [], `seed ${seed} of ${plan.scenario}, beside level ${otherRelease.level}`);
-    missing = missing.filter((name) => sometimes.read(name) === 0);
+    const { violations, coverage } = await inMacrotask(() => runSeed(seed, { plan, otherRelease }));
+    assert.deepEqual(violations, [], `seed ${seed} of ${plan.scenario}, beside level ${otherRelease.level}`);
+    missing = missing.filter((name) => coverage.read(name) === 0);
   }
   assert.deepEqual(missing, [], 'no seed took these paths');
 }

@@ -22,7 +22,7 @@ export function newMember(number: number): ClusterMember {
 export async function join(stage: Stage, number: number, through = 1): Promise<void> {
   const member = newMember(number);
   const record = await stage.node(through).members.join([member]);
-  stage.cluster.start(stage.cluster.addJoined(member, record));
+  stage.cluster.start(stage.cluster.addJoinedMember(member, record));
   await until(stage, () => stage.cluster.nodes.at(-1)?.isServing === true);
   // Wait for all nodes to learn of the change.
   await stage.world.sleep(second);

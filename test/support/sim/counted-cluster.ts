@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { decodeMessage } from '../../../src/protocol/message-codec.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
-import { ordinaryCluster } from '../../../src/sim/ordinary-cluster.ts';
+import { createDefaultCluster } from '../../../src/sim/default-cluster.ts';
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from '../redis/simulated-redis.ts';
@@ -104,7 +104,7 @@ export async function playCounted(
   story: (counted: CountedCluster) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
-    const cluster = ordinaryCluster(world, {
+    const cluster = createDefaultCluster(world, {
       nodes,
       config: isWatched ? { ...config, caches: [{ prefix: 'cache:', bytes: 1e6 }] } : { ...config },
     });

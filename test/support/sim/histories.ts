@@ -6,7 +6,7 @@ import type { Dot } from '../../../src/core/record/dot.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/api/request-outcomes.ts';
-import type { NoAnswer, ReadOperation, WriteOperation } from '../../../src/sim/clients/history.ts';
+import type { NoReply, ReadOperation, WriteOperation } from '../../../src/sim/clients/history.ts';
 import { uniqueValue } from '../../../src/sim/clients/unique-value.ts';
 
 type Times = readonly [startMicros: number, endMicros: number];
@@ -44,7 +44,7 @@ export function missing(wallMs?: number, by?: string): ReadOutcome {
 export function write(
   id: number,
   [startMicros, micros]: Times,
-  outcome: WriteOutcome | NoAnswer,
+  outcome: WriteOutcome | NoReply,
   kind: WriteOperation['kind'] = 'put',
 ): WriteOperation {
   const end = { micros, outcome };
@@ -54,7 +54,7 @@ export function write(
 export function read(
   id: number,
   [startMicros, micros]: Times,
-  outcome: ReadOutcome | NoAnswer,
+  outcome: ReadOutcome | NoReply,
 ): ReadOperation {
   return { id, kind: 'get', key: 'k', node, startMicros, end: { micros, outcome } };
 }

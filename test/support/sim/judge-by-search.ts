@@ -4,7 +4,7 @@
  *
  * An operation can be linearized next if no remaining operation ended before it started. A state is the set of linearized operations plus
  * the register's value, and each state is explored only once. The search is exponential in the worst case. It is independent of the faster
- * `judgeByZones` algorithm, and is used to cross-check that algorithm on small histories.
+ * `checkByZones` algorithm, and is used to cross-check that algorithm on small histories.
  */
 
 import type { RegisterOperation } from '../../../src/sim/linearizability/register.ts';

@@ -1,8 +1,8 @@
 /** A fixed test plan for the `owners-move` scenario. Seed-generated plans are unsuitable, because they change whenever a fault is added. */
 
 import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
-import { ordinaryPlan } from '../../../src/sim/plans/ordinary-plan.ts';
-import { ownersMove } from '../../../src/sim/scenarios/owners-move.ts';
+import { benchmarkPlan } from '../../../src/sim/plans/benchmark-plan.ts';
+import { rebalancing } from '../../../src/sim/scenarios/rebalancing.ts';
 
 const faults = {
   ...noFaults,
@@ -16,8 +16,8 @@ const faults = {
   gracefulRestarts: true,
 };
 
-export const movingOwnersPlan = ownersMove.planFrom({
-  ...ordinaryPlan,
+export const movingOwnersPlan = rebalancing.adaptPlan({
+  ...benchmarkPlan,
   nodes: 4,
   quorumMode: 'strict',
   partitions: 8,
@@ -25,10 +25,10 @@ export const movingOwnersPlan = ownersMove.planFrom({
   // The workload below has few keys and many clients, so that a lost write or a stale read is detected.
   faultPauseMicros: 3_000_000,
   restartMicrosMax: 1_000_000,
-  timing: { ...ordinaryPlan.timing, requestTimeoutMs: 300 },
-  conditions: { ...ordinaryPlan.conditions, delayMicrosMax: 20_000 },
+  timing: { ...benchmarkPlan.timing, requestTimeoutMs: 300 },
+  conditions: { ...benchmarkPlan.conditions, delayMicrosMax: 20_000 },
   workload: {
-    ...ordinaryPlan.workload,
+    ...benchmarkPlan.workload,
     keys: 6,
     clients: 5,
     operationsPerClient: 250,

@@ -8,8 +8,8 @@
 
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { compareDots } from '../../../src/core/record/dot.ts';
-import { acknowledgedDot, dotRead, History, type Operation } from '../../../src/sim/clients/history.ts';
-import { plannedCluster } from '../../../src/sim/plans/planned-cluster.ts';
+import { acknowledgedDot, returnedDot, History, type Operation } from '../../../src/sim/clients/history.ts';
+import { createPlannedCluster } from '../../../src/sim/plans/planned-cluster.ts';
 import { SimClient } from '../../../src/sim/clients/sim-client.ts';
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
 import type { OpenStore } from '../../../src/sim/sim-node.ts';
@@ -17,7 +17,7 @@ import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 import { keyName } from '../../../src/sim/clients/workload.ts';
-import { startWithinMicros, whileFaultsStrike } from '../../../src/sim/scenarios/under-faults.ts';
+import { startTimeoutMicros, injectFaultsDuring } from '../../../src/sim/scenarios/under-faults.ts';
 
 /**
  * How clients send writes:
@@ -50,18 +50,18 @@ export async function oneRegister(
   },
 ): Promise<readonly Operation[]> {
   const { plan, discipline, openStore } = options;
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = createPlannedCluster(world, plan, openStore);
   const history = new History();
-  await cluster.startAll(startWithinMicros);
+  await cluster.startAll(startTimeoutMicros);
   const shown = new Map<string, Dot>();
   const run = { world, cluster, plan, discipline, history, shown };
   const random = world.random.fork('register clients');
-  await whileFaultsStrike(run, () =>
+  await injectFaultsDuring(run, () =>
     Promise.all(
       Array.from({ length: clients }, (_, index) => runClient(run, random.fork(`client ${index}`))),
     ),
   );
-  await cluster.startAll(startWithinMicros);
+  await cluster.startAll(startTimeoutMicros);
   await world.sleep(restMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   for (let key = 0; key < keys; key++) await client.get(random.pick(cluster.nodes), keyName(key));
@@ -99,7 +99,7 @@ async function runClient(
     else if (kind < putPerMillion + deletePerMillion)
       operation = await client.delete(writeNode, key, context);
     else operation = await client.get(node, key);
-    const dot = dotRead(operation) ?? acknowledgedDot(operation);
+    const dot = returnedDot(operation) ?? acknowledgedDot(operation);
     const newest = shown.get(key);
     if (dot !== undefined && (newest === undefined || compareDots(dot, newest) > 0)) shown.set(key, dot);
   }

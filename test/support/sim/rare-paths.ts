@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
-import { judgeSeed } from '../../../src/sim/plans/seed-verdict.ts';
+import { runSeed } from '../../../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
-import { Sometimes } from '../../../src/sim/sometimes.ts';
+import { Coverage } from '../../../src/sim/coverage.ts';
 
 const seedsMax = 20;
 
@@ -21,17 +21,17 @@ export async function playRarePaths(
     /** The minimum number of seeds to run, even if all paths are covered sooner. */
     readonly seedsMin?: number;
   },
-): Promise<{ readonly sometimes: Sometimes; readonly acknowledged: number }> {
+): Promise<{ readonly sometimes: Coverage; readonly acknowledged: number }> {
   const { firstSeed, seedsMin = 1 } = options;
-  const sometimes = new Sometimes();
+  const sometimes = new Coverage();
   let missing = options.paths;
   let acknowledged = 0;
   const isEnough = (played: number): boolean =>
     played >= seedsMin && (missing.length === 0 || played >= seedsMax);
   for (let seed = firstSeed; !isEnough(seed - firstSeed); seed++) {
-    const verdict = await inMacrotask(() => judgeSeed(seed, { plan }));
-    assert.deepEqual(verdict.broken, [], `seed ${seed}`);
-    sometimes.addAll(verdict.sometimes);
+    const verdict = await inMacrotask(() => runSeed(seed, { plan }));
+    assert.deepEqual(verdict.violations, [], `seed ${seed}`);
+    sometimes.addAll(verdict.coverage);
     acknowledged += verdict.acknowledged;
     missing = missing.filter((name) => sometimes.read(name) === 0);
   }

@@ -3,7 +3,7 @@
  */
 
 import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
-import { ordinaryPlan } from '../../../src/sim/plans/ordinary-plan.ts';
+import { benchmarkPlan } from '../../../src/sim/plans/benchmark-plan.ts';
 import { settingsChange } from '../../../src/sim/scenarios/settings-change.ts';
 
 const faults = {
@@ -16,8 +16,8 @@ const faults = {
   pauses: true,
 };
 
-export const settingsChangePlan = settingsChange.planFrom({
-  ...ordinaryPlan,
+export const settingsChangePlan = settingsChange.adaptPlan({
+  ...benchmarkPlan,
   nodes: 3,
   faults,
   faultPauseMicros: 2_000_000,

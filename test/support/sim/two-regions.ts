@@ -7,8 +7,8 @@ import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
-import { ordinaryCluster } from '../../../src/sim/ordinary-cluster.ts';
-import { farApart, meet } from '../../../src/sim/region-clusters.ts';
+import { createDefaultCluster } from '../../../src/sim/default-cluster.ts';
+import { addWanLatency, linkRegions } from '../../../src/sim/region-clusters.ts';
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
 import { apiOf, keyOf, someValue } from '../replica/stage-harness-contract.ts';
 
@@ -50,8 +50,13 @@ export function playInRegions(
     const config = { ...settings, timing: { ...defaultTiming, ...timing } };
     const named = (letter: string): string[] =>
       Array.from({ length: nodes }, (_, at) => `${letter}${at + 1}`);
-    const eu = ordinaryCluster(world, { names: named('e'), config, isAged });
-    const us = ordinaryCluster(world, { names: named('u'), config, isAged, network: eu.network });
+    const eu = createDefaultCluster(world, { names: named('e'), config, startsNearWraparound: isAged });
+    const us = createDefaultCluster(world, {
+      names: named('u'),
+      config,
+      startsNearWraparound: isAged,
+      network: eu.network,
+    });
     const both = [eu, us];
     const ids = both.map((cluster) => cluster.nodes.map(({ id }) => id));
     const [ofEu = [], ofUs = []] = ids;
@@ -63,7 +68,7 @@ export function playInRegions(
       await world.sleep(2 * second);
       await until(() => follower.nodes.every(({ api }) => api?.readiness().read === true));
     };
-    farApart(eu.network, ofEu, ofUs, { fromMs: 20, toMs: 75 });
+    addWanLatency(eu.network, ofEu, ofUs, { fromMs: 20, toMs: 75 });
     for (const cluster of both) assert.ok(await cluster.startAll(10 * second));
     await world.sleep(3 * second);
     await story({
@@ -72,7 +77,7 @@ export function playInRegions(
       us,
       until,
       join: async () => {
-        await meet(eu, us);
+        await linkRegions(eu, us);
         await filled(us);
       },
       filled,

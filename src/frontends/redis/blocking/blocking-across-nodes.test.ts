@@ -13,9 +13,9 @@ import { inMacrotask } from '../../../sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../sim/kernel/simulation.ts';
 import type { SimNode } from '../../../sim/sim-node.ts';
 import { noFaults } from '../../../sim/plans/fault-kinds.ts';
-import { ordinaryPlan } from '../../../sim/plans/ordinary-plan.ts';
-import { plannedCluster } from '../../../sim/plans/planned-cluster.ts';
-import { logStoreOf } from '../../../sim/plans/seed-verdict.ts';
+import { benchmarkPlan } from '../../../sim/plans/benchmark-plan.ts';
+import { createPlannedCluster } from '../../../sim/plans/planned-cluster.ts';
+import { createStoreOpener } from '../../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../sim/plans/swarm-plan.ts';
 
 /** Clients of the stage's nodes, by their numbers. */
@@ -85,7 +85,7 @@ const [ending, slowing]: readonly [SwarmPlan, SwarmPlan] = [
   { kills: true, partitions: true, pauses: true, gracefulRestarts: true },
   {},
 ].map((faults) => ({
-  ...ordinaryPlan,
+  ...benchmarkPlan,
   faults: { ...noFaults, slowLinks: true, resets: true, ...faults },
   faultPauseMicros: 1_500_000,
 })) as [SwarmPlan, SwarmPlan];
@@ -100,7 +100,7 @@ interface Jobs {
 }
 
 async function workUnderFaults(world: World, plan: SwarmPlan): Promise<void> {
-  const cluster = plannedCluster(world, plan, logStoreOf(plan));
+  const cluster = createPlannedCluster(world, plan, createStoreOpener(plan));
   await cluster.startAll(30_000_000);
   const redis = new SimulatedRedis(world);
   const random = world.random.fork('jobs');

@@ -14,7 +14,7 @@ import { CommandError, OperationAbortedError } from '../protocol/reply.ts';
 
 /**
  * The clocks that decide when a script or transaction pauses, and when it is stopped. They measure work within one event-loop tick. A tick
- * takes no virtual time, so the simulator freezes these clocks (sim/kernel/alarm.ts).
+ * takes no virtual time, so the simulator freezes these clocks (sim/kernel/determinism-guard.ts).
  */
 export const operationClock = {
   /** Milliseconds on the monotonic clock. */

@@ -8,13 +8,13 @@ import { FaultInjector } from '../../../sim/fault-injector.ts';
 import { inMacrotask } from '../../../sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../sim/kernel/simulation.ts';
 import { noFaults } from '../../../sim/plans/fault-kinds.ts';
-import { ordinaryPlan } from '../../../sim/plans/ordinary-plan.ts';
-import { plannedCluster } from '../../../sim/plans/planned-cluster.ts';
-import { logStoreOf } from '../../../sim/plans/seed-verdict.ts';
+import { benchmarkPlan } from '../../../sim/plans/benchmark-plan.ts';
+import { createPlannedCluster } from '../../../sim/plans/planned-cluster.ts';
+import { createStoreOpener } from '../../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../sim/plans/swarm-plan.ts';
 
 const plan: SwarmPlan = {
-  ...ordinaryPlan,
+  ...benchmarkPlan,
   faults: {
     ...noFaults,
     ...{ slowLinks: true, resets: true, kills: true, partitions: true, pauses: true, gracefulRestarts: true },
@@ -85,7 +85,7 @@ class Workers {
 }
 
 async function workUnderFaults(world: World): Promise<void> {
-  const cluster = plannedCluster(world, plan, logStoreOf(plan));
+  const cluster = createPlannedCluster(world, plan, createStoreOpener(plan));
   await cluster.startAll(30 * second);
   const redis = new SimulatedRedis(world);
   const random = world.random.fork('nodes');

@@ -13,7 +13,7 @@ import {
 } from '../../../../test/support/replica/stage-harness-contract.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
-import { shortPages } from '../../../sim/plans/planned-cluster.ts';
+import { tinyPageLimits } from '../../../sim/plans/planned-cluster.ts';
 import type { Store } from '../../../storage/store.ts';
 
 function clientsOf(stage: Stage): (number: number) => SimulatedRedisClient {
@@ -164,7 +164,7 @@ function withRemoteList(
     store.pages.get = (tree, name) => (pages.areUnavailable ? undefined : get(tree, name));
     return store;
   };
-  return playOnStage({ nodes: 5, pageLimits: shortPages, aroundStore }, async (stage) => {
+  return playOnStage({ nodes: 5, pageLimits: tinyPageLimits, aroundStore }, async (stage) => {
     const key = nameWith(
       stage,
       (at) => `list${at}`,
@@ -177,7 +177,7 @@ function withRemoteList(
 }
 
 async function waitForMissedPages({ cluster, world }: Stage): Promise<void> {
-  assert.ok(await cluster.waitUntil(() => world.sometimes.read('agreement.pages-missed') > 0, second, 100));
+  assert.ok(await cluster.waitUntil(() => world.coverage.read('agreement.pages-missed') > 0, second, 100));
 }
 
 test('an update whose pages could not be fetched in its first round is retried, and shows no internal error', async () => {

@@ -63,7 +63,7 @@ test('a new member that has reached no owner acknowledges no write', () =>
   playSetBack(alone, async (stage) => {
     const record = await stage.node(1).members.join([newMember(2)]);
     kill(stage.machine(1));
-    stage.cluster.start(stage.cluster.addJoined(newMember(2), record));
+    stage.cluster.start(stage.cluster.addJoinedMember(newMember(2), record));
     await stage.world.sleep(10 * second);
     assert.equal((await stage.node(2).put({ key, value: someValue })).kind, 'refused');
   }));

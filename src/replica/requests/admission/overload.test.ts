@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sleep, type Clock } from '../../../ports/clock.ts';
-import { storeWith } from '../../../sim/store-with.ts';
+import { withOverrides } from '../../../sim/with-overrides.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { AdmissionStatus } from './admission-gate.ts';
 import type { WriteOutcome } from '../api/request-outcomes.ts';
@@ -28,7 +28,7 @@ const deadlineMicros = second;
 function oneAtATime(store: Store, clock: Clock): Store {
   let last = Promise.resolve();
   const turn = (): Promise<void> => (last = last.then(() => sleep(clock, recordMs)));
-  return storeWith(store, { mergeRun: (...run) => turn().then(() => store.mergeRun(...run)) });
+  return withOverrides(store, { mergeRun: (...run) => turn().then(() => store.mergeRun(...run)) });
 }
 
 interface Written {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
-import { storeWith } from '../../../sim/store-with.ts';
+import { withOverrides } from '../../../sim/with-overrides.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { NodeApi } from '../../node-api.ts';
 import type { KeyEntry, ScanOutcome } from '../api/request-outcomes.ts';
@@ -87,7 +87,8 @@ test('a scan of nothing, and of what is deleted, is one page without a key', () 
 test('a record that this node cannot read comes from another owner', () => {
   const readTokens: Store['readTokens'] = () => Promise.resolve({ records: [], rest: [] });
   let opened = 0;
-  const aroundStore = (store: Store): Store => (++opened === 1 ? storeWith(store, { readTokens }) : store);
+  const aroundStore = (store: Store): Store =>
+    ++opened === 1 ? withOverrides(store, { readTokens }) : store;
   return playOnStage({ aroundStore }, async ({ node, world }) => {
     await writeKeys(node(1), 0, 30);
     await world.sleep(second);
@@ -185,7 +186,7 @@ for (const nodes of [3, 9]) {
   test(`a listing by prefix reads and sends only the keys of its branch, on ${nodes} nodes`, () => {
     let [read, listed] = [0, 0];
     const aroundStore = (store: Store): Store =>
-      storeWith(store, {
+      withOverrides(store, {
         readTokens: (tokens, bytesMax) => ((read += tokens.length), store.readTokens(tokens, bytesMax)),
         listVersions: (range, limit) => (listed++, store.listVersions(range, limit)),
       });

@@ -1,0 +1,187 @@
+/**
+ * A simulator run for the playground: plays the steps of a story (a scripted failure scenario) one by one, and reports the cluster's state
+ * after each step.
+ *
+ * Observing must not change the run, so this code never reads a simulated disk. It takes the versions from the nodes' in-memory indexes,
+ * and the values from the trace.
+ */
+
+import { errorMessageOf } from '../core/errors.ts';
+import { pushToken } from '../core/record/fingerprint.ts';
+import { murmurHash, partitionOf } from '../core/ring/token.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
+import { PacedRun, type NextTick } from '../sim/kernel/paced-run.ts';
+import { TraceLog } from '../sim/kernel/trace-log.ts';
+import type { SimNode } from '../sim/sim-node.ts';
+import { regionLatencyMs, StoryCluster } from '../sim/stories/story-cluster.ts';
+import { executeCommand } from '../sim/stories/story-commands.ts';
+import { splitArgs } from '../sim/stories/story-script.ts';
+import type { KeyCopy, NodeView, RunReport } from './run-report.ts';
+import { buildScenes, type TraceLine } from './scenes.ts';
+
+/** For each command, the position of its key argument. */
+const keyPositions = new Map([
+  ...['put', 'begin-put', 'delete', 'get', 'add', 'cas', 'lock'].map((name) => [name, 2] as const),
+  ['both', 3],
+  ...['held', 'owners'].map((name) => [name, 1] as const),
+]);
+
+/** A node's copy of a key, with its timestamp but without its value. */
+interface TimestampedCopy {
+  readonly key: string;
+  readonly timestamp: string;
+}
+
+export class ObservedRun {
+  readonly #run: PacedRun;
+  readonly #cluster: StoryCluster;
+  #lines: TraceLine[] = [];
+  /** The keys that steps have used, most recent last. */
+  readonly #keys = new Set<string>();
+  /** The value of each version, keyed by timestamp and key; undefined for a tombstone. */
+  readonly #values = new Map<string, string | undefined>();
+  /** The virtual time at which each version was first stored, keyed like `#values`. */
+  readonly #storedMicros = new Map<string, number>();
+  /** The copies that each node had when it was last up. */
+  readonly #copiesByNode = new Map<string, readonly TimestampedCopy[]>();
+
+  constructor(options: { readonly seed: number; readonly nextTick: NextTick }) {
+    const traceLog = new TraceLog((line) => {
+      const parsed = JSON.parse(line) as TraceLine;
+      if (parsed.kind === 'disk') return;
+      this.#lines.push(parsed);
+      if (parsed.kind === 'store') this.#recordValue(parsed);
+    });
+    this.#run = new PacedRun({ ...options, traceLog });
+    this.#cluster = new StoryCluster(this.#run.world);
+  }
+
+  /** Executes a step. If it cannot be executed, the report contains the error and the cluster is unchanged. */
+  async step(command: string): Promise<RunReport> {
+    const args = splitArgs(command);
+    const [name = '', ...ids] = args;
+    const key = args[keyPositions.get(name) ?? -1];
+    this.#lines = [];
+    if (key !== undefined) {
+      this.#keys.delete(key);
+      this.#keys.add(key);
+    }
+    let output: readonly string[] = [];
+    let problem: string | undefined;
+    try {
+      output = await this.#run.play(() => executeCommand(this.#cluster, command));
+      if (name === 'replace-disk' || name === 'roll-back-disk')
+        for (const id of ids) this.#copiesByNode.delete(id);
+    } catch (error) {
+      problem = errorMessageOf(error);
+    }
+    // While the cluster starts, nodes exchange only handshakes, which are not shown.
+    const scenes = name === 'cluster' ? [] : buildScenes(this.#lines);
+    return { output, error: problem, scenes, ...this.#snapshot() };
+  }
+
+  #snapshot(): Omit<RunReport, 'output' | 'error' | 'scenes'> {
+    const { scheduler } = this.#run.world;
+    const { isCreated } = this.#cluster;
+    const nodes = isCreated ? this.#cluster.nodes : [];
+    const regions = isCreated ? this.#cluster.regions : [];
+    const partitions = regions[0]?.[1].placement.partitions ?? 0;
+    const key = [...this.#keys].at(-1);
+    for (const node of nodes)
+      if (node.store !== undefined) this.#copiesByNode.set(node.id, this.#listCopies(node));
+    return {
+      nodes: this.#buildViews(nodes),
+      brokenLinks: nodes.flatMap((left, index) =>
+        nodes
+          .slice(index + 1)
+          .filter((other) => this.#isLinkBroken(left, other))
+          .map((other) => [left.id, other.id] as const),
+      ),
+      rings: regions.map(([name, { nodes: regionNodes, placement }]) => ({
+        region: regions.length > 1 ? name : '',
+        nodes: regionNodes.map(({ id }) => id),
+        primaries: Array.from({ length: partitions }, (_, index) => placement.replicaIds(index)[0] ?? ''),
+      })),
+      remoteRegion:
+        regions.length > 1 ? { latencyMs: regionLatencyMs, lagMs: this.#computeLagMs(regions) } : undefined,
+      key,
+      partition: key === undefined ? undefined : partitionOf(murmurHash(encodeUtf8(key)), partitions),
+      micros: scheduler.nowMicros,
+      traceHash: scheduler.trace.toString(),
+    };
+  }
+
+  /** The replication lag: the age of the oldest update that some region still lacks, among the keys used so far. */
+  #computeLagMs(regions: StoryCluster['regions']): number {
+    const copies = regions.map(([, { nodes }]) =>
+      nodes.flatMap(({ id }) => this.#copiesByNode.get(id) ?? []),
+    );
+    const all = copies.flat();
+    let sinceMicros = Infinity;
+    for (const key of this.#keys) {
+      const newestTimestamp = (nodeCopies: readonly TimestampedCopy[]): string =>
+        nodeCopies.reduce(
+          (newest, copy) => (copy.key === key && copy.timestamp > newest ? copy.timestamp : newest),
+          '',
+        );
+      const newest = newestTimestamp(all);
+      if (copies.some((nodeCopies) => newestTimestamp(nodeCopies) !== newest))
+        sinceMicros = Math.min(sinceMicros, this.#storedMicros.get(`${newest} ${key}`) ?? Infinity);
+    }
+    return sinceMicros === Infinity ? 0 : (this.#run.world.scheduler.nowMicros - sinceMicros) / 1_000;
+  }
+
+  #isLinkBroken(left: SimNode, other: SimNode): boolean {
+    const { network } = this.#cluster.primary;
+    return (
+      (network.blockedBetween(left.id, other.id) ?? network.blockedBetween(other.id, left.id)) !== undefined
+    );
+  }
+
+  #buildViews(nodes: readonly SimNode[]): NodeView[] {
+    const newest = new Map<string, string>();
+    for (const { key, timestamp } of [...this.#copiesByNode.values()].flat()) {
+      if (timestamp > (newest.get(key) ?? '')) newest.set(key, timestamp);
+    }
+    return nodes.map((node) => ({
+      id: node.id,
+      state: node.scope?.isPaused === true ? 'paused' : node.isServing ? 'up' : 'down',
+      copies: (this.#copiesByNode.get(node.id) ?? []).map(({ key, timestamp }): KeyCopy => ({
+        key,
+        value: this.#values.get(`${timestamp} ${key}`),
+        isNewest: newest.get(key) === timestamp,
+      })),
+      hints: node.store?.hints().map(({ target, count }) => ({ target, count })) ?? [],
+    }));
+  }
+
+  /** Lists a node's copies of the keys used so far. Reads only the in-memory index, so it is synchronous. */
+  #listCopies({ store }: SimNode): TimestampedCopy[] {
+    const keys = [...this.#keys];
+    const tokens: number[] = [];
+    for (const key of keys) pushToken(tokens, (store?.partitioner ?? murmur3).tokenOf(encodeUtf8(key)));
+    const found = store?.fingerprints(tokens);
+    if (found === undefined || found instanceof Promise) return [];
+    return keys.flatMap((key, index) => {
+      const { wallMs, counter } = found.timeAt(index);
+      return wallMs === 0 ? [] : [{ key, timestamp: formatTimestamp(wallMs, counter) }];
+    });
+  }
+
+  #recordValue({ micros, key = '', text = '', value }: TraceLine): void {
+    const [, wallMs, counter] = /^(?:hint )?(?:tombstone )?(\d+)-(\d+)-.* durable/.exec(text) ?? [];
+    if (wallMs === undefined) return;
+    const version = `${formatTimestamp(Number(wallMs), Number(counter))} ${key}`;
+    this.#values.set(version, value);
+    if (!this.#storedMicros.has(version)) this.#storedMicros.set(version, micros);
+  }
+}
+
+/** Formats a timestamp so that alphabetical order is chronological order. */
+function formatTimestamp(wallMs: number, counter: number): string {
+  return `${String(wallMs).padStart(15, '0')}.${String(counter).padStart(5, '0')}`;
+}
+
+function encodeUtf8(text: string): Uint8Array {
+  return new TextEncoder().encode(text);
+}

@@ -1,0 +1,29 @@
+/** A checker's finding: the violated guarantee, the key, and what happened. */
+
+import type { Operation } from '../clients/history.ts';
+
+export interface Violation {
+  /** The name of the guarantee, which is usually the name of the checker's file. */
+  readonly guarantee: string;
+  readonly key: string | undefined;
+  readonly message: string;
+}
+
+/** Groups operations by key, preserving their order. */
+export function groupByKey<Item extends Pick<Operation, 'key'>>(
+  operations: readonly Item[],
+): Map<string, Item[]> {
+  return groupBy(operations, ({ key }) => key);
+}
+
+/** `Map.groupBy`, which Node 20 lacks. */
+export function groupBy<Item, Name>(items: readonly Item[], nameOf: (item: Item) => Name): Map<Name, Item[]> {
+  const groups = new Map<Name, Item[]>();
+  for (const item of items) {
+    const name = nameOf(item);
+    const group = groups.get(name);
+    if (group === undefined) groups.set(name, [item]);
+    else group.push(item);
+  }
+  return groups;
+}

@@ -1,0 +1,80 @@
+/**
+ * Detects simulated code that uses a source of nondeterminism.
+ *
+ * During a simulation, calls to the real clocks, random generators, timers and `fetch` throw, because they would make the run impossible to
+ * reproduce. The clocks that limit the running time of Lua scripts are frozen, so a script never yields to the event loop.
+ */
+
+import { StoreError } from '../../core/errors.ts';
+import { operationClock } from '../../frontends/redis/engine/time-sliced-operation.ts';
+
+type Restore = () => void;
+
+/** Runs `body` without access to real clocks, randomness, timers and `fetch`. */
+export function withDeterminismGuard<Result>(body: () => Result): Result {
+  const restore = installDeterminismGuard();
+  try {
+    return body();
+  } finally {
+    restore();
+  }
+}
+
+/** Disables real clocks, randomness, timers and `fetch` until the returned function is called. */
+export function installDeterminismGuard(): Restore {
+  const restores = [
+    ...globalNames.map((name) => replace(globalThis, name, forbidden(name))),
+    replace(globalThis, 'Date', guardedDate(Date)),
+    ...guardedMethods().map(([path, target, name]) => replace(target, name, forbidden(path))),
+    ...Object.keys(operationClock).map((name) => replace(operationClock, name, () => 0)),
+  ];
+  return () => {
+    for (const restore of restores.reverse()) restore();
+  };
+}
+
+const globalNames = ['setTimeout', 'setInterval', 'setImmediate', 'fetch'] as const;
+
+function guardedMethods(): [path: string, holder: object, name: string][] {
+  const entries: [string, object, string][] = [
+    ['Math.random', Math, 'random'],
+    ['performance.now', performance, 'now'],
+    ['AbortSignal.timeout', AbortSignal, 'timeout'],
+    ['crypto.getRandomValues', crypto, 'getRandomValues'],
+    ['crypto.randomUUID', crypto, 'randomUUID'],
+  ];
+  const process: unknown = Reflect.get(globalThis, 'process');
+  if (typeof process === 'object' && process !== null) entries.push(['process.hrtime', process, 'hrtime']);
+  return entries;
+}
+
+function forbidden(name: string): () => never {
+  return () => {
+    const advice = "use the injected Clock or Random, or the simulated cluster's sleep, nowMs and random";
+    throw new StoreError('INTERNAL', `${name} was called inside a simulation: ${advice}`);
+  };
+}
+
+/** Wraps `Date` so that reading the current time throws. Conversions of explicit times still work. */
+function guardedDate(real: DateConstructor): DateConstructor {
+  return new Proxy(real, {
+    construct(target, parameters: unknown[], newTarget) {
+      if (parameters.length === 0) forbidden('new Date()')();
+      const date: unknown = Reflect.construct(target, parameters, newTarget);
+      return date instanceof real ? date : forbidden('new Date()')();
+    },
+    apply: forbidden('Date()'),
+    get(target, name, receiver): unknown {
+      return name === 'now' ? forbidden('Date.now') : Reflect.get(target, name, receiver);
+    },
+  });
+}
+
+function replace(target: object, name: string, value: unknown): Restore {
+  const descriptor = Object.getOwnPropertyDescriptor(target, name);
+  Object.defineProperty(target, name, { value, configurable: true, writable: true });
+  return () => {
+    if (descriptor === undefined) Reflect.deleteProperty(target, name);
+    else Object.defineProperty(target, name, descriptor);
+  };
+}

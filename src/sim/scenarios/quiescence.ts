@@ -1,0 +1,91 @@
+/**
+ * Waits until a cluster is quiescent ("at rest") after fault injection. Every node must be running, see all other nodes as up, and be
+ * authoritative for its partitions (known to have lost no acknowledged write). Replicas must hold the same versions, and no hint, Paxos
+ * promise or unused B+tree page may be left. If the tombstone GC watermarks ("floors") advance fast in this run, they must also have passed
+ * the last write.
+ */
+
+import { toPlacement } from '../../core/ring/cluster-record.ts';
+import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
+import { inspectBTrees } from '../checkers/btree-integrity.ts';
+import { collectPartitionHashes } from '../cluster-inspection.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { SimNode } from '../sim-node.ts';
+import { startTimeoutMicros, type ScenarioContext } from './under-faults.ts';
+
+const quiescenceTimeoutMicros = 120_000_000;
+/** Polling interval. It is long because inspecting all Paxos promises and B+trees costs as much as simulating many events. */
+const pollMicros = 200_000;
+
+/**
+ * Waits until the cluster is quiescent. Resolves to a list of problems: any nodes that failed to start and, if the cluster is still busy
+ * after two minutes, the reasons why.
+ */
+export async function awaitQuiescence(context: ScenarioContext): Promise<string[]> {
+  const { world, cluster, plan } = context;
+  const takeFailedStarts = (): string[] => cluster.failedStarts.splice(0);
+  if (!(await cluster.startAll(startTimeoutMicros))) return ['a node did not start', ...takeFailedStarts()];
+  // Writes may still be waiting for a replica after the last fault. Let them time out and store their hints.
+  await world.sleep(4_000 * plan.timing.requestTimeoutMs);
+  let lastTimestampMs = latestWallMs(cluster);
+  const record = cluster.nodes[0]?.api?.members.record;
+  if (record !== undefined) cluster.placement = toPlacement(record, plan.quorum.n);
+  const deadline = world.scheduler.nowMicros + quiescenceTimeoutMicros;
+  for (;;) {
+    const pendingWork = await findPendingWork(context, lastTimestampMs);
+    if (pendingWork.length === 0 || world.scheduler.nowMicros >= deadline)
+      return [...pendingWork, ...takeFailedStarts()];
+    const hasHints = cluster.nodes.some(({ store }) => (store?.hints().length ?? 0) > 0);
+    await world.sleep(pollMicros);
+    // Replaying a hint may rewrite its key with a new timestamp.
+    if (hasHints) lastTimestampMs = latestWallMs(cluster);
+  }
+}
+
+async function findPendingWork(
+  { cluster, plan }: ScenarioContext,
+  lastTimestampMs: number,
+): Promise<string[]> {
+  const hasFastFloors = plan.timing.floorLagMs * 1_000 < quiescenceTimeoutMicros;
+  const busy = cluster.nodes.flatMap((node) => {
+    const { id, api, store } = node;
+    if (api === undefined || store === undefined) return [`${id} is down`];
+    const reasons = new Set(api.floor().partitions.map(({ reason }) => reason));
+    return [
+      ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} considers ${peer.id} down`])),
+      ...store.hints().map(({ target }) => `${id} still has hints for ${target}`),
+      ...(store.status().lossReason === false
+        ? []
+        : [`${id} is not yet authoritative for its partitions (cause: ${store.status().lossReason})`]),
+      ...(!hasFastFloors || hasFloorPassed(node, lastTimestampMs)
+        ? []
+        : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
+    ];
+  });
+  if (busy.length > 0) return busy;
+  const differing = checkReplicasConverge({
+    copies: [],
+    hashes: collectPartitionHashes(cluster, plan.partitions),
+  });
+  if (differing.length > 0) return differing.map(({ message }) => message);
+  const leftovers = await Promise.all(
+    cluster.nodes.map(async ({ id, store }) => {
+      if (store === undefined) return [];
+      const { incomplete, bloated } = await inspectBTrees(store.pages, plan.partitions);
+      return [
+        ...(await store.storedPromises(9)).map(() => `${id} still has a Paxos promise`),
+        ...incomplete.map(() => `${id} is missing pages of a B+tree`),
+        ...bloated.map(() => `${id} still has unused B+tree pages`),
+      ];
+    }),
+  );
+  return leftovers.flat();
+}
+
+export function latestWallMs({ nodes }: SimCluster): number {
+  return Math.max(...nodes.map(({ hardware }) => hardware.wallMs()));
+}
+
+export function hasFloorPassed({ api }: SimNode, timestampMs: number): boolean {
+  return api?.floor().partitions.every(({ floorMs }) => floorMs > timestampMs) === true;
+}

@@ -1,0 +1,539 @@
+/**
+ * Scenario: membership changes while clients write. Nodes join, leave, die permanently, are replaced, or change weight. Some nodes are
+ * removed while they are unreachable but still alive, and later come back. Membership plans are applied through any node and sometimes
+ * cancelled. Meanwhile nodes crash, and disks and networks fail, as chosen by the seed. A cluster that is too small to lose a member grows
+ * first.
+ *
+ * No acknowledged write may be missing at the end. Under a strict quorum none may be missing at any time, and reads must be monotonic. Some
+ * clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write to a key that keeps siblings, and
+ * none of those writes may be lost. Still others transfer amounts between the keys of a key group. In many runs, existing keys are also
+ * migrated into a new key group.
+ *
+ * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone GC watermark
+ * must have passed the last write. Each version of the cluster record (membership and settings) must have had the same content on all
+ * nodes.
+ */
+
+import type { NodeId, SharedSettings } from '../../core/config.ts';
+import { errorMessageOf } from '../../core/errors.ts';
+import {
+  hasLeft,
+  isLeaving,
+  listVoters,
+  type ClusterMember,
+  type ClusterRecord,
+  type StagedChange,
+} from '../../core/ring/cluster-record.ts';
+import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import type { Violation } from '../checkers/violation.ts';
+import { createCoordinatorMap } from '../clients/atomic-client.ts';
+import { type ListOperation, checkUpdatesLinearizable } from '../checkers/updates-are-linearizable.ts';
+import { TransferClient, Transfers } from '../clients/group-transfers.ts';
+import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
+import { SiblingWrites, type SiblingWriter } from '../clients/sibling-writers.ts';
+import { addKeyGroup } from '../clients/add-key-group.ts';
+import { SimClient } from '../clients/sim-client.ts';
+import { keyName, keyNames, runWorkload } from '../clients/workload.ts';
+import { FaultInjector } from '../fault-injector.ts';
+import { checkPlacement } from '../cluster-inspection.ts';
+import type { SimRandom } from '../kernel/sim-random.ts';
+import type { World } from '../kernel/simulation.ts';
+import { createPlannedCluster, createPlannedMember } from '../plans/planned-cluster.ts';
+import { withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
+import type { SimCluster } from '../sim-cluster.ts';
+import type { SimNode } from '../sim-node.ts';
+import { ListClient } from './atomic-updates.ts';
+import { withFastTombstoneGc } from './tombstone-gc.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
+import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
+import { toViolations, startTimeoutMicros, settleMicros } from './under-faults.ts';
+import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
+import { checkLiveness } from '../checkers/liveness.ts';
+import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+
+const rarePaths = [
+  'moves.applied',
+  'groups.named',
+  'moves.joined',
+  'moves.left',
+  'moves.removed',
+  'moves.replaced',
+  'requests.repeated',
+  'ownership.handed-over',
+];
+
+/** Clusters grow up to this many nodes. A cluster that starts with this many or more may still grow by one node. */
+const nodesMax = 6;
+const listKeys = ['list', 'long list'] as const;
+const listClients = 2;
+const siblingClients = 2;
+const transferClients = 2;
+const listPauseMicrosMax = 400_000;
+/** A membership change finishes, or can be cancelled, within this time after the last fault. */
+const finishTimeoutMicros = 60_000_000;
+const changePauseMicros = { min: 500_000, max: 5_000_000 };
+/** Minimum average duration of a client's workload. It is long enough for several membership changes. */
+const workMicrosMin = 20_000_000;
+/** Ratio of a client's longest pause to its average pause. */
+const longestPauseRatio = 5;
+/**
+ * How long the cluster waits for a removed member to hand over its records. Some isolated members come back in time, and others too late.
+ */
+const awaitRemovedMs = 15_000;
+const isolationMicrosMax = 20_000_000;
+const replyTimeoutMicros = 15_000_000;
+
+export const rebalancing: Scenario = { name: 'owners-move', rarePaths, adaptPlan, play };
+
+/**
+ * Adjusts the seed's plan: the tombstone GC watermark advances fast, and the workload is slowed down to span several membership changes.
+ */
+function adaptPlan(plan: SwarmPlan): SwarmPlan {
+  const basePlan = withFastTombstoneGc(withoutWorkers(plan));
+  const { operationsPerClient, burstMax, pauseMicrosMax } = basePlan.workload;
+  const pauses = Math.ceil((2 * operationsPerClient) / (1 + burstMax));
+  return {
+    ...basePlan,
+    scenario: 'owners-move',
+    hintedHandoff: true,
+    workload: {
+      ...basePlan.workload,
+      pauseMicrosMax: Math.max(pauseMicrosMax, Math.ceil((longestPauseRatio * workMicrosMin) / pauses)),
+    },
+    timing: { ...basePlan.timing, awaitRemovedMs },
+  };
+}
+
+async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+  // Only a third of the runs have transfers, because they are slow to simulate.
+  const hasTransfers = world.random.fork('has transfers').below(3) === 0;
+  const cluster = createPlannedCluster(world, plan, openStore, {
+    groups: hasTransfers ? ['{}'] : [],
+    ...mixedCacheConfig(plan),
+  });
+  await cluster.startAll(startTimeoutMicros);
+  const listOperations: ListOperation[] = [];
+  // A sloppy quorum matters even if the cluster starts with only N nodes, because the cluster may grow and then have fallback nodes.
+  const isSloppy = plan.quorumMode === 'sloppy';
+  const lists = {
+    world,
+    cluster,
+    plan,
+    operations: listOperations,
+    history,
+    coordinators: createCoordinatorMap(world),
+    isSloppy,
+  };
+  const mixed = new MixedLoad(lists, { membersChange: true });
+  // Update each key through Paxos first, since blind writes have weaker guarantees on a key that Paxos has never updated.
+  for (const key of listKeys)
+    await new ListClient(lists, world.random.fork('first change')).performUntilDone(key, 'append');
+  const transfers = new Transfers({ world, cluster, history, coordinators: createCoordinatorMap(world) });
+  if (hasTransfers) await transfers.open();
+  const injector = new FaultInjector({ world, cluster, plan });
+  injector.start();
+  const operator = new MembershipOperator(world, cluster, plan);
+  const random = world.random.fork('groups');
+  const groupAdded = addKeyGroup(random.pick([keyName(0).slice(0, 1), '']), {
+    world,
+    cluster,
+    random,
+    delayMicrosMax: 2 * workMicrosMin,
+    hasDefaultGroups: hasTransfers,
+    isDone: () => operator.isStopped,
+  });
+  const operatorDone = operator.run();
+  const listClientsDone = Array.from({ length: listClients }, (_, index) =>
+    runListClient(new ListClient(lists, world.random.fork(`list client ${index}`)), operator, world),
+  );
+  const siblings = new SiblingWrites({ world, cluster, plan, history });
+  const siblingClientsDone = Array.from({ length: siblingClients }, (_, index) =>
+    runUntilStopped(siblings.writer(world.random.fork(`sibling client ${index}`)), operator, world),
+  );
+  const transferClientsDone = Array.from({ length: hasTransfers ? transferClients : 0 }, (_, index) =>
+    runUntilStopped(transfers.client(world.random.fork(`transfer client ${index}`)), operator, world),
+  );
+  await mixed.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
+  operator.stop();
+  await Promise.all([
+    operatorDone,
+    groupAdded,
+    ...listClientsDone,
+    ...siblingClientsDone,
+    ...transferClientsDone,
+  ]);
+  injector.stop();
+  await world.sleep(settleMicros);
+  cluster.failedStarts.length = 0;
+  const faultPhaseHistory = [...history.operations];
+  const errors = await operator.finish();
+  // Ignore these failed starts. If a member was removed while it was down, its next start is expected to fail because of the state on its
+  // disk. The member then leaves the cluster.
+  cluster.failedStarts.length = 0;
+  // The upgrade ends by raising the compatibility level in the cluster record. That update may also commit an undecided Paxos proposal for
+  // a membership change. If this stalls the upgrade, finish the membership change and wait again.
+  if ((await cluster.waitForUpgrade(finishTimeoutMicros)).length > 0) {
+    errors.push(...(await operator.finish()), ...(await cluster.waitForUpgrade(finishTimeoutMicros)));
+  }
+  // The end of a key group migration also updates the cluster record, so it too may commit an undecided proposal.
+  const settingsOf = ({ api }: SimNode): Required<SharedSettings> | undefined => api?.members.settings;
+  const isMigrated = (): boolean =>
+    cluster.nodes.every((node) => settingsOf(node)?.wholeGroups.length === settingsOf(node)?.groups.length);
+  const hasGroups = cluster.nodes.some((node) => settingsOf(node)?.groups.length !== 0);
+  if (hasGroups && (await cluster.waitUntil(isMigrated, finishTimeoutMicros)))
+    errors.push(...(await operator.finish()));
+  errors.push(...(await awaitQuiescence({ world, cluster, plan })));
+  const { nodes } = cluster;
+  const client = new SimClient({ world, history, random: world.random.fork('last reads') });
+  const keys = keyNames(plan.workload);
+  const finalReads = await Promise.all(keys.map((key) => client.get(random.pick(nodes), key)));
+  const readQuorumsIntersect = 2 * plan.quorum.r > plan.quorum.n;
+  return {
+    violations: [
+      ...operator.violations,
+      ...checkUpdatesLinearizable(listOperations),
+      ...(await siblings.check()),
+      ...transfers.check(),
+      ...toViolations('changes-end', errors),
+      ...(await checkPlacement(cluster, plan)),
+      ...(isSloppy
+        ? []
+        : checkMonotonicReads({ history: attributePurgedDeletes(history.operations), readQuorumsIntersect })),
+      ...checkAcknowledgedWritesSurvive({
+        history: faultPhaseHistory,
+        finalReads: attributePurgedDeletes(finalReads, history.operations),
+      }),
+      ...checkLiveness({ startErrors: [], finalOperations: finalReads }),
+      ...(await mixed.check()),
+    ],
+    operations: history.operations.length,
+    acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
+    faults: injector.injected,
+  };
+}
+
+/** Updates and reads the lists. Never deletes one: once the tombstone is purged, the key would no longer be governed by Paxos. */
+async function runListClient(client: ListClient, operator: MembershipOperator, world: World): Promise<void> {
+  const random = world.random.fork('list');
+  const kinds = ['append', 'append', 'append', 'replace', 'read', 'read'] as const;
+  while (!operator.isStopped) {
+    await world.sleep(random.skewed(1, listPauseMicrosMax));
+    await client.perform(random.pick(listKeys), random.pick(kinds));
+  }
+}
+
+async function runUntilStopped(
+  client: SiblingWriter | TransferClient,
+  operator: MembershipOperator,
+  world: World,
+): Promise<void> {
+  const random = world.random.fork(client instanceof TransferClient ? 'transfers' : 'siblings');
+  while (!operator.isStopped) {
+    await world.sleep(random.skewed(1, listPauseMicrosMax));
+    await client.step();
+  }
+}
+
+/** Makes random membership changes through random nodes, like several independent operators. */
+class MembershipOperator {
+  readonly violations: Violation[] = [];
+  readonly #world: World;
+  readonly #cluster: SimCluster;
+  readonly #plan: SwarmPlan;
+  readonly #random: SimRandom;
+  /** The text of each observed version of the cluster record, by version number. */
+  readonly #versions = new Map<number, string>();
+  /** Cluster records that were already compared with the records of other nodes. */
+  readonly #compared = new WeakSet<ClusterRecord>();
+  /** Members that are permanently dead or currently isolated from the network. */
+  readonly #dead = new Set<NodeId>();
+  #latest: ClusterRecord | undefined;
+  #lastNodeNumber: number;
+  isStopped = false;
+
+  constructor(world: World, cluster: SimCluster, plan: SwarmPlan) {
+    this.#world = world;
+    this.#cluster = cluster;
+    this.#plan = plan;
+    this.#random = world.random.fork('mover');
+    this.#lastNodeNumber = plan.nodes;
+  }
+
+  async run(): Promise<void> {
+    const watcherDone = this.#watch();
+    // Wait for the first anti-entropy round on all nodes. Until then, a node that dies permanently may be the only replica that is
+    // authoritative for a partition (known to have lost no acknowledged write).
+    const authoritativeNodes = new Set<NodeId>();
+    const areAllAuthoritative = (): boolean => {
+      for (const { id, store } of this.#cluster.nodes)
+        if (store?.status().lossReason === false) authoritativeNodes.add(id);
+      return this.isStopped || authoritativeNodes.size === this.#cluster.nodes.length;
+    };
+    await this.#cluster.waitUntil(areAllAuthoritative, Number.MAX_SAFE_INTEGER);
+    while (!this.isStopped) {
+      await this.#world.sleep(this.#random.between(changePauseMicros.min, changePauseMicros.max));
+      const coordinator = this.#pickServingNode();
+      if (coordinator !== undefined && !this.isStopped)
+        await this.#attempt(() => this.#changeMembership(coordinator));
+    }
+    await watcherDone;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  /** Waits until all membership changes have finished; resolves to a message for each problem. */
+  async finish(): Promise<string[]> {
+    const isSettled = (): boolean => {
+      this.#pollRecords();
+      const { nodes } = this.#cluster;
+      const versions = new Set(nodes.map(({ api }) => api?.members.record.version));
+      const record = this.#latest;
+      return (
+        record !== undefined &&
+        versions.size === 1 &&
+        record.next === undefined &&
+        record.removed === undefined &&
+        nodes.every(({ id, isServing }) => isServing && record.members.some((member) => member.id === id)) &&
+        !record.members.some((member) => member.wish?.go !== 'remove' && hasLeft(record, member))
+      );
+    };
+    for (const node of this.#cluster.nodes) this.#cluster.start(node);
+    if (!(await this.#cluster.waitUntil(isSettled, finishTimeoutMicros))) {
+      // The membership change is stuck, so cancel it, as an operator would.
+      await this.#attempt(async () => void (await this.#pickServingNode()?.api?.members.cancel()));
+      if (!(await this.#cluster.waitUntil(isSettled, finishTimeoutMicros)))
+        return [this.#describeStuckChange()];
+    }
+    const errorText = await this.#removeMissing().catch((error: unknown) => errorMessageOf(error));
+    if (errorText !== undefined) return [`could not remove the dead members: ${errorText}`];
+    if (!(await this.#cluster.waitUntil(isSettled, finishTimeoutMicros)))
+      return [this.#describeStuckChange()];
+    return [];
+  }
+
+  #describeStuckChange(): string {
+    const records = this.#cluster.nodes.map(({ id, api }) => {
+      const { version, next } = api?.members.record ?? { version: 0, next: undefined };
+      return `${id} at version ${version}${next === undefined ? '' : ', change in progress'}`;
+    });
+    return `a membership change did not finish: ${records.join('; ')}`;
+  }
+
+  /** Removes members that are dead or were never started, since they keep the tombstone GC watermark from advancing. */
+  async #removeMissing(): Promise<string | undefined> {
+    const isMissing = ({ id }: ClusterMember): boolean => this.#cluster.nodes.every((node) => node.id !== id);
+    const missing = this.#latest?.members.filter(isMissing) ?? [];
+    if (missing.length === 0) return undefined;
+    for (let attempts = 0; ; attempts++) {
+      try {
+        const coordinator = this.#pickServingNode();
+        if (coordinator === undefined) throw new Error('no node is serving');
+        await this.#withTimeout(this.#stageRemovals(coordinator, isMissing));
+        const members = coordinator.api?.members;
+        if (members === undefined) throw new Error(`${coordinator.id} has exited`);
+        await this.#withTimeout(members.apply({ version: members.plan().version, acceptLoss: false }));
+        break;
+      } catch (error) {
+        // Retry, because these failures are transient:
+        //
+        // - A paused member may not know yet that it was removed.
+        // - A change that was staged earlier (`wish`) may take effect late.
+        // - A node that has restarted with another release does not reply to requests from before the restart.
+        if (attempts === 5) throw error;
+        await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
+      }
+    }
+    const areRemoved = (): boolean => {
+      this.#pollRecords();
+      return this.#latest?.members.some(isMissing) === false;
+    };
+    return (await this.#cluster.waitUntil(areRemoved, finishTimeoutMicros))
+      ? undefined
+      : this.#describeStuckChange();
+  }
+
+  /** Stages the removal of the missing members. First adds new members, if too few would remain for a quorum. */
+  async #stageRemovals(coordinator: SimNode, isMissing: (member: ClusterMember) => boolean): Promise<void> {
+    const members = coordinator.api?.members;
+    if (members === undefined) return;
+    if (members.record.members.some(({ wish }) => wish !== undefined)) {
+      // The cancellation may fail, because another node may already have cancelled the staged changes without this node's knowledge.
+      await this.#attempt(async () => void (await members.cancel()));
+    }
+    const { r, w } = this.#plan.quorum;
+    const countRemaining = (): number => members.record.members.filter((member) => !isMissing(member)).length;
+    while (countRemaining() < Math.max(r, w)) await this.#join(coordinator);
+    await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
+    const unstaged = members.record.members.filter((member) => isMissing(member) && !isLeaving(member));
+    if (unstaged.length > 0) await members.wish(new Map(unstaged.map(({ id }) => [id, { go: 'remove' }])));
+  }
+
+  /** Periodically inspects the cluster records of all nodes. */
+  async #watch(): Promise<void> {
+    while (!this.isStopped) {
+      this.#pollRecords();
+      await this.#world.sleep(20_000);
+    }
+  }
+
+  #pollRecords(): void {
+    for (const { id, api } of this.#cluster.nodes) {
+      const record = api?.members.record;
+      if (record === undefined) continue;
+      if (!this.#compared.has(record)) this.#compare(id, record);
+      if (record.version >= (this.#latest?.version ?? 0)) this.#latest = record;
+    }
+    const { members = [], removed = [] } = this.#latest ?? {};
+    for (const node of this.#cluster.nodes) {
+      if (members.length === 0 || members.some(({ id }) => id === node.id)) continue;
+      // A removed member may come back, and then exits on its own.
+      if (removed.some(({ id }) => id === node.id)) continue;
+      // Switch off only nodes that have left. A node that has just joined may not be in any observed cluster record yet.
+      if (!this.#wasEverMember(node.id)) continue;
+      this.#world.coverage.count('moves.left');
+      this.#world.note(`${node.id} has left the cluster`);
+      node.crash({ kind: 'killed', unsynced: 'lose' });
+      this.#cluster.removeMachine(node.id);
+    }
+  }
+
+  #compare(id: NodeId, record: ClusterRecord): void {
+    this.#compared.add(record);
+    const text = serializeClusterRecord(record);
+    const known = this.#versions.get(record.version) ?? text;
+    this.#versions.set(record.version, known);
+    if (known === text) return;
+    const message = `nodes disagree on version ${record.version} of the cluster record: ${id} has ${text}, but another node has ${known}`;
+    this.violations.push({ guarantee: 'one-record-a-version', key: undefined, message });
+  }
+
+  /** Whether any observed version of the cluster record listed this member. */
+  #wasEverMember(id: NodeId): boolean {
+    return [...this.#versions.values()].some((text) => text.includes(`"id":"${id}"`));
+  }
+
+  #pickServingNode(): SimNode | undefined {
+    const serving = this.#cluster.nodes.filter(({ isServing }) => isServing);
+    return serving.length === 0 ? undefined : this.#random.pick(serving);
+  }
+
+  async #attempt(change: () => Promise<void>): Promise<void> {
+    await this.#withTimeout(change()).catch((error: unknown) =>
+      this.#world.note(`the membership change failed: ${errorMessageOf(error)}`),
+    );
+  }
+
+  /** Waits for `outcome`, but rejects after a timeout, since a node that dies never replies. */
+  async #withTimeout(outcome: Promise<unknown>): Promise<void> {
+    const timeout = this.#world.sleep(replyTimeoutMicros).then(() => {
+      throw new Error('timed out waiting for a reply');
+    });
+    await Promise.race([outcome, timeout]);
+  }
+
+  async #changeMembership(coordinator: SimNode): Promise<void> {
+    const { api } = coordinator;
+    if (api === undefined) return;
+    const { members } = api;
+    const { record } = members;
+    if (record.next !== undefined) {
+      if (this.#random.below(10) !== 0) return;
+      await members.cancel();
+      this.#count('moves.cancelled', `${coordinator.id} cancels the membership change`);
+      return;
+    }
+    const others = record.members.filter(({ id, wish }) => wish?.go === undefined && !this.#dead.has(id));
+    const memberId = this.#random.pick(others).id;
+    switch (this.#random.below(6)) {
+      case 0:
+      case 1:
+        if (this.#cluster.nodes.length >= Math.max(nodesMax, this.#plan.nodes + 1)) return;
+        await this.#join(coordinator);
+        break;
+      case 2:
+        await this.#stageChange(coordinator, memberId, { go: 'leave' });
+        break;
+      case 3:
+      case 4:
+        await this.#replaceOrRemove(coordinator, memberId);
+        break;
+      default:
+        await this.#stageChange(coordinator, memberId, { weight: this.#random.between(1, 3) });
+    }
+    await members.apply({ version: members.plan().version, acceptLoss: false });
+    this.#count('moves.applied', `${coordinator.id} applies the membership plan`);
+  }
+
+  async #stageChange(coordinator: SimNode, id: NodeId, wish: StagedChange): Promise<void> {
+    this.#world.note(`${coordinator.id} stages a change for ${id}: ${JSON.stringify(wish)}`);
+    await coordinator.api?.members.wish(new Map([[id, wish]]));
+  }
+
+  async #join(coordinator: SimNode): Promise<NodeId | undefined> {
+    const member = createPlannedMember(this.#plan, ++this.#lastNodeNumber);
+    const joining: ClusterMember = { ...member, address: '', clients: '', disk: '' };
+    const record = await coordinator.api?.members.join([joining]);
+    if (record === undefined) return undefined;
+    this.#count('moves.joined', `${member.id} joins through ${coordinator.id}`);
+    this.#cluster.start(this.#cluster.addJoinedMember(member, record));
+    return member.id;
+  }
+
+  /**
+   * Takes a member out of the cluster. If the cluster can tolerate the loss, the member is killed or isolated, and then removed. Otherwise
+   * it leaves gracefully. In half of the cases a new node joins, and takes over exactly that member's partitions.
+   */
+  async #replaceOrRemove(coordinator: SimNode, id: NodeId): Promise<void> {
+    const { nodes } = this.#cluster;
+    const { n, r, w } = this.#plan.quorum;
+    // A removed member counts as a lost replica until it has handed over its records. The handover needs all owners of those records to be
+    // up.
+    const hasAllReplicas =
+      this.#dead.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
+    const mayLoseOne = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && hasAllReplicas;
+    const replacedBy = this.#random.below(2) === 0 ? await this.#join(coordinator) : undefined;
+    const node = nodes.find((each) => each.id === id);
+    // The remaining voters must form a majority, so that they can commit the removal.
+    const voters = coordinator.api === undefined ? [] : listVoters(coordinator.api.members.record);
+    const isKilled =
+      mayLoseOne && voters.length > 2 && id !== coordinator.id && node !== undefined && nodes.length > n;
+    if (isKilled) {
+      this.#dead.add(id);
+      if (this.#random.below(2) === 0) void this.#isolate(id);
+      else {
+        node.crash({ kind: 'powerLost', unsynced: 'lose' });
+        this.#cluster.removeMachine(id);
+        this.#world.note(`${id} is permanently dead`);
+      }
+      await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
+    }
+    if (replacedBy !== undefined) this.#world.coverage.count('moves.replaced');
+    if (isKilled) this.#world.coverage.count('moves.removed');
+    await this.#stageChange(coordinator, id, {
+      go: isKilled ? 'remove' : 'leave',
+      ...(replacedBy === undefined ? {} : { replacedBy }),
+    });
+  }
+
+  /** Isolates a member from all other nodes for a random time. */
+  async #isolate(id: NodeId): Promise<void> {
+    const { network, nodes } = this.#cluster;
+    const others = nodes.map((node) => node.id).filter((other) => other !== id);
+    this.#world.note(`${id} is cut off from the other nodes`);
+    network.partition([id], others);
+    await this.#world.sleep(
+      this.#random.between(2_000 * this.#plan.timing.peerDownAfterMs, isolationMicrosMax),
+    );
+    this.#world.note(`${id} is reachable again`);
+    network.rejoin([id], others);
+    this.#dead.delete(id);
+  }
+
+  #count(counter: string, text: string): void {
+    this.#world.coverage.count(counter);
+    this.#world.note(text);
+  }
+}
