@@ -18,7 +18,7 @@ import { childEnvironment } from '../src/program/compile-cache.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import type { AllocatedBytes } from './allocation-probe.ts';
-import { Started } from './server-process.ts';
+import { ProcessRegistry } from './server-process.ts';
 import { groups, isSettled } from './suite/store-cluster.ts';
 
 const { values, positionals } = parseArgs({
@@ -97,7 +97,7 @@ function report(name: string, { background = 0, ...allocated }: AllocatedBytes):
     process.stdout.write(line(bytes, `  ${place}`));
 }
 
-const started = new Started();
+const started = new ProcessRegistry();
 try {
   const cluster = await TemporaryCluster.create({ nodes: 3, settings: { groups } });
   await started.start(() => Promise.resolve({ stop: () => cluster.remove() }));

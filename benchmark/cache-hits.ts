@@ -16,7 +16,7 @@ import { callRouteOrUndefined } from '../src/program/api-client/typed-request.ts
 import { ZipfKeys } from '../src/sim/clients/zipf-keys.ts';
 import { SimRandom } from '../src/sim/kernel/sim-random.ts';
 import { startRedis } from './redis-process.ts';
-import { Started } from './server-process.ts';
+import { ProcessRegistry } from './server-process.ts';
 import { redisClient, startStore } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
@@ -70,7 +70,7 @@ async function bytesPerKey(client: Redis): Promise<{ readonly base: number; read
   return { base: await used(), each };
 }
 
-const started = new Started();
+const started = new ProcessRegistry();
 try {
   await main();
 } finally {

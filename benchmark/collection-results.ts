@@ -2,7 +2,7 @@
 
 import * as z from 'zod';
 
-import { numberText } from './suite/html/number-text.ts';
+import { formatNumber } from './suite/html/number-text.ts';
 
 const spreadSchema = z.strictObject({ min: z.number(), median: z.number(), max: z.number() });
 
@@ -29,7 +29,7 @@ export function collectionsMarkdown({ long, short, loads }: CollectionResults): 
   const rows = loads.map(({ commands, perSecond, ratio }) => {
     const names = commands.map((command) => `\`${command}\``).join(', ');
     const [min, median, max] = [ratio.min, ratio.median, ratio.max].map((value) => value.toFixed(2));
-    const figures = [perSecond.long, perSecond.short].map(numberText).join(' | ');
+    const figures = [perSecond.long, perSecond.short].map(formatNumber).join(' | ');
     return `| ${names} | ${figures} | ${median} (${min} to ${max}) |\n`;
   });
   return (

@@ -21,9 +21,9 @@ import type { Redis } from 'ioredis';
 import type { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { decodeKeyHash, encodeNameKey } from '../src/core/btree/tree-keys.ts';
 import type { CollectionResults } from './collection-results.ts';
-import { Started } from './server-process.ts';
-import { clusterPids, residentBytesOf } from './suite/process-stats.ts';
-import { round, spreadOf } from './suite/spread.ts';
+import { ProcessRegistry } from './server-process.ts';
+import { clusterPids, readResidentBytes } from './suite/process-stats.ts';
+import { round, computeSpread } from './suite/spread.ts';
 import { redisClient, startStore } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
@@ -155,10 +155,10 @@ async function compare(clients: readonly Redis[], load: Load): Promise<Collectio
     const speeds = { long: await drive(clients, load, long), short: await drive(clients, load, short) };
     if (count > 0) rounds.push(speeds);
   }
-  const ratios = spreadOf(rounds.map((speeds) => speeds.long / speeds.short));
+  const ratios = computeSpread(rounds.map((speeds) => speeds.long / speeds.short));
   const { min = 0, median = 0, max = 0 } = ratios ?? {};
   const typical = (size: 'long' | 'short'): number =>
-    Math.round(spreadOf(rounds.map((speeds) => speeds[size]))?.median ?? 0);
+    Math.round(computeSpread(rounds.map((speeds) => speeds[size]))?.median ?? 0);
   process.stdout.write(
     `${load.commands.join(', ').padEnd(12)} ${typical('long')}/s with ${long} entries, ${typical('short')}/s with ${short}: ` +
       `${round(median, 2)} (${round(min, 2)} to ${round(max, 2)})\n`,
@@ -175,11 +175,11 @@ async function residentBytes(cluster: TemporaryCluster): Promise<number> {
   for (const id of cluster.ids) await cluster.stop(id);
   await cluster.start();
   await cluster.waitForPeers();
-  const bytes = residentBytesOf(clusterPids(cluster.local.dataRoot)) ?? Number.NaN;
+  const bytes = readResidentBytes(clusterPids(cluster.local.dataRoot)) ?? Number.NaN;
   return bytes / cluster.ids.length;
 }
 
-const started = new Started();
+const started = new ProcessRegistry();
 try {
   const { cluster } = await started.start(() => startStore(3));
   const clients = Array.from({ length: Number(values.connections) }, (_, index) => {

@@ -11,8 +11,8 @@ import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 
 import type { RunningServer } from './server-process.ts';
-import { cpuSecondsOf } from './suite/process-stats.ts';
-import { spreadOf } from './suite/spread.ts';
+import { readCpuSeconds } from './suite/process-stats.ts';
+import { computeSpread } from './suite/spread.ts';
 import { startVersion } from './suite/store-cluster.ts';
 
 const { values, positionals } = parseArgs({
@@ -47,7 +47,9 @@ try {
       if (round >= 0 && own && base)
         ratios.push([own.perSecond / base.perSecond, own.perCpuSecond / base.perCpuSecond]);
     }
-    const medians = [0, 1].map((column) => spreadOf(ratios.map((pair) => pair[column]))?.median.toFixed(2));
+    const medians = [0, 1].map((column) =>
+      computeSpread(ratios.map((pair) => pair[column]))?.median.toFixed(2),
+    );
     console.log(`| ${load.consumers} | ${load.streams} | ${medians.join(' | ')} |`);
   }
 } finally {
@@ -72,7 +74,7 @@ async function poll(
   await Promise.allSettled(
     clients.map((client, index) => client.xgroup('CREATE', keyOf(index), 'g', '$', 'MKSTREAM')),
   );
-  const [cpuBefore = NaN, beganMs] = [cpuSecondsOf(pids), performance.now()];
+  const [cpuBefore = NaN, beganMs] = [readCpuSeconds(pids), performance.now()];
   let polls = 0;
   await Promise.all(
     clients.map(async (client, index) => {
@@ -81,5 +83,5 @@ async function poll(
     }),
   ).finally(() => clients.forEach((client) => client.disconnect()));
   const seconds = (performance.now() - beganMs) / 1_000;
-  return { perSecond: polls / seconds, perCpuSecond: polls / ((cpuSecondsOf(pids) ?? NaN) - cpuBefore) };
+  return { perSecond: polls / seconds, perCpuSecond: polls / ((readCpuSeconds(pids) ?? NaN) - cpuBefore) };
 }

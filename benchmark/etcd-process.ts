@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 
 import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { startServer, textOf, type RunningServer } from './server-process.ts';
+import { startServer, fetchText, type RunningServer } from './server-process.ts';
 
 /** The storage quota. With the default of 2 GiB, etcd would start rejecting writes during a long run. */
 const quotaBytes = 8 * 1024 ** 3;
@@ -31,7 +31,7 @@ export async function startEtcd(members: number): Promise<RunningServer> {
       return [...words, '--initial-cluster', cluster, '--quota-backend-bytes', String(quotaBytes)];
     }),
     isReady: async () => {
-      const answers = await Promise.all(urls.map((url) => textOf(new URL('/health', url))));
+      const answers = await Promise.all(urls.map((url) => fetchText(new URL('/health', url))));
       return answers.every((text) => text.includes('"true"'));
     },
     hint: 'apt-get install etcd-server',

@@ -17,7 +17,11 @@ import { Redis } from 'ioredis';
 import { childEnvironment } from '../src/program/compile-cache.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { FaultNetwork } from '../test/e2e/faults/fault-network.ts';
-import { endWithOutside, isInsideOwnNetwork, runInOwnNetwork } from '../test/e2e/faults/own-network.ts';
+import {
+  exitWithParent,
+  isInNetworkNamespace,
+  runInNetworkNamespace,
+} from '../test/e2e/faults/network-namespace.ts';
 import { serverPort, systems, type CaseResult, type System } from './failover-systems.ts';
 
 const ids = ['n1', 'n2', 'n3'];
@@ -203,12 +207,12 @@ async function call(host: string, port: number, command: string, ...words: strin
 const [name, fault = '', root] = process.argv.slice(2);
 const system = systems.find((each) => each.name === name);
 if (system === undefined) throw new Error('run benchmark/failover.ts');
-if (isInsideOwnNetwork() && root !== undefined) {
-  endWithOutside();
+if (isInNetworkNamespace() && root !== undefined) {
+  exitWithParent();
   console.log(JSON.stringify(await runCase(new Machines(system, root), fault)));
   // The servers exit when their namespace is destroyed.
   process.exit(0);
 }
 const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-failover-'));
-process.exitCode = await runInOwnNetwork([import.meta.filename, system.name, fault, folder]);
+process.exitCode = await runInNetworkNamespace([import.meta.filename, system.name, fault, folder]);
 rmSync(folder, { recursive: true, force: true, maxRetries: 5 });

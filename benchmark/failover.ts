@@ -12,10 +12,10 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 
-import { ownNetworkProblem } from '../test/e2e/faults/own-network.ts';
+import { checkNamespaceSupport } from '../test/e2e/faults/network-namespace.ts';
 import { faults, systems, type CaseResult, type System } from './failover-systems.ts';
 import { redisVersion } from './redis-process.ts';
-import { describeProcessors } from './suite/machine.ts';
+import { describeCpus } from './suite/machine.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '3' }, only: { type: 'string', default: '' } },
@@ -31,7 +31,7 @@ if (problem !== undefined) {
 const results = new Map<string, CaseResult[]>();
 for (let round = 1; round <= rounds; round++) await Promise.all(chosen.map(runCasesOf));
 
-const { cpu, cores } = describeProcessors();
+const { cpu, cores } = describeCpus();
 console.log(`${rounds} rounds on ${cores} cores of ${cpu}, Redis ${redisVersion() ?? 'absent'}.`);
 console.log('Acknowledged writes lost, and the longest gap, each in its worst round:\n');
 console.log(`| server | ${faults.join(' | ')} |\n|---|${'---|'.repeat(faults.length)}`);
@@ -46,7 +46,7 @@ function problemOfSetup(): string | undefined {
   if (chosen.length === 0) return `--only must be part of: ${systems.map(({ name }) => name).join('; ')}`;
   if (chosen.some(({ isLight }) => isLight) && redisVersion() === undefined)
     return 'apt-get install redis-tools';
-  return ownNetworkProblem();
+  return checkNamespaceSupport();
 }
 
 async function runCasesOf({ name, isLight }: System): Promise<void> {

@@ -19,8 +19,8 @@ import { findProcesses } from '../src/server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { errorMessageOf } from '../src/core/errors.ts';
 import { statsSchema } from '../src/frontends/http/monitoring/cluster-routes.ts';
-import { countMs, latencies, percentilesOf } from './latencies.ts';
-import { Started, textOf } from './server-process.ts';
+import { recordLatency, createLatencyHistogram, computePercentiles } from './latencies.ts';
+import { ProcessRegistry, fetchText } from './server-process.ts';
 import { redisClient, startStore } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
@@ -43,7 +43,7 @@ const faultMs = 5_000;
 const healedWithinMs = 180_000;
 const retryPauseMs = 20;
 
-const started = new Started();
+const started = new ProcessRegistry();
 const { cluster } = await started.start(() => startStore(3));
 /** The nodes that clients connect to. A node that joins later gets no clients. */
 const homes = cluster.nodes;
@@ -62,7 +62,7 @@ function clientOf(node: number): Redis {
 
 /** A set of clients, each of which sends one request at a time until `end` is called. */
 class Load {
-  readonly #latencies = latencies();
+  readonly #latencies = createLatencyHistogram();
   readonly #gapsMs = homes.map(() => 0);
   readonly #beganAtMs = performance.now();
   readonly #clients: readonly Promise<void>[];
@@ -100,7 +100,7 @@ class Load {
       }
       const tookMs = performance.now() - beganAtMs;
       this.#requests++;
-      countMs(this.#latencies, tookMs);
+      recordLatency(this.#latencies, tookMs);
       this.#gapsMs[home] = Math.max(this.#gapsMs[home] ?? 0, tookMs);
     }
     client.disconnect();
@@ -111,7 +111,7 @@ class Load {
     this.#isOver = true;
     await Promise.all(this.#clients);
     const seconds = (performance.now() - this.#beganAtMs) / 1_000;
-    const { p50, p99 } = percentilesOf(this.#latencies);
+    const { p50, p99 } = computePercentiles(this.#latencies);
     const gaps = homes.map(({ id }, node) => ({ id, ms: Math.round(this.#gapsMs[node] ?? 0) }));
     const longest = Math.max(...gaps.flatMap(({ id, ms }) => (id === failed ? [] : [ms])));
     const own = gaps.find(({ id }) => id === failed);
@@ -153,7 +153,7 @@ async function write(mebibytes: number, limitMs: number): Promise<number> {
 /** Whether a node has recovered: it is in sync with its peers, it is authoritative for its partitions, and no hints for it are pending. */
 async function isInSync(id: string): Promise<boolean> {
   const pages = cluster.nodes.map(({ address: { host, port } }) =>
-    textOf(new URL(`http://${host}:${port}/debug/figures`)),
+    fetchText(new URL(`http://${host}:${port}/debug/figures`)),
   );
   const figures = (await Promise.all(pages)).flatMap((page) =>
     // A node that has just started refuses the request.

@@ -5,7 +5,7 @@
  *   npx node benchmark/idle-traffic.ts 3 9 30 100
  */
 
-import { playCounted } from '../test/support/sim/counted-cluster.ts';
+import { withCountedCluster } from '../test/support/sim/counted-cluster.ts';
 
 const sizes = process.argv.slice(2).map(Number);
 /** The measurement period. It is long enough to include one advance of the tombstone GC watermark. */
@@ -15,10 +15,10 @@ console.log(
   '| nodes | idle messages per node and second | seconds until all know of a dead node |\n|---|---|---|',
 );
 for (const nodes of sizes.length > 0 ? sizes : [3, 9, 30, 100]) {
-  await playCounted({ nodes, isWatched: true }, async (counted) => {
+  await withCountedCluster({ nodes, hasTracking: true }, async (counted) => {
     const perSecond = await counted.countIdleMessages(countedMicros);
     const victim = counted.cluster.nodes[1];
-    const detectedMs = victim === undefined ? 0 : await counted.timeUntilAllMiss(victim);
+    const detectedMs = victim === undefined ? 0 : await counted.measureFailureDetection(victim);
     console.log(`| ${nodes} | ${perSecond.toFixed(1)} | ${(detectedMs / 1_000).toFixed(2)} |`);
   });
 }

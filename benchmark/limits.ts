@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { marker, sendAndRead, sendUnread, type Outcome } from './limits/clients.ts';
-import { filling, loadsOf, type Load } from './limits/loads.ts';
+import { fillPipelines, createLoads, type Load } from './limits/loads.ts';
 import { ProbedNode } from './many-keys/probed-node.ts';
 
 const text = (value: string) => ({ type: 'string', default: value }) as const;
@@ -71,14 +71,14 @@ const node = new ProbedNode(dirname(cluster.local.configPath), cluster.node('n1'
 const problems = new Set<string>();
 try {
   await node.ready();
-  for (const commands of [[['SET', marker.key, marker.value]], ...filling(sizes)])
+  for (const commands of [[['SET', marker.key, marker.value]], ...fillPipelines(sizes)])
     if ((await node.send(commands)) > 0)
       throw new Error(`could not write the data: ${commands[0]?.slice(0, 2).join(' ')}`);
   console.log(
     '| load | replies | refusals | peak RSS, MiB | peak heap, MiB | stall alone, ms | stall under load, ms |',
   );
   console.log('|---|--:|--:|--:|--:|--:|--:|');
-  for (const load of loadsOf(sizes)) {
+  for (const load of createLoads(sizes)) {
     if (!new RegExp(options.only).test(load.name) || (load.isLargest === true && sizes.largest === 0))
       continue;
     for (const problem of await measure(node, load)) problems.add(problem);

@@ -28,13 +28,13 @@ import { SystemRandom } from '../src/platform/system-random.ts';
 import { zlibChecksum } from '../src/platform/zlib-checksum.ts';
 import { silentObserver } from '../src/ports/observer.ts';
 import { openLogStore } from '../src/storage/log-store.ts';
-import { Started, startServer, textOf, type RunningServer } from './server-process.ts';
+import { ProcessRegistry, startServer, fetchText, type RunningServer } from './server-process.ts';
 import { measureAlternately, type PointPlan } from './suite/bench.ts';
 import { storeHttp } from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
 import { gets } from './suite/mix.ts';
 import { keyText } from './suite/payload.ts';
-import { residentBytesOf } from './suite/process-stats.ts';
+import { readResidentBytes } from './suite/process-stats.ts';
 import type { Run } from './suite/results.ts';
 import { round } from './suite/spread.ts';
 
@@ -138,7 +138,7 @@ async function startNode(dataDir: string): Promise<RunningServer> {
     program: process.execPath,
     env: childEnvironment(),
     processes: [[...heapFlags, mainPath(), 'serve', '--data-dir', dataDir, '--listen', url.host]],
-    isReady: async () => (await textOf(new URL('/ready', url))) !== '',
+    isReady: async () => (await fetchText(new URL('/ready', url))) !== '',
     hint: `is there a store in ${dataDir}?`,
   });
 }
@@ -153,7 +153,7 @@ interface Figures extends Filled {
 }
 
 async function compare(folder: string, counts: readonly number[]): Promise<readonly Figures[]> {
-  const started = new Started();
+  const started = new ProcessRegistry();
   try {
     const loaders = await started.start(() => Promise.resolve(new LoaderPool(1)));
     const nodes: Omit<Figures, 'readBytes' | 'reads'>[] = [];
@@ -163,7 +163,7 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
       const startedMs = performance.now();
       const server = await started.start(() => startNode(join(folder, String(keys))));
       const readyMs = Math.round(performance.now() - startedMs);
-      nodes.push({ ...filled, keys, readyMs, startedBytes: residentBytesOf(server.pids) ?? Number.NaN });
+      nodes.push({ ...filled, keys, readyMs, startedBytes: readResidentBytes(server.pids) ?? Number.NaN });
       const time = {
         warmUpMs: 500,
         durationMs: Number(values.duration) * 1_000,
@@ -183,7 +183,7 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
     const points = await measureAlternately(bench, plans, Number(values.pairs));
     return nodes.map((node, index) => ({
       ...node,
-      readBytes: residentBytesOf(plans[index]?.contestant.server.pids ?? []) ?? Number.NaN,
+      readBytes: readResidentBytes(plans[index]?.contestant.server.pids ?? []) ?? Number.NaN,
       reads: points[index]?.runs ?? [],
     }));
   } finally {

@@ -18,14 +18,14 @@ import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
 import { mainPath } from '../src/program/process-flags.ts';
-import { Started } from './server-process.ts';
+import { ProcessRegistry } from './server-process.ts';
 import { fillKeys, halfReads } from './suite/bench.ts';
 import { storeHttp } from './suite/contestants.ts';
 import type { Pace } from './suite/load-spec.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
 import { measureRun } from './suite/measure-run.ts';
 import type { Run } from './suite/results.ts';
-import { round, spreadOf } from './suite/spread.ts';
+import { round, computeSpread } from './suite/spread.ts';
 import { startVersion } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
@@ -110,7 +110,7 @@ function pin(pid: number, cores: string): void {
   if (cores !== '') execFileSync('taskset', ['-acp', cores, String(pid)], { stdio: 'ignore' });
 }
 
-const started = new Started();
+const started = new ProcessRegistry();
 const rounds: Round[] = [];
 try {
   const loaders = await started.start(() => Promise.resolve(new LoaderPool(1)));
@@ -134,7 +134,7 @@ try {
 } finally {
   await started.stop();
 }
-const { median, min, max } = spreadOf(rounds.map(({ share }) => share)) ?? {};
+const { median, min, max } = computeSpread(rounds.map(({ share }) => share)) ?? {};
 process.stdout.write(
   `share of the peak: median ${median} (min ${min}, max ${max}, ${rounds.length} rounds)\n`,
 );

@@ -15,9 +15,9 @@ import { connect } from 'node:net';
 import { parseArgs } from 'node:util';
 
 import { slotOf } from '../src/core/ring/partitioner.ts';
-import { Started } from './server-process.ts';
-import { cpuSecondsOf, mainThreadSecondsOf, writeCallsOf } from './suite/process-stats.ts';
-import { spreadOf } from './suite/spread.ts';
+import { ProcessRegistry } from './server-process.ts';
+import { readCpuSeconds, readMainThreadSeconds, readWriteCalls } from './suite/process-stats.ts';
+import { computeSpread } from './suite/spread.ts';
 import { redisClient, startStore, type RunningStore } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
@@ -96,14 +96,14 @@ async function drive(loads: readonly Load[], seconds: number): Promise<Cost> {
     await once(socket, 'close');
   };
   const pids = loads.flatMap(({ store }) => store.pids);
-  const meter = (read: typeof cpuSecondsOf): (() => number) => {
+  const meter = (read: typeof readCpuSeconds): (() => number) => {
     const before = read(pids) ?? Number.NaN;
     return () => ((read(pids) ?? Number.NaN) - before) / done;
   };
   const [cpu, mainThread, writeCalls] = [
-    meter(cpuSecondsOf),
-    meter(mainThreadSecondsOf),
-    meter(writeCallsOf),
+    meter(readCpuSeconds),
+    meter(readMainThreadSeconds),
+    meter(readWriteCalls),
   ];
   await Promise.all(
     loads.flatMap(({ store, requests }) =>
@@ -136,7 +136,7 @@ async function measure(
   for (let round = 0; round < Number(values.rounds); round++)
     for (const { loads, costs } of all) costs.push(await drive(loads, Number(values.seconds)));
   const median = (figures: readonly number[], digits: number): string =>
-    (spreadOf(figures)?.median ?? Number.NaN).toFixed(digits);
+    (computeSpread(figures)?.median ?? Number.NaN).toFixed(digits);
   const cells = all.map(({ costs }) => {
     const of = (field: keyof Cost, digits: number): string =>
       median(
@@ -156,7 +156,7 @@ async function measure(
 }
 
 const names = values.nodes.split(',');
-const started = new Started();
+const started = new ProcessRegistry();
 try {
   const setups: RunningStore[][] = [];
   for (const name of names) {

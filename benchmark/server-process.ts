@@ -64,13 +64,13 @@ export async function startBareServer(): Promise<RunningServer> {
     urls: [url],
     program: process.execPath,
     processes: [[join(import.meta.dirname, 'bare-http-server.ts'), String(port)]],
-    isReady: async () => (await textOf(url)) !== '',
+    isReady: async () => (await fetchText(url)) !== '',
     hint: 'is its port still free?',
   });
 }
 
 /** Fetches `url` and returns the response body; empty if the request fails. */
-export async function textOf(url: URL): Promise<string> {
+export async function fetchText(url: URL): Promise<string> {
   return await fetch(url).then(
     (answer) => answer.text(),
     () => '',
@@ -92,7 +92,7 @@ interface Stoppable {
 }
 
 /** Tracks the servers and load generators that a benchmark starts. Stops them all on `stop`, SIGINT or SIGTERM. */
-export class Started {
+export class ProcessRegistry {
   readonly #started: Promise<Stoppable>[] = [];
 
   constructor() {

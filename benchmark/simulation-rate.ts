@@ -15,7 +15,7 @@ import { inMacrotask } from '../src/sim/kernel/drain.ts';
 import { benchmarkPlan } from '../src/sim/plans/benchmark-plan.ts';
 import { runSeed } from '../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../src/sim/plans/swarm-plan.ts';
-import { spreadOf } from './suite/spread.ts';
+import { computeSpread } from './suite/spread.ts';
 
 const { values } = parseArgs({
   options: {
@@ -80,7 +80,7 @@ async function play(from: number, count: number, plan: SwarmPlan | undefined): P
 
 /** Formats the median, followed by the minimum and maximum in brackets. */
 function textOf(figures: readonly number[]): string {
-  const { median = 0, min = 0, max = 0 } = spreadOf(figures) ?? {};
+  const { median = 0, min = 0, max = 0 } = computeSpread(figures) ?? {};
   const show = (figure: number): string =>
     figure.toLocaleString('en', { maximumFractionDigits: figure < 100 ? 1 : 0 });
   return `${show(median)} [${show(min)} to ${show(max)}]`;

@@ -42,7 +42,7 @@ jobs:
         run: npm run --silent sim -- --seed "$FIRST_SEED"
       - name: Upgrades from the former releases
         if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
-        run: SEEDS=25 npx node --test test/simulation/former-release.test.ts
+        run: SEEDS=25 npx node --test test/simulation/previous-release.test.ts
 
   deployment:
     runs-on: ubuntu-24.04

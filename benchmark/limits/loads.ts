@@ -35,7 +35,7 @@ function times<Item>(count: number, itemAt: (at: number) => Item): Item[] {
 }
 
 /** Yields the pipelines that write the data. */
-export function* filling({ elements, largest }: Sizes): Generator<readonly Words[]> {
+export function* fillPipelines({ elements, largest }: Sizes): Generator<readonly Words[]> {
   function* inParts(
     count: number,
     commandsOf: (some: readonly number[]) => readonly Words[],
@@ -79,7 +79,7 @@ function http(name: string, line: string, body?: unknown, headers?: string): Loa
   return { name, protocol: 'http', request: () => request };
 }
 
-export function loadsOf(sizes: Sizes): readonly Load[] {
+export function createLoads(sizes: Sizes): readonly Load[] {
   return [...redisLoads(sizes), ...httpLoads(), ...largestLoads(sizes)];
 }
 

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
 import { chooseHeapOptions } from '../../src/program/semi-space.ts';
-import { textOf } from '../server-process.ts';
+import { fetchText } from '../server-process.ts';
 import type { ProbeReport } from './node-probe.ts';
 
 export class ProbedNode {
@@ -38,7 +38,7 @@ export class ProbedNode {
   }
 
   async ready(): Promise<void> {
-    while ((await textOf(new URL('/ready', this.url))) === '') {
+    while ((await fetchText(new URL('/ready', this.url))) === '') {
       if (this.#child.exitCode !== null) throw new Error(`the node exited with ${this.#child.exitCode}`);
       await sleep(50);
     }

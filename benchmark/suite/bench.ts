@@ -7,7 +7,7 @@ import { measureRun, type RunSpec } from './measure-run.ts';
 import type { Mix } from './mix.ts';
 import type { Profile } from './profile.ts';
 import type { Point, Run } from './results.ts';
-import { spreadOf } from './spread.ts';
+import { computeSpread } from './spread.ts';
 
 export interface Bench {
   readonly profile: Profile;
@@ -22,12 +22,12 @@ export interface Bench {
 }
 
 /** The subset of `Bench` that a measurement needs. Standalone benchmarks that start their own servers also provide it. */
-export interface Measuring extends Pick<Bench, 'loaders' | 'say'> {
+export interface MeasureContext extends Pick<Bench, 'loaders' | 'say'> {
   readonly profile: Pick<Profile, 'repeats'> & Partial<Pick<Profile, 'peerBytesEvery'>>;
 }
 
 /** Waits for servers that are starting concurrently. Throws only after every start has settled, so that all servers can be stopped. */
-export async function allStarted<Server>(starting: readonly Promise<Server>[]): Promise<Server[]> {
+export async function awaitAllStarts<Server>(starting: readonly Promise<Server>[]): Promise<Server[]> {
   await Promise.allSettled(starting);
   return await Promise.all(starting);
 }
@@ -41,13 +41,13 @@ export interface PointPlan {
 }
 
 /** The default value size. Most benchmarks use values this small. */
-export const shortValueBytes = 100;
+export const smallValueBytes = 100;
 
 /** The load that most sections use: small values in a closed loop, with the profile's connection count, key count and durations. */
-export function usualLoad({ profile }: Bench): Omit<RunSpec, 'mix'> {
+export function defaultLoad({ profile }: Bench): Omit<RunSpec, 'mix'> {
   const { usualConnections: connections, keys, warmUpMs, runMs: durationMs } = profile;
   const pace = { kind: 'closed' } as const;
-  return { connections, keys, warmUpMs, durationMs, pace, pipeline: 1, valueBytes: shortValueBytes };
+  return { connections, keys, warmUpMs, durationMs, pace, pipeline: 1, valueBytes: smallValueBytes };
 }
 
 /** A run is repeated if other programs used at least this many cores during it. */
@@ -61,29 +61,29 @@ const warmUpKeys = 1_000;
 export async function warmUp(bench: Bench, contestant: RunningContestant): Promise<void> {
   const durationMs = bench.profile.serverWarmUpMs;
   if (durationMs === 0) return;
-  await fillKeys(bench, contestant, { to: warmUpKeys, valueBytes: shortValueBytes });
-  const spec = { ...usualLoad(bench), keys: warmUpKeys, durationMs, mix: halfReads };
+  await fillKeys(bench, contestant, { to: warmUpKeys, valueBytes: smallValueBytes });
+  const spec = { ...defaultLoad(bench), keys: warmUpKeys, durationMs, mix: halfReads };
   await measureRun(contestant, spec, { loaders: bench.loaders, round: 0 });
 }
 
 /** Measures the plans alternately, running each plan's `spec` once per round. */
 export async function measureAlternately(
-  bench: Measuring,
+  bench: MeasureContext,
   plans: readonly PointPlan[],
   rounds: number,
 ): Promise<Point[]> {
   const { peerBytesEvery = 1 } = bench.profile;
   const run = ({ contestant, spec }: PointPlan, round: number): Promise<Run> =>
     measureRun(contestant, spec, { loaders: bench.loaders, round, peerBytesEvery });
-  return await alternately(bench, plans, { rounds, run });
+  return await runInterleaved(bench, plans, { rounds, run });
 }
 
 /**
  * Measures data points alternately. Each round runs every point once, and the starting point rotates, so that background load on the
  * machine affects all points about equally.
  */
-export async function alternately<Plan extends Omit<PointPlan, 'spec'>>(
-  bench: Measuring,
+export async function runInterleaved<Plan extends Omit<PointPlan, 'spec'>>(
+  bench: MeasureContext,
   plans: readonly Plan[],
   { rounds, run }: { readonly rounds: number; readonly run: (plan: Plan, round: number) => Promise<Run> },
 ): Promise<Point[]> {
@@ -110,7 +110,7 @@ export async function alternately<Plan extends Omit<PointPlan, 'spec'>>(
  * Repeats a run if other programs disturbed it, and returns the least disturbed run. The choice depends only on their CPU use, never on the
  * measured result.
  */
-async function measureCalmly(bench: Measuring, measure: () => Promise<Run>): Promise<Run> {
+async function measureCalmly(bench: MeasureContext, measure: () => Promise<Run>): Promise<Run> {
   let calmest = await measure();
   for (let attempt = 1; attempt <= bench.profile.repeats && isDisturbed(calmest); attempt++) {
     const run = await measure();
@@ -125,8 +125,8 @@ function isDisturbed({ neighbourCores }: Run): boolean {
 }
 
 /** Operations per second in the median run of a data point. */
-export function capacityOf(point: Point): number {
-  return spreadOf(point.runs.map(({ operationsPerSecond }) => operationsPerSecond))?.median ?? 0;
+export function medianThroughput(point: Point): number {
+  return computeSpread(point.runs.map(({ operationsPerSecond }) => operationsPerSecond))?.median ?? 0;
 }
 
 /** Writes the keys from `from` up to, but excluding, `to`. Throws if any write fails. */
@@ -162,7 +162,7 @@ export async function fillAll(
 
 function lineOf(point: Point): string {
   const figures = (of: (run: Run) => number | null): string => {
-    const spread = spreadOf(point.runs.map(of));
+    const spread = computeSpread(point.runs.map(of));
     return spread === undefined ? '-' : String(Number(spread.median.toPrecision(4)));
   };
   const problems = point.runs.flatMap((run) =>

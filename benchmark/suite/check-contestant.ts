@@ -7,8 +7,8 @@
 
 import { Connection } from './connection.ts';
 import type { RunningContestant } from './contestants.ts';
-import type { Answer, Step } from './dialog.ts';
-import { encodedSaltOf, Payload } from './payload.ts';
+import type { Reply, Step } from './dialog.ts';
+import { encodeSalt, Payload } from './payload.ts';
 
 const valueBytes = [0, 1, 100, 4_096, 1024 * 1024];
 /** The first key number that the check uses. It is far above the keys that the benchmarks use. */
@@ -36,16 +36,16 @@ async function checkLength(
   const problems: string[] = [];
   let turn = 0;
   // Rotate requests over the nodes, to check that a write on one node is visible on another.
-  const ask = (step: Step): Promise<Answer> =>
+  const ask = (step: Step): Promise<Reply> =>
     new Promise((resolve) => connections[turn++ % connections.length]?.ask(step, resolve));
-  const expect = (what: string, answer: Answer, problem?: string): void => {
+  const expect = (what: string, answer: Reply, problem?: string): void => {
     if (answer.problem === problem) return;
     problems.push(
       `${what} of ${bytes} bytes: ${answer.problem ?? 'no problem'} and not ${problem ?? 'none'}`,
     );
   };
-  const expectValue = async (what: string, salt: number): Promise<Answer> => {
-    const value = payload.value(dialog.kind === 'etcd' ? encodedSaltOf(salt) : salt);
+  const expectValue = async (what: string, salt: number): Promise<Reply> => {
+    const value = payload.value(dialog.kind === 'etcd' ? encodeSalt(salt) : salt);
     const lateUntilMs = performance.now() + (readsLate ? lateMsMax : 0);
     let answer = await ask({ kind: 'read', key });
     while (answer.value !== value && performance.now() < lateUntilMs)

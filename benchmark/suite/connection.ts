@@ -7,7 +7,7 @@
 
 import { connect, type Socket } from 'node:net';
 
-import type { Answer, Dialog, DialogOptions, DialogSpec, Step } from './dialog.ts';
+import type { Reply, Dialog, DialogOptions, DialogSpec, Step } from './dialog.ts';
 import type { Payload } from './payload.ts';
 import { EtcdDialog } from './etcd-dialog.ts';
 import { HttpDialog } from './http-dialog.ts';
@@ -32,7 +32,7 @@ export interface ConnectionOptions {
 export class Connection {
   readonly #options: ConnectionOptions;
   readonly #buffer = Buffer.alloc(readBufferBytes);
-  readonly #waiting: ((answer: Answer) => void)[] = [];
+  readonly #waiting: ((answer: Reply) => void)[] = [];
   #socket: Socket | undefined;
   #dialog: Dialog | undefined;
   #opening: Promise<string | undefined> | undefined;
@@ -88,7 +88,7 @@ export class Connection {
   }
 
   /** Sends a request, connecting first if necessary. `onAnswer` is called exactly once, even on failure. */
-  ask(step: Step, onAnswer: (answer: Answer) => void): void {
+  ask(step: Step, onAnswer: (answer: Reply) => void): void {
     if (this.#socket === undefined || this.#dialog === undefined) {
       this.#opening ??= this.open().finally(() => (this.#opening = undefined));
       void this.#opening.then((problem) => {

@@ -34,13 +34,13 @@ export interface RunningContestant extends Contestant {
 }
 
 /** A server to start. Each protocol that it is measured over is a separate contestant. */
-export interface Entry {
+export interface ServerSpec {
   readonly contestants: readonly Contestant[];
   start(): Promise<RunningServer>;
 }
 
 /** The installed version of a program; undefined if it is not installed. */
-export function versionOf(program: Program): string | undefined {
+export function readVersion(program: Program): string | undefined {
   switch (program) {
     case 'store':
       return manifest.version;
@@ -57,7 +57,7 @@ export function versionOf(program: Program): string | undefined {
 
 /** Why a program cannot run here; undefined when it can. */
 export function missingReason(program: Program): string | undefined {
-  if (versionOf(program) !== undefined) return undefined;
+  if (readVersion(program) !== undefined) return undefined;
   const debianPackage = program === 'redis' ? 'redis-tools' : `${program}-server`;
   return `${program} is not installed (apt-get install ${debianPackage})`;
 }
@@ -126,7 +126,7 @@ const natsMembers: Contestant = {
 };
 
 /** The servers that this repository can start. */
-export const entries: readonly Entry[] = [
+export const serverSpecs: readonly ServerSpec[] = [
   { contestants: [storeHttp, storeRedis], start: () => startStore(3) },
   { contestants: [durableRedis], start: startDurableRedis },
   { contestants: [plainRedis], start: startRedis },
@@ -135,7 +135,7 @@ export const entries: readonly Entry[] = [
 ];
 
 /** An entry for a server that is already running, and serves `/kv/<key>` at each of `urls`. */
-export function entryOf(urls: readonly URL[], pids: readonly number[]): Entry {
+export function describeRunningServer(urls: readonly URL[], pids: readonly number[]): ServerSpec {
   const hosts = urls.map(({ host }) => host).join(', ');
   const contestant: Contestant = {
     id: 'url',

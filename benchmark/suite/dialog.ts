@@ -28,7 +28,7 @@ export type Step =
   | { readonly kind: 'scan'; readonly key: number; readonly length: number };
 
 /** The reply to a request. */
-export interface Answer {
+export interface Reply {
   /** The reason for a failure, such as an HTTP status; undefined on success. */
   readonly problem?: string;
   /** The version that was read, for a write-back. */
@@ -53,7 +53,7 @@ export interface DialogOptions {
   readonly payload: Payload;
   /** Whether read replies include the value, at the cost of a copy. */
   readonly keepValues: boolean;
-  readonly onAnswer: (answer: Answer) => void;
+  readonly onAnswer: (answer: Reply) => void;
 }
 
 /** The protocol to use. This is plain data, because it is serialised and sent to the load generators. */

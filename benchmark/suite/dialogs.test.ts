@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { Answer, Dialog, DialogSpec } from './dialog.ts';
+import type { Reply, Dialog, DialogSpec } from './dialog.ts';
 import { openDialog } from './connection.ts';
 import { keyText, Payload } from './payload.ts';
 
 const payload = new Payload(5);
 
-function open(spec: DialogSpec): { dialog: Dialog; answers: Answer[]; hear: (text: string) => void } {
-  const answers: Answer[] = [];
+function open(spec: DialogSpec): { dialog: Dialog; answers: Reply[]; hear: (text: string) => void } {
+  const answers: Reply[] = [];
   const url = new URL('http://127.0.0.1:9001/');
   const dialog = openDialog(spec, {
     url,

@@ -7,7 +7,7 @@
  */
 
 import { ResponseParser, type HttpResponse } from './response-parser.ts';
-import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
+import type { Reply, Dialog, DialogOptions, Step } from './dialog.ts';
 import { keyText } from './payload.ts';
 
 /** The `range_end` that means "no upper bound": a single zero byte, in base64. */
@@ -67,7 +67,7 @@ export class EtcdDialog implements Dialog {
   }
 
   /** Extracts only the fields that are needed, because parsing the whole JSON body would slow down the load generator. */
-  #understood(step: Step, body: string): Answer {
+  #understood(step: Step, body: string): Reply {
     if (step.kind === 'write') return {};
     if (step.kind === 'write-back') return body.includes('"succeeded":true') ? {} : { isConflict: true };
     if (step.kind === 'scan') return { entries: body.split('"create_revision"').length - 1 };

@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Connection } from './connection.ts';
-import type { Answer } from './dialog.ts';
+import type { Reply } from './dialog.ts';
 import type { FillReport, FillSpec } from './load-spec.ts';
 import { drawSalt, Payload } from './payload.ts';
 
@@ -44,7 +44,7 @@ export async function fill(spec: FillSpec): Promise<FillReport> {
 /** Writes one key. Resolves to undefined on success, or to the reason for the failure. */
 async function put(connection: Connection, key: number): Promise<string | undefined> {
   for (let attempt = 1; ; attempt++) {
-    const { problem } = await new Promise<Answer>((resolve) =>
+    const { problem } = await new Promise<Reply>((resolve) =>
       connection.ask({ kind: 'write', key, salt: drawSalt() }, resolve),
     );
     if (problem === undefined || !isOverload(problem) || attempt === attemptsMax) return problem;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { RecordableHistogram } from 'node:perf_hooks';
 import { Worker } from 'node:worker_threads';
 
-import { latencies } from '../latencies.ts';
+import { createLatencyHistogram } from '../latencies.ts';
 import type { FillReport, FillSpec, LoadReport, LoadSpec } from './load-spec.ts';
 import type { LoaderJob } from './loader.ts';
 import type { OperationKind } from './mix.ts';
@@ -79,10 +79,10 @@ export class LoaderPool {
 
 function pooled(reports: readonly LoadReport[]): LoadReport {
   const byKind = new Map<OperationKind, RecordableHistogram>();
-  const lateness = latencies();
+  const lateness = createLatencyHistogram();
   for (const report of reports) {
     for (const [kind, histogram] of report.latencies) {
-      const sum = byKind.get(kind) ?? latencies();
+      const sum = byKind.get(kind) ?? createLatencyHistogram();
       sum.add(histogram);
       byKind.set(kind, sum);
     }

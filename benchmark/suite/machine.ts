@@ -11,16 +11,16 @@ const syncs = 200;
 const pageBytes = 4_096;
 
 /** The CPU model and core count. They are the same in all results from one machine. */
-export type Processors = Pick<Results['machine'], 'cpu' | 'cores'>;
+export type Cpus = Pick<Results['machine'], 'cpu' | 'cores'>;
 
-export function describeProcessors(): Processors {
+export function describeCpus(): Cpus {
   return { cpu: cpus()[0]?.model ?? 'unknown', cores: availableParallelism() };
 }
 
 /** Describes this machine, and measures how long its disk takes to fsync a page. */
 export function describeMachine(): Results['machine'] {
   return {
-    ...describeProcessors(),
+    ...describeCpus(),
     memoryBytes: totalmem(),
     system: `${type()} ${release()} ${arch()}`,
     node: process.version,

@@ -9,15 +9,15 @@
 import { join } from 'node:path';
 
 import { writeReport } from './html/write-report.ts';
-import { describeProcessors } from './machine.ts';
-import { optionsOf, usage } from './options.ts';
-import { mergedResults, readResults, resultsToKeep, writeResults } from './results-file.ts';
+import { describeCpus } from './machine.ts';
+import { parseOptions, usage } from './options.ts';
+import { mergeResults, readResults, resultsToKeep, writeResults } from './results-file.ts';
 import { Suite } from './suite.ts';
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
 async function main(): Promise<void> {
-  const options = optionsOf(process.argv.slice(2));
+  const options = parseOptions(process.argv.slice(2));
   if (options.help) {
     process.stdout.write(usage);
     return;
@@ -26,11 +26,11 @@ async function main(): Promise<void> {
   const report = join(options.folder, 'index.html');
   let results = readResults(path);
   if (!options.reportOnly) {
-    results = resultsToKeep(results, describeProcessors(), options.sections);
+    results = resultsToKeep(results, describeCpus(), options.sections);
     const suite = new Suite(options, say);
     try {
       for await (const measured of suite.measure()) {
-        results = mergedResults(results, measured);
+        results = mergeResults(results, measured);
         writeResults(path, results);
       }
     } finally {

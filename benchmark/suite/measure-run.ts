@@ -6,12 +6,12 @@
  * consecutive runs are meaningful.
  */
 
-import { latencies, percentilesOf } from '../latencies.ts';
+import { createLatencyHistogram, computePercentiles } from '../latencies.ts';
 import type { RunningContestant } from './contestants.ts';
 import type { LoadSpec } from './load-spec.ts';
 import type { LoaderPool, PooledLoad } from './loader-pool.ts';
-import { peerBytesBetween, peerBytesOf, type PeerBytes } from './peer-bytes.ts';
-import { cpuSecondsOf, machineCpuSeconds, writtenBytesOf } from './process-stats.ts';
+import { peerBytesBetween, measurePeerBytes, type PeerBytes } from './peer-bytes.ts';
+import { readCpuSeconds, machineCpuSeconds, readWrittenBytes } from './process-stats.ts';
 import type { Run } from './results.ts';
 import { round } from './spread.ts';
 
@@ -37,7 +37,7 @@ export async function measureRun(
   const { peerBytesEvery = 1 } = options;
   const countsPeers = runs % peerBytesEvery === 0;
   const reading = (): Reading => ({
-    peers: countsPeers ? peerBytesOf(server.pids) : undefined,
+    peers: countsPeers ? measurePeerBytes(server.pids) : undefined,
     ...readingOf(server.pids),
   });
   const before = reading();
@@ -72,29 +72,29 @@ function readingOf(pids: readonly number[]): Omit<Reading, 'peers'> {
   return {
     atMs: performance.now(),
     machineCpu: machineCpuSeconds(),
-    serverCpu: cpuSecondsOf(pids),
-    written: writtenBytesOf(pids),
+    serverCpu: readCpuSeconds(pids),
+    written: readWrittenBytes(pids),
   };
 }
 
 function ofLoad(load: PooledLoad, spec: RunSpec): Omit<Run, 'round' | CostField> {
-  const all = latencies();
+  const all = createLatencyHistogram();
   for (const histogram of load.latencies.values()) all.add(histogram);
   const byKind = Object.fromEntries(
-    Array.from(load.latencies, ([kind, each]) => [kind, percentilesOf(each)]),
+    Array.from(load.latencies, ([kind, each]) => [kind, computePercentiles(each)]),
   );
   const scans = load.latencies.get('scan')?.count ?? 0;
   return {
     durationMs: Math.round(load.durationMs),
     operations: load.operations,
     operationsPerSecond: round((load.operations * 1_000) / load.durationMs, 1),
-    latencyMs: percentilesOf(all),
+    latencyMs: computePercentiles(all),
     ...(load.latencies.size > 1 ? { latencyMsByKind: byKind } : {}),
     problems: load.problems,
     ...(load.conflicts > 0 ? { conflicts: load.conflicts } : {}),
     ...(scans > 0 ? { entriesPerScan: round(load.scannedEntries / scans, 1) } : {}),
     ...(spec.pace.kind === 'open' ? { offeredPerSecond: round(spec.pace.perSecond, 1) } : {}),
-    ...(load.lateness === undefined ? {} : { latenessMs: percentilesOf(load.lateness) }),
+    ...(load.lateness === undefined ? {} : { latenessMs: computePercentiles(load.lateness) }),
     ...(spec.pace.kind === 'open' ? { backlogMax: load.backlogMax } : {}),
   };
 }

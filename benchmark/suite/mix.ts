@@ -44,7 +44,7 @@ export const gets: Mix = { distribution: 'uniform', shares: { read: 1 } };
 export const counts: Mix = { distribution: 'uniform', shares: { count: 1 } };
 
 /** Maps a uniform random number in [0, 1) to the kind of an operation. */
-export function kindOf(mix: Mix, uniform: number): OperationKind {
+export function pickKind(mix: Mix, uniform: number): OperationKind {
   let sum = 0;
   let last: OperationKind = 'read';
   for (const [kind, share] of Object.entries(mix.shares) as readonly (readonly [OperationKind, number])[]) {

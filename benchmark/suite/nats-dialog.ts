@@ -9,7 +9,7 @@
 
 import { randomUUID } from 'node:crypto';
 
-import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
+import type { Reply, Dialog, DialogOptions, Step } from './dialog.ts';
 import { LineProtocolReader } from './line-protocol-reader.ts';
 import { keyText } from './payload.ts';
 
@@ -21,7 +21,7 @@ const headBytesMax = 1_024;
 
 interface Owed {
   readonly step: Step;
-  answer?: Answer;
+  answer?: Reply;
 }
 
 export class NatsDialog implements Dialog {
@@ -101,7 +101,7 @@ export class NatsDialog implements Dialog {
     }
   }
 
-  #answerToRead(text: string, bytes: number): Answer {
+  #answerToRead(text: string, bytes: number): Reply {
     const status = /^NATS\/1\.0 (\d+)/.exec(text)?.[1];
     if (status !== undefined) return { problem: status === '404' ? 'not found' : `status ${status}` };
     const { payload, keepValues } = this.#options;
@@ -112,7 +112,7 @@ export class NatsDialog implements Dialog {
   }
 }
 
-function answerToWrite(text: string): Answer {
+function answerToWrite(text: string): Reply {
   if (text.startsWith('{"stream":') && !text.includes('"error":')) return {};
   if (text.includes(wrongRevision)) return { isConflict: true };
   return { problem: /"description":"([^"]*)"/.exec(text)?.[1] ?? text.split('\r\n')[0] ?? '' };

@@ -6,12 +6,12 @@
 
 import type { RecordableHistogram } from 'node:perf_hooks';
 
-import { countMs, latencies } from '../latencies.ts';
+import { recordLatency, createLatencyHistogram } from '../latencies.ts';
 import type { Connection } from './connection.ts';
-import type { Answer, Step } from './dialog.ts';
+import type { Reply, Step } from './dialog.ts';
 import { KeyChooser } from './key-chooser.ts';
 import type { LoadReport, LoadSpec } from './load-spec.ts';
-import { kindOf, scanLengthMax, type OperationKind } from './mix.ts';
+import { pickKind, scanLengthMax, type OperationKind } from './mix.ts';
 import { drawSalt } from './payload.ts';
 
 type CountedField =
@@ -60,7 +60,7 @@ export class OperationFlow {
 
   /** Runs a randomly chosen operation, and measures its latency from `startMs`. Calls `onEnd` once, with the error if it failed. */
   run(connection: Connection, startMs: number, onEnd: (problem?: string) => void): void {
-    const kind = kindOf(this.#spec.mix, Math.random());
+    const kind = pickKind(this.#spec.mix, Math.random());
     const isInsert = kind === 'insert';
     const key = isInsert ? this.#keys.insert() : this.#keys.choose(Math.random());
     const anyKey = (): string => String(this.#keys.choose(Math.random()));
@@ -94,13 +94,13 @@ export class OperationFlow {
     };
   }
 
-  #end(kind: OperationKind, startMs: number, answer: Answer, onEnd: (problem?: string) => void): void {
+  #end(kind: OperationKind, startMs: number, answer: Reply, onEnd: (problem?: string) => void): void {
     this.#allOperations += 1;
     if (this.#isCounting) this.#count(kind, startMs, answer);
     onEnd(answer.problem);
   }
 
-  #count(kind: OperationKind, startMs: number, answer: Answer): void {
+  #count(kind: OperationKind, startMs: number, answer: Reply): void {
     const nowMs = performance.now();
     this.#lastEndMs = nowMs;
     if (answer.problem !== undefined) {
@@ -108,8 +108,8 @@ export class OperationFlow {
       return;
     }
     let histogram = this.#latencies.get(kind);
-    if (histogram === undefined) this.#latencies.set(kind, (histogram = latencies()));
-    countMs(histogram, nowMs - startMs);
+    if (histogram === undefined) this.#latencies.set(kind, (histogram = createLatencyHistogram()));
+    recordLatency(histogram, nowMs - startMs);
     this.#operations += 1;
     if (answer.isConflict === true) this.#conflicts += 1;
     this.#scannedEntries += answer.entries ?? 0;

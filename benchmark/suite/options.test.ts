@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { optionsOf } from './options.ts';
+import { parseOptions } from './options.ts';
 import { sectionNames } from './results.ts';
 
 test('without arguments everything is measured, in the default profile', () => {
-  const options = optionsOf([]);
+  const options = parseOptions([]);
   assert.equal(options.profile.name, 'default');
   assert.deepEqual(options.sections, sectionNames);
   assert.deepEqual([...options.programs], ['store', 'redis', 'etcd', 'nats', 'url']);
@@ -13,7 +13,7 @@ test('without arguments everything is measured, in the default profile', () => {
 
 test('sections, servers, addresses and processes can be chosen', () => {
   const words = ['--full', '--only', 'nodes,keys', '--servers', 'store,etcd', '--pids', '1,2'];
-  const options = optionsOf([...words, '--url', 'http://127.0.0.1:1', '--url', 'http://127.0.0.1:2']);
+  const options = parseOptions([...words, '--url', 'http://127.0.0.1:1', '--url', 'http://127.0.0.1:2']);
   assert.equal(options.profile.name, 'full');
   assert.deepEqual(options.sections, ['nodes', 'keys']);
   assert.deepEqual([...options.programs], ['store', 'etcd']);
@@ -25,8 +25,8 @@ test('sections, servers, addresses and processes can be chosen', () => {
 });
 
 test('a disturbed run can be taken as it is', () => {
-  assert.equal(optionsOf(['--repeats', '0']).profile.repeats, 0);
-  assert.equal(optionsOf(['--repeats', '3']).profile.repeats, 3);
+  assert.equal(parseOptions(['--repeats', '0']).profile.repeats, 0);
+  assert.equal(parseOptions(['--repeats', '3']).profile.repeats, 3);
 });
 
 for (const words of [
@@ -40,6 +40,6 @@ for (const words of [
   ['--fast'],
 ]) {
   test(`${words.join(' ')} is refused`, () => {
-    assert.throws(() => optionsOf(words));
+    assert.throws(() => parseOptions(words));
   });
 }

@@ -36,7 +36,7 @@ export interface Options {
 }
 
 /** Parses the command-line arguments. Throws if an option is invalid. */
-export function optionsOf(words: readonly string[]): Options {
+export function parseOptions(words: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...words],
     options: {

@@ -39,14 +39,14 @@ export class Payload {
     return this.#text.slice(offset, offset + this.valueBytes);
   }
 
-  /** Returns a value in base64, for protocols that need it. Several salts share each encoded value; see `encodedSaltOf`. */
+  /** Returns a value in base64, for protocols that need it. Several salts share each encoded value; see `encodeSalt`. */
   encodedValue(salt: number): string {
-    const index = encodedSaltOf(salt);
+    const index = encodeSalt(salt);
     return (this.#encoded[index] ??= Buffer.from(this.value(index), 'latin1').toString('base64'));
   }
 }
 
 /** The salt of the value that `encodedValue(salt)` actually encodes. */
-export function encodedSaltOf(salt: number): number {
+export function encodeSalt(salt: number): number {
   return salt % encodedSaltsMax;
 }

@@ -13,13 +13,13 @@ export type PeerBytes = ReadonlyMap<string, number>;
 const outputBytesMax = 64 * 1024 * 1024;
 
 /** Reads the bytes that each endpoint has sent so far; undefined if `ss` is unavailable. */
-export function peerBytesOf(pids: readonly number[]): PeerBytes | undefined {
+export function measurePeerBytes(pids: readonly number[]): PeerBytes | undefined {
   if (pids.length < 2) return pids.length === 1 ? new Map() : undefined;
   const { stdout, status } = spawnSync('ss', ['-tinpHO', 'state', 'established'], {
     encoding: 'utf8',
     maxBuffer: outputBytesMax,
   });
-  return status === 0 ? betweenProcesses(stdout, new Set(pids)) : undefined;
+  return status === 0 ? parseSsOutput(stdout, new Set(pids)) : undefined;
 }
 
 /** The bytes sent between two readings, excluding connections that closed in the meantime. */
@@ -30,7 +30,7 @@ export function peerBytesBetween(before: PeerBytes, after: PeerBytes): number {
 }
 
 /** Parses the output of `ss`, which has one line per endpoint: `local remote users:(("name",pid=1,fd=2)) … bytes_sent:3`. */
-export function betweenProcesses(output: string, pids: ReadonlySet<number>): PeerBytes {
+export function parseSsOutput(output: string, pids: ReadonlySet<number>): PeerBytes {
   const ends: {
     readonly local: string;
     readonly remote: string;

@@ -11,7 +11,7 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 
 /** The total resident memory of the processes, in bytes. */
-export function residentBytesOf(pids: readonly number[]): number | undefined {
+export function readResidentBytes(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => kibibytes(/^VmRSS:\s+(\d+) kB$/m, `/proc/${pid}/status`));
 }
 
@@ -19,7 +19,7 @@ export function residentBytesOf(pids: readonly number[]): number | undefined {
  * Bytes that the processes have written to disk. The kernel counts whole pages as they become dirty. So appending 100 bytes to a log and
  * fsyncing it counts as a whole page, which matches what the disk writes.
  */
-export function writtenBytesOf(pids: readonly number[]): number | undefined {
+export function readWrittenBytes(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => {
     const text = readFileSync(`/proc/${pid}/io`, 'utf8');
     return Number(/^write_bytes: (\d+)$/m.exec(text)?.[1]);
@@ -27,24 +27,24 @@ export function writtenBytesOf(pids: readonly number[]): number | undefined {
 }
 
 /** CPU seconds that the processes have used since they started, summed over all threads. */
-export function cpuSecondsOf(pids: readonly number[]): number | undefined {
+export function readCpuSeconds(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => {
     ticksPerSecond ??= Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
-    return ticksOf(readFileSync(`/proc/${pid}/stat`, 'utf8')) / ticksPerSecond;
+    return parseTicks(readFileSync(`/proc/${pid}/stat`, 'utf8')) / ticksPerSecond;
   });
 }
 
 let ticksPerSecond: number | undefined;
 
-/** CPU seconds of the processes' main threads. The rest of `cpuSecondsOf` is compilation, garbage collection and file I/O. */
-export function mainThreadSecondsOf(pids: readonly number[]): number | undefined {
+/** CPU seconds of the processes' main threads. The rest of `readCpuSeconds` is compilation, garbage collection and file I/O. */
+export function readMainThreadSeconds(pids: readonly number[]): number | undefined {
   const nanoseconds = (pid: number): number =>
     Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8'), 10);
   return sumOverProcesses(pids, (pid) => nanoseconds(pid) / 1e9);
 }
 
 /** The number of write system calls that the processes have made, to sockets and to files. */
-export function writeCallsOf(pids: readonly number[]): number | undefined {
+export function readWriteCalls(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) =>
     Number(/^syscw: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]),
   );
@@ -54,7 +54,7 @@ export function writeCallsOf(pids: readonly number[]): number | undefined {
  * Parses the CPU ticks (fields 14 and 15) from `/proc/<pid>/stat`. Fields are counted from the end of the process name, because the name
  * may contain spaces and parentheses.
  */
-export function ticksOf(stat: string): number {
+export function parseTicks(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return Number(fields[11]) + Number(fields[12]);
 }

@@ -5,7 +5,7 @@
  * Redis binding. `SCAN` returns only keys, in no particular order, whereas a YCSB scan is ordered and includes values.
  */
 
-import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
+import type { Reply, Dialog, DialogOptions, Step } from './dialog.ts';
 import { keyText } from './payload.ts';
 import { RedisReplyReader, type RedisReply } from './redis-reply-reader.ts';
 
@@ -20,7 +20,7 @@ export class RedisDialog implements Dialog {
   readonly #wait: string;
   readonly #owed: Step[] = [];
   /** The result of a write, held until the reply to its `WAIT` arrives. */
-  #written: Answer | undefined;
+  #written: Reply | undefined;
   /** The number of replies received so far for a multi-command request. The last reply determines the outcome. */
   #replies = 0;
 
@@ -72,12 +72,12 @@ export class RedisDialog implements Dialog {
     else this.#settle(step.kind === 'scan' ? answerToScan(reply) : answerToWrite(step, reply));
   }
 
-  #settle(answer: Answer): void {
+  #settle(answer: Reply): void {
     this.#owed.shift();
     this.#options.onAnswer(answer);
   }
 
-  #answerToRead(reply: RedisReply): Answer {
+  #answerToRead(reply: RedisReply): Reply {
     if (reply.kind === 'null') return { problem: 'not found' };
     if (reply.kind !== 'text') return { problem: problemOf(reply) };
     if (reply.bytes !== this.#options.payload.valueBytes)
@@ -86,13 +86,13 @@ export class RedisDialog implements Dialog {
   }
 }
 
-function answerToWrite({ kind }: Step, reply: RedisReply): Answer {
+function answerToWrite({ kind }: Step, reply: RedisReply): Reply {
   const isDone = kind === 'count' ? reply.kind === 'integer' : reply.kind === 'status' && reply.text === 'OK';
   return isDone ? {} : { problem: problemOf(reply) };
 }
 
 /** A `SCAN` reply holds a cursor and an array of keys, so every string but one is a key. */
-function answerToScan(reply: RedisReply): Answer {
+function answerToScan(reply: RedisReply): Reply {
   return reply.kind === 'array' ? { entries: reply.texts - 1 } : { problem: problemOf(reply) };
 }
 

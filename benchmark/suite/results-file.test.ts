@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { mergedResults, readResults, resultsToKeep, writeResults } from './results-file.ts';
+import { mergeResults, readResults, resultsToKeep, writeResults } from './results-file.ts';
 import { sectionNames, type Results, type Section } from './results.ts';
 import { sampleResults, sampleSection } from './sample-results.ts';
 
@@ -36,7 +36,7 @@ test('a file of another format is refused, not overwritten', () => {
 test('newly measured sections replace their earlier results, and the other sections stay', () => {
   const older: Section = { ...sampleSection, commit: 'older' };
   const before: Results = { ...sampleResults, sections: { concurrency: older, nodes: older } };
-  const merged = mergedResults(before, { ...sampleResults, sections: { concurrency: sampleSection } });
+  const merged = mergeResults(before, { ...sampleResults, sections: { concurrency: sampleSection } });
   assert.deepEqual(merged.sections, { concurrency: sampleSection, nodes: older });
 });
 
@@ -47,7 +47,7 @@ test('a server that was skipped earlier and is measured now is no longer listed 
     { name: server.name, reason: 'was not there' },
     { name: 'another', reason: 'is not there' },
   ];
-  const merged = mergedResults({ ...sampleResults, servers: [], skipped }, sampleResults);
+  const merged = mergeResults({ ...sampleResults, servers: [], skipped }, sampleResults);
   assert.deepEqual(
     merged.skipped.map(({ name }) => name),
     ['another'],

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-import type { Processors } from './machine.ts';
+import type { Cpus } from './machine.ts';
 import { resultsSchema, sectionNames, type Results, type SectionName } from './results.ts';
 
 /** Reads a results file; undefined if it does not exist. Throws if its format is different. */
@@ -20,7 +20,7 @@ export function readResults(path: string): Results | undefined {
  */
 export function resultsToKeep(
   before: Results | undefined,
-  now: Processors,
+  now: Cpus,
   sections: readonly SectionName[],
 ): Results | undefined {
   if (before?.machine.cpu === now.cpu && before.machine.cores === now.cores) return before;
@@ -32,7 +32,7 @@ export function resultsToKeep(
 }
 
 /** Merges the results of two runs on the same machine. */
-export function mergedResults(before: Results | undefined, now: Results): Results {
+export function mergeResults(before: Results | undefined, now: Results): Results {
   if (before === undefined) return now;
   const servers = new Map([...before.servers, ...now.servers].map((server) => [server.id, server]));
   const measured = new Set(Array.from(servers.values(), ({ name }) => name));

@@ -15,7 +15,7 @@
 
 import type { RecordableHistogram } from 'node:perf_hooks';
 
-import { countMs, latencies } from '../latencies.ts';
+import { recordLatency, createLatencyHistogram } from '../latencies.ts';
 import { Connection } from './connection.ts';
 import type { LoadReport, LoadSpec, Pace } from './load-spec.ts';
 import { OperationFlow } from './operation-flow.ts';
@@ -110,7 +110,7 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
   return (flow, connections) =>
     new Promise((resolve) => {
       const sleepCell = new Int32Array(new SharedArrayBuffer(4));
-      const lateness = latencies();
+      const lateness = createLatencyHistogram();
       const free = connections.flatMap((connection) =>
         Array.from({ length: spec.pipeline }, () => connection),
       );
@@ -152,7 +152,7 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
           flow.startCounting();
         }
         while (dueMs <= nowMs && dueMs < endMs) {
-          if (isCounting) countMs(lateness, nowMs - dueMs);
+          if (isCounting) recordLatency(lateness, nowMs - dueMs);
           begin({ meantMs: dueMs, number: 1 });
           dueMs += (-Math.log(1 - Math.random()) * 1_000) / perSecond;
         }

@@ -7,7 +7,7 @@ export interface Spread {
   readonly count: number;
 }
 
-export function spreadOf(figures: readonly (number | null | undefined)[]): Spread | undefined {
+export function computeSpread(figures: readonly (number | null | undefined)[]): Spread | undefined {
   const sorted = figures
     .filter((figure) => figure !== null && figure !== undefined)
     .toSorted((left, right) => left - right);

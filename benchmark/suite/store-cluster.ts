@@ -14,7 +14,7 @@ import { defaultQuorumFor } from '../../src/config/cluster-settings.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { textOf, type RunningServer } from '../server-process.ts';
+import { fetchText, type RunningServer } from '../server-process.ts';
 import { clusterPids } from './process-stats.ts';
 
 /** The key groups that a new cluster's nodes file has by default. Benchmarks of independent keys use keys outside these groups. */
@@ -69,9 +69,9 @@ export async function startVersion(
  * - agreement on the cluster's compatibility level, without which requests are briefly delayed.
  */
 export async function isSettled(url: URL): Promise<boolean> {
-  const { level, members } = clusterSchema.parse(JSON.parse(await textOf(new URL('/cluster', url))));
+  const { level, members } = clusterSchema.parse(JSON.parse(await fetchText(new URL('/cluster', url))));
   const areEqual = members.every(({ speaks, up }) => up && speaks === level);
-  return areEqual && (await textOf(new URL('/debug/ae', url))).includes('"complete":true');
+  return areEqual && (await fetchText(new URL('/debug/ae', url))).includes('"complete":true');
 }
 
 export function redisClient(

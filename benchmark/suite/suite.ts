@@ -2,16 +2,16 @@
 
 import { availableParallelism } from 'node:os';
 
-import { Started } from '../server-process.ts';
-import { allStarted, warmUp, type Bench } from './bench.ts';
+import { ProcessRegistry } from '../server-process.ts';
+import { awaitAllStarts, warmUp, type Bench } from './bench.ts';
 import { checkContestant } from './check-contestant.ts';
 import {
-  entries,
-  entryOf,
+  serverSpecs,
+  describeRunningServer,
   missingReason,
-  versionOf,
+  readVersion,
   type Contestant,
-  type Entry,
+  type ServerSpec,
   type RunningContestant,
 } from './contestants.ts';
 import { LoaderPool } from './loader-pool.ts';
@@ -28,7 +28,7 @@ export class Suite {
   readonly #contestants: RunningContestant[] = [];
   readonly #skipped: Results['skipped'] = [];
   /** Tracks everything that the suite starts, so that `stop` leaves no process running, even after a failure. */
-  readonly #started = new Started();
+  readonly #started = new ProcessRegistry();
 
   constructor(options: Options, say: (line: string) => void) {
     this.#options = options;
@@ -90,7 +90,9 @@ export class Suite {
   async #startAll(): Promise<void> {
     const { urls, pids } = this.#options;
     const starting: Promise<RunningContestant[]>[] = [];
-    for (const entry of urls.length === 0 ? entries : [...entries, entryOf(urls, pids)]) {
+    for (const entry of urls.length === 0
+      ? serverSpecs
+      : [...serverSpecs, describeRunningServer(urls, pids)]) {
       const wanted = entry.contestants.filter((contestant) => this.#isWanted(contestant));
       if (wanted.length === 0) continue;
       const missing = wanted.flatMap(({ name, program }) => {
@@ -101,11 +103,11 @@ export class Suite {
       this.#skipped.push(...missing);
       if (missing.length === 0) starting.push(this.#startEntry(entry, wanted));
     }
-    for (const contestant of (await allStarted(starting)).flat()) await this.#admit(contestant);
+    for (const contestant of (await awaitAllStarts(starting)).flat()) await this.#admit(contestant);
     if (this.#contestants.length === 0) throw new Error('no server to measure');
   }
 
-  async #startEntry(entry: Entry, wanted: readonly Contestant[]): Promise<RunningContestant[]> {
+  async #startEntry(entry: ServerSpec, wanted: readonly Contestant[]): Promise<RunningContestant[]> {
     const server = await this.#started.start(() => entry.start());
     return wanted.map((contestant) => ({ ...contestant, server }));
   }
@@ -123,5 +125,5 @@ export class Suite {
 }
 
 function describe({ id, name, about, program }: Contestant): Results['servers'][number] {
-  return { id, name, about, version: versionOf(program) ?? '' };
+  return { id, name, about, version: readVersion(program) ?? '' };
 }

@@ -3,10 +3,10 @@
  * and queue throughput. It appears at the top of the report, and as tables in docs/reference/performance.md.
  */
 
-import { numberText } from './html/number-text.ts';
-import { comparisons, ratioOf } from './html/ratios.ts';
+import { formatNumber } from './html/number-text.ts';
+import { comparisons, computeRatio } from './html/ratios.ts';
 import type { Point, Results, Run } from './results.ts';
-import { spreadOf, type Spread } from './spread.ts';
+import { computeSpread, type Spread } from './spread.ts';
 
 export interface SummaryTable {
   /** The column titles. The first column holds the row names. */
@@ -23,7 +23,7 @@ export interface SummaryTable {
 const connectionsWanted = 64;
 
 /** Builds the summary tables: each server's results, and this store's ratios to other servers. Omits tables that have no measurements. */
-export function summaryOf(results: Results): readonly SummaryTable[] {
+export function summarize(results: Results): readonly SummaryTable[] {
   const { concurrency, latency } = results.sections;
   if (concurrency === undefined) return [];
   const connections = nearest(concurrency.points, connectionsWanted);
@@ -49,13 +49,13 @@ export function summaryOf(results: Results): readonly SummaryTable[] {
       };
     });
   const ratios = comparisons.flatMap(({ ours, theirs }) => {
-    const cells = ['PUT', 'GET'].map((operation) => ratioOf(at(ours, operation), at(theirs, operation)));
+    const cells = ['PUT', 'GET'].map((operation) => computeRatio(at(ours, operation), at(theirs, operation)));
     if (cells.every((cell) => cell === undefined)) return [];
     return [
       { server: undefined, name: `${names.get(ours) ?? ours} ÷ ${names.get(theirs) ?? theirs}`, cells },
     ];
   });
-  const rate = `${numberText(steady[0]?.runs[0]?.offeredPerSecond ?? 0)} requests/s`;
+  const rate = `${formatNumber(steady[0]?.runs[0]?.offeredPerSecond ?? 0)} requests/s`;
   return [
     {
       columns: [
@@ -112,7 +112,7 @@ function jobsOf({ servers, sections }: Results): SummaryTable {
 }
 
 /** Describes the measurement conditions: date, machine, commit, and the CPU load from other programs. */
-export function originOf(results: Results): string {
+export function describeConditions(results: Results): string {
   const { concurrency, latency, counters, queues } = results.sections;
   const sections = [concurrency, latency, counters, queues].filter((section) => section !== undefined);
   const [first] = sections;
@@ -128,9 +128,11 @@ export function originOf(results: Results): string {
 const disturbedCores = 0.25;
 
 function disturbanceOf(points: readonly Point[]): string {
-  const spread = spreadOf(points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)));
+  const spread = computeSpread(
+    points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)),
+  );
   if (spread === undefined) return 'The background CPU load is unknown.';
-  const used = `Background CPU load from other programs had a median of ${numberText(spread.median)} cores and a maximum of ${numberText(spread.max)}`;
+  const used = `Background CPU load from other programs had a median of ${formatNumber(spread.median)} cores and a maximum of ${formatNumber(spread.max)}`;
   if (spread.median < disturbedCores) return `${used}.`;
   return (
     `${used}: throughput is therefore lower than on a dedicated machine, and an operation costs more CPU. ` +
@@ -140,22 +142,22 @@ function disturbanceOf(points: readonly Point[]): string {
 
 /** Renders the measurement conditions and the tables as Markdown. Each cell shows the median, minimum and maximum. */
 export function summaryMarkdown(results: Results): string {
-  const tables = summaryOf(results).map(({ columns, rows }) => {
+  const tables = summarize(results).map(({ columns, rows }) => {
     const lines = rows.map(({ name, cells }) => `| ${[name, ...cells.map(cellText)].join(' | ')} |\n`);
     return `| ${columns.join(' | ')} |\n|${'---|'.repeat(columns.length)}\n${lines.join('')}`;
   });
   // One sentence per line, as in the rest of the documentation.
-  return [`${originOf(results).replaceAll('. ', '.\n')}\n`, ...tables].join('\n');
+  return [`${describeConditions(results).replaceAll('. ', '.\n')}\n`, ...tables].join('\n');
 }
 
 function cellText(spread: Spread | undefined): string {
   if (spread === undefined) return '';
-  if (spread.min === spread.max) return numberText(spread.median);
-  return `${numberText(spread.median)} (${numberText(spread.min)} to ${numberText(spread.max)})`;
+  if (spread.min === spread.max) return formatNumber(spread.median);
+  return `${formatNumber(spread.median)} (${formatNumber(spread.min)} to ${formatNumber(spread.max)})`;
 }
 
 function figure(point: Point | undefined, of: (run: Run) => number | null): Spread | undefined {
-  return spreadOf((point?.runs ?? []).map(of));
+  return computeSpread((point?.runs ?? []).map(of));
 }
 
 function find(

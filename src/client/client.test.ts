@@ -6,8 +6,8 @@ import { describe, test } from 'node:test';
 import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
-import { accessWith } from '../../test/support/access/known-users.ts';
-import { environmentOf } from '../../test/support/sim/simulated-fetch.ts';
+import { createAccess } from '../../test/support/access/known-users.ts';
+import { createEnvironment } from '../../test/support/sim/simulated-fetch.ts';
 import { simulate } from '../sim/simulation-api.ts';
 import {
   connect,
@@ -18,22 +18,22 @@ import {
   type WriteOptions,
 } from './client.ts';
 
-interface Seen {
+interface RecordedRequest {
   readonly url: string;
   readonly method: string | undefined;
   readonly headers: Headers;
   readonly body: unknown;
 }
 
-type Answer = Response | Error | 'silence';
+type ScriptedResponse = Response | Error | 'silence';
 
 /** A client whose nodes reply from a script, one reply per request. */
 function scripted(
   nodes: readonly string[],
-  answers: Answer[],
+  answers: ScriptedResponse[],
   login: Pick<ConnectOptions, 'user' | 'password' | 'headers'> = {},
-): { readonly db: Client; readonly seen: Seen[] } {
-  const seen: Seen[] = [];
+): { readonly db: Client; readonly seen: RecordedRequest[] } {
+  const seen: RecordedRequest[] = [];
   const db = connect(nodes, {
     ...login,
     environment: {
@@ -65,7 +65,7 @@ const written = (): Response =>
 const refusal = (fields: object, headers: Record<string, string> = {}): Response =>
   Response.json(fields, { status: 503, headers });
 
-async function failureOf(call: Promise<unknown>): Promise<StoreError> {
+async function captureFailure(call: Promise<unknown>): Promise<StoreError> {
   const error: unknown = await call.then(
     () => undefined,
     (thrown: unknown) => thrown,
@@ -129,7 +129,7 @@ describe('values', () => {
 
   test('a value that cannot be decoded as requested has its own error code', async () => {
     const { db } = scripted(['http://a'], [new Response('{"a":'), new Response('{"a":1}')]);
-    assert.equal((await failureOf(db.get('k', { as: 'json' }))).code, 'VALUE_INVALID');
+    assert.equal((await captureFailure(db.get('k', { as: 'json' }))).code, 'VALUE_INVALID');
     assert.equal((await db.get('k', { as: 'text' }))?.value, '{"a":1}');
   });
 
@@ -212,19 +212,19 @@ describe('atomic updates', () => {
       index % 2 === 0 ? value('1', '5') : conflict(),
     );
     const late = scripted(['http://a'], endless);
-    const error = await failureOf(late.db.update('k', () => 2, { timeoutMs: 3 }));
+    const error = await captureFailure(late.db.update('k', () => 2, { timeoutMs: 3 }));
     assert.deepEqual([error.code, error.outcome], ['BUSY', 'not-applied'], 'it had no condition');
   });
 });
 
 test("has reports whether a value exists, or the node's error", async (t) => {
-  const { access } = accessWith({ ada: { write: ['cart/'] } });
+  const { access } = createAccess({ ada: { write: ['cart/'] } });
   const { port } = await startHarness(t, { access });
   const db = connect(`127.0.0.1:${port}`, { headers: { Authorization: 'Bearer ada-token' } });
   assert.equal(await db.has('cart/1'), false);
   await db.put('cart/1', '');
   assert.equal(await db.has('cart/1'), true);
-  assert.equal((await failureOf(db.has('stock/1'))).code, 'PERMISSION_DENIED');
+  assert.equal((await captureFailure(db.has('stock/1'))).code, 'PERMISSION_DENIED');
 });
 
 test('keys are listed page by page, and binary keys as bytes', async () => {
@@ -276,15 +276,15 @@ describe('a watched key', () => {
       ['http://a'],
       [down(), state('1'), Response.json({ code: 'PERMISSION_DENIED' }, { status: 403 })],
     );
-    assert.equal((await failureOf(db.watch('k', { timeoutMs: 0 }).next())).code, 'QUORUM_NOT_MET');
+    assert.equal((await captureFailure(db.watch('k', { timeoutMs: 0 }).next())).code, 'QUORUM_NOT_MET');
     const watching = db.watch('k');
     await watching.next();
-    assert.equal((await failureOf(watching.next())).code, 'PERMISSION_DENIED');
+    assert.equal((await captureFailure(watching.next())).code, 'PERMISSION_DENIED');
     await assert.rejects(db.watch('k', { everyMs: Number.NaN }).next(), RangeError);
     const tooLong = Response.json({ code: 'VALUE_TOO_LARGE' }, { status: 413 });
     const growing = scripted(['http://a'], [state('1'), tooLong]).db.watch('k');
     await growing.next();
-    assert.equal((await failureOf(growing.next())).code, 'VALUE_TOO_LARGE');
+    assert.equal((await captureFailure(growing.next())).code, 'VALUE_TOO_LARGE');
   });
 
   test('is watched until the signal fires', async () => {
@@ -435,13 +435,13 @@ describe('failover', () => {
             random: () => first,
           },
         });
-        const { code, message: told } = await failureOf(db.get('k'));
+        const { code, message: told } = await captureFailure(db.get('k'));
         assert.deepEqual([code, told], ['QUORUM_NOT_MET', message]);
       }
     }
     // An unknown outcome stays unknown while the other nodes are down.
     const { db } = scripted(['http://a', 'http://b'], [open('"8-0-n1.a"'), refused()]);
-    const failure = await failureOf(db.add('k', 1, { timeoutMs: 1 }));
+    const failure = await captureFailure(db.add('k', 1, { timeoutMs: 1 }));
     assert.deepEqual([failure.code, failure.outcome], ['QUORUM_NOT_MET', 'unknown']);
   });
 
@@ -450,7 +450,7 @@ describe('failover', () => {
     const { db, seen } = scripted(['http://a', 'http://b'], [refused(), nowhere, written()]);
     await db.put('k', 'v');
     assert.equal(seen.length, 3);
-    const ambiguous: [Answer, string][] = [
+    const ambiguous: [ScriptedResponse, string][] = [
       [reset(), 'UNREACHABLE'],
       ['silence', 'TIMEOUT'],
       [
@@ -462,7 +462,7 @@ describe('failover', () => {
     ];
     for (const [answer, code] of ambiguous) {
       const one = scripted(['http://a', 'http://b'], [answer, written()]);
-      const error = await failureOf(one.db.put('k', 'v'));
+      const error = await captureFailure(one.db.put('k', 'v'));
       assert.deepEqual([error.code, error.outcome], [code, 'unknown']);
       assert.equal(one.seen.length, 1);
     }
@@ -475,49 +475,42 @@ describe('failover', () => {
   test('a write that can apply only once is retried until its outcome is known', async () => {
     const once = { ifVersion: '7-0-n1.a' };
     const absent = { ifAbsent: true };
-    const calls: [what: string, options: WriteOptions, answers: Answer[], outcome: string, sent: string[]][] =
+    const calls: [
+      what: string,
+      options: WriteOptions,
+      answers: ScriptedResponse[],
+      outcome: string,
+      sent: string[],
+    ][] = [
+      ['its attempts are named', absent, [open('"1"'), written()], 'written', ['', '"1"']],
       [
-        ['its attempts are named', absent, [open('"1"'), written()], 'written', ['', '"1"']],
-        [
-          'more of them',
-          absent,
-          [open('"1"'), open('"1", "2"'), written()],
-          'written',
-          ['', '"1"', '"1", "2"'],
-        ],
-        [
-          'nobody there in between',
-          absent,
-          [open('"1"'), refused(), written()],
-          'written',
-          ['', '"1"', '"1"'],
-        ],
-        [
-          'they are nowhere, and others were quicker',
-          absent,
-          [open('"1"'), conflict()],
-          'conflict',
-          ['', '"1"'],
-        ],
-        ['a later attempt is lost', absent, [open('"1"'), reset(), written()], 'unknown', ['', '"1"']],
-        [
-          'a proxy refuses',
-          absent,
-          [open('"1"'), new Response('no', { status: 403 })],
-          'unknown',
-          ['', '"1"'],
-        ],
-        [
-          'a lost one replaces a version',
-          once,
-          [reset(), 'silence', busy(), written()],
-          'written',
-          ['', '', '', ''],
-        ],
-        ['it may have been this call', once, [reset(), conflict()], 'unknown', ['', '']],
-        ['it was not this call', once, [refused(), conflict()], 'conflict', ['', '']],
-        ['a lost one might come twice', absent, [reset(), written()], 'unknown', ['']],
-      ];
+        'more of them',
+        absent,
+        [open('"1"'), open('"1", "2"'), written()],
+        'written',
+        ['', '"1"', '"1", "2"'],
+      ],
+      ['nobody there in between', absent, [open('"1"'), refused(), written()], 'written', ['', '"1"', '"1"']],
+      [
+        'they are nowhere, and others were quicker',
+        absent,
+        [open('"1"'), conflict()],
+        'conflict',
+        ['', '"1"'],
+      ],
+      ['a later attempt is lost', absent, [open('"1"'), reset(), written()], 'unknown', ['', '"1"']],
+      ['a proxy refuses', absent, [open('"1"'), new Response('no', { status: 403 })], 'unknown', ['', '"1"']],
+      [
+        'a lost one replaces a version',
+        once,
+        [reset(), 'silence', busy(), written()],
+        'written',
+        ['', '', '', ''],
+      ],
+      ['it may have been this call', once, [reset(), conflict()], 'unknown', ['', '']],
+      ['it was not this call', once, [refused(), conflict()], 'conflict', ['', '']],
+      ['a lost one might come twice', absent, [reset(), written()], 'unknown', ['']],
+    ];
     for (const [what, options, answers, expected, sent] of calls) {
       const { db, seen } = scripted(['http://a', 'http://b'], answers);
       const outcome = await db.put('k', 'v', options).then(
@@ -537,7 +530,7 @@ describe('failover', () => {
   test('an invalid request fails without a retry', async () => {
     const tooLarge = Response.json({ code: 'VALUE_TOO_LARGE', message: 'too large' }, { status: 413 });
     const { db, seen } = scripted(['http://a', 'http://b'], [tooLarge]);
-    const error = await failureOf(db.put('k', 'v'));
+    const error = await captureFailure(db.put('k', 'v'));
     assert.deepEqual(
       [error.code, error.message, error.outcome],
       ['VALUE_TOO_LARGE', 'too large', 'not-applied'],
@@ -548,8 +541,8 @@ describe('failover', () => {
   test('a 404 that did not come from a replica is not treated as a missing value', async () => {
     const proxy = (): Response => new Response('no such page', { status: 404 });
     const { db } = scripted(['http://a'], [proxy(), proxy()]);
-    assert.equal((await failureOf(db.get('k'))).code, 'HTTP_404');
-    assert.equal((await failureOf(db.has('k'))).code, 'HTTP_404');
+    assert.equal((await captureFailure(db.get('k'))).code, 'HTTP_404');
+    assert.equal((await captureFailure(db.has('k'))).code, 'HTTP_404');
   });
 
   test('an invalid node address is rejected, and the error omits its password', () => {
@@ -578,7 +571,7 @@ describe('failover', () => {
 
   test('if no node is reachable, the error says so at the timeout', async () => {
     const { db } = scripted(['http://a'], Array.from({ length: 99 }, refused));
-    const error = await failureOf(db.put('k', 'v', { timeoutMs: 900 }));
+    const error = await captureFailure(db.put('k', 'v', { timeoutMs: 900 }));
     assert.deepEqual([error.code, error.outcome], ['UNREACHABLE', 'not-applied']);
     assert.match(error.message, /ECONNREFUSED/);
   });
@@ -621,7 +614,9 @@ describe('failover', () => {
 test('while the nodes die one after another, no read fails and every reported write outcome is true', async () => {
   for (let seed = 1; seed <= 3; seed++) {
     await simulate(seed, { nodes: 3 }, async (cluster) => {
-      const db = connect(['http://n1', 'http://n2', 'http://n3'], { environment: environmentOf(cluster) });
+      const db = connect(['http://n1', 'http://n2', 'http://n3'], {
+        environment: createEnvironment(cluster),
+      });
       /** The values that a read may return: the last acknowledged write, and later writes with an unknown outcome. */
       let possible = new Set<string | undefined>([undefined]);
       let version: string | undefined;
@@ -666,7 +661,7 @@ test('credentials are sent as a header, and neither the URL nor an error shows t
     ],
   );
   const failed = scripted(['http://bob:secret@n2'], [reset()]);
-  assert.doesNotMatch((await failureOf(failed.db.put('a', 'b'))).message, /secret/);
+  assert.doesNotMatch((await captureFailure(failed.db.put('a', 'b'))).message, /secret/);
   const token = scripted(['http://n1'], [written()], {
     user: 'bob',
     headers: { authorization: 'Bearer mdt_1' },

@@ -6,14 +6,14 @@ import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
 import { connect, type Client, type Transaction } from './client.ts';
 
-async function clientOf(t: TestContext): Promise<Client> {
+async function createClient(t: TestContext): Promise<Client> {
   return connect(`http://127.0.0.1:${(await startHarness(t)).port}`);
 }
 
 const sell = (shop: Transaction): void => shop.set('sold', (shop.get<number>('sold') ?? 0) + 1);
 
 test('once rejects a transaction that writes its id, and writes nothing', async (t) => {
-  const db = await clientOf(t);
+  const db = await createClient(t);
   for (const keys of [['sold'], ['sold', 'order/1']]) {
     const order = db.once('order/1', keys, (shop) => {
       sell(shop);
@@ -25,7 +25,7 @@ test('once rejects a transaction that writes its id, and writes nothing', async 
 });
 
 test('once rejects an id that holds data, and leaves the data unchanged', async (t) => {
-  const db = await clientOf(t);
+  const db = await createClient(t);
   const values = [
     { item: 'apples' },
     { result: 1, item: 'a' },
@@ -48,7 +48,7 @@ test('once rejects an id that holds data, and leaves the data unchanged', async 
 });
 
 test('once reads the records of earlier clients, and stores a plain result in their format', async (t) => {
-  const db = await clientOf(t);
+  const db = await createClient(t);
   await db.put('once/1', { result: { left: 4 } }, { ttlMs: 60_000 });
   await db.put('once/2', {}, { ttlMs: 60_000 });
   await db.put('once/3', {});
@@ -64,7 +64,7 @@ test('once reads the records of earlier clients, and stores a plain result in th
 });
 
 test('a repeated call returns the same values and types as the first call', async (t) => {
-  const db = await clientOf(t);
+  const db = await createClient(t);
   const at = new Date(86_400_000);
   const nested = { at, list: [undefined, NaN, -Infinity, 2n ** 70n], none: undefined, ['__proto__']: at };
   const kept: readonly unknown[] = [

@@ -5,7 +5,7 @@ import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { connect, type Client, type LimitOptions } from './client.ts';
 
 /** A client that shares the node's clocks, which only `pass` advances. */
-async function stageOf(
+async function createHarness(
   t: TestContext,
 ): Promise<{ readonly db: Client; readonly pass: (ms: number) => void }> {
   const { port, node } = await startHarness(t);
@@ -19,7 +19,7 @@ const allowed = (left: number): object => ({ isAllowed: true, left, retryAfterMs
 const refused = (retryAfterMs: number): object => ({ isAllowed: false, left: 0, retryAfterMs });
 
 test('a limit allows count uses, does not count rejected uses, and resets after its window', async (t) => {
-  const { db, pass } = await stageOf(t);
+  const { db, pass } = await createHarness(t);
   const rule = { count: 3, perMs: 60_000 };
   const uses = await Promise.all(Array.from({ length: 5 }, () => db.limit('ada', rule)));
   assert.deepEqual(
@@ -34,7 +34,7 @@ test('a limit allows count uses, does not count rejected uses, and resets after 
 });
 
 test('a counter that was reset by put starts a window with its next use', async (t) => {
-  const { db, pass } = await stageOf(t);
+  const { db, pass } = await createHarness(t);
   const rule = { count: 2, perMs: 1_000 };
   await db.put('ada', 0);
   assert.deepEqual(await db.limit('ada', rule), allowed(1));
@@ -45,7 +45,7 @@ test('a counter that was reset by put starts a window with its next use', async 
 });
 
 test('a used-up counter with no expiry, or a later expiry, expires at the reported retry time', async (t) => {
-  const { db, pass } = await stageOf(t);
+  const { db, pass } = await createHarness(t);
   const rule = { count: 1, perMs: 2_000 };
   for (const key of ['stuck', 'stuck long ago']) await db.put(key, -1);
   for (const key of ['hour', 'hour long ago']) await db.limit(key, { count: 1, perMs: 3_600_000 });
@@ -61,7 +61,7 @@ test('a used-up counter with no expiry, or a later expiry, expires at the report
 });
 
 test('a rule may be given as strings, and a missing or non-numeric rule is rejected', async (t) => {
-  const { db } = await stageOf(t);
+  const { db } = await createHarness(t);
   const limit = (rule: object): Promise<unknown> => db.limit('ada', rule as LimitOptions);
   for (const perMs of [undefined, null, '', 'soon', 0, -1, NaN])
     await assert.rejects(limit({ count: 1, perMs }), { name: 'RangeError', message: /^perMs/ });

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 
 import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { SiblingNode } from '../../test/support/sim/sibling-node.ts';
-import { answer } from '../../test/support/sim/simulated-fetch.ts';
+import { createResponse } from '../../test/support/sim/simulated-fetch.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
 import { connect, countersByActor, StoreError, unionOfSets, type Client } from './client.ts';
 import type { ClientEnvironment } from './failover.ts';
 
-function clientOf(fetch: ClientEnvironment['fetch'], random: () => number = () => 0.5): Client {
+function createClient(fetch: ClientEnvironment['fetch'], random: () => number = () => 0.5): Client {
   return connect(['http://a', 'http://b'], { environment: { ...idleClock(), fetch, random } });
 }
 
@@ -19,7 +19,7 @@ const failsWith =
 
 test('siblings() reads all values of a key, and a write with their context replaces only those', async () => {
   const node = new SiblingNode();
-  const db = clientOf(node.fetch);
+  const db = createClient(node.fetch);
   assert.deepEqual(await db.siblings('cart/1'), { siblings: [], context: '' });
   const first = await db.put('cart/1', 'apples');
   assert.equal((await db.get('cart/1'))?.value, 'apples');
@@ -44,7 +44,7 @@ test('siblings() reads all values of a key, and a write with their context repla
 
 test('a merge writes only if the value changes, and deletes if it returns undefined', async () => {
   const node = new SiblingNode();
-  const db = clientOf(node.fetch);
+  const db = createClient(node.fetch);
   await Promise.all([db.put('tags/1', ['a']), db.put('tags/1', ['b'])]);
   const merged = await db.merge<string[]>('tags/1', unionOfSets);
   assert.deepEqual(merged.value, ['a', 'b']);
@@ -59,7 +59,7 @@ test('a merge writes only if the value changes, and deletes if it returns undefi
 });
 
 test('a merge of a plain key is refused, since others could overwrite it', async () => {
-  const db = clientOf(() => Promise.resolve(answer(200, { ETag: '"7-0-n1.a"' }, 'v')));
+  const db = createClient(() => Promise.resolve(createResponse(200, { ETag: '"7-0-n1.a"' }, 'v')));
   await assert.rejects(
     db.merge('k', () => 'w'),
     failsWith('NO_SIBLINGS'),
@@ -69,14 +69,16 @@ test('a merge of a plain key is refused, since others could overwrite it', async
 test('a write that repeatedly misses its quorum leaves only one sibling', async () => {
   const node = new SiblingNode();
   let misses = 5;
-  const db = clientOf(async (url, init) => {
+  const db = createClient(async (url, init) => {
     const { headers } = await node.fetch(url, init);
     const context = headers.get('x-causal-context') ?? '';
     const fields = '{"code":"QUORUM_NOT_MET","outcome":"unknown"}';
-    return misses-- > 0 ? answer(503, { 'X-Causal-Context': context }, fields) : answer(204, {}, '');
+    return misses-- > 0
+      ? createResponse(503, { 'X-Causal-Context': context }, fields)
+      : createResponse(204, {}, '');
   });
   await db.put('cart/1', 'apples');
-  assert.equal((await clientOf(node.fetch).siblings('cart/1')).siblings.length, 1);
+  assert.equal((await createClient(node.fetch).siblings('cart/1')).siblings.length, 1);
   assert.equal(node.done.filter((request) => request === 'PUT 204').length, 6);
 });
 
@@ -88,7 +90,7 @@ test('while a third of the requests fail, clients that merge at the same time lo
     const names = ['phone', 'laptop', 'watch'];
     await Promise.all(
       names.map(async (name) => {
-        const db = clientOf(node.fetch, random);
+        const db = createClient(node.fetch, random);
         for (let count = 1; count <= 5; count++) {
           await db.merge<Record<string, number>>('visits', (counters) => {
             const merged = countersByActor(counters);
@@ -97,7 +99,7 @@ test('while a third of the requests fail, clients that merge at the same time lo
         }
       }),
     );
-    const { value } = await clientOf(node.fetch, random).merge('visits', countersByActor);
+    const { value } = await createClient(node.fetch, random).merge('visits', countersByActor);
     assert.deepEqual(value, { laptop: 5, phone: 5, watch: 5 }, `seed ${seed}`);
   }
 });

@@ -6,7 +6,7 @@ import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { encodeCollection } from '../frontends/values/collection-codec.ts';
 import { connect, unionOfSets, type Client } from './client.ts';
 
-interface Stage {
+interface Harness {
   readonly db: Client;
   /** Writes a value as Redis clients do, without a type. */
   readonly write: (key: string, text: string | Uint8Array, type?: string, query?: string) => Promise<void>;
@@ -14,7 +14,7 @@ interface Stage {
   readonly read: (key: string) => Promise<readonly unknown[]>;
 }
 
-async function stageOf(t: TestContext): Promise<Stage> {
+async function createHarness(t: TestContext): Promise<Harness> {
   const harness = await startHarness(t, {
     groups: ['{}'],
     siblings: [{ prefix: 'tags/', redis: 'newest' }],
@@ -36,7 +36,7 @@ async function stageOf(t: TestContext): Promise<Stage> {
 const needsAs = { code: 'VALUE_INVALID', outcome: 'not-applied', message: /\bas:/ };
 
 test('a string without a content type is updated only if the caller says how to decode it', async (t) => {
-  const { db, write, read } = await stageOf(t);
+  const { db, write, read } = await createHarness(t);
   const cart = '{"apples":1}';
   await write('{a}cart', cart);
   await write('{a}stock', '3');
@@ -61,7 +61,7 @@ test('a string without a content type is updated only if the caller says how to 
 });
 
 test('a Redis collection is not overwritten with JSON', async (t) => {
-  const { db, write, read } = await stageOf(t);
+  const { db, write, read } = await createHarness(t);
   const { value, contentType } = encodeCollection(new Hash(new Map([['apples', '1']])));
   await write('{a}hash', value, contentType);
   const refused = { code: 'VALUE_INVALID', outcome: 'not-applied', message: /a Redis hash/ };
@@ -81,7 +81,7 @@ test('a Redis collection is not overwritten with JSON', async (t) => {
 });
 
 test('a new value keeps the content type and expiry of the old value by default', async (t) => {
-  const { db, write, read } = await stageOf(t);
+  const { db, write, read } = await createHarness(t);
   const expiresAt = Date.now() + 3_600_000;
   await write('{a}page', '<p>1', 'text/html', `?expires_at=${expiresAt}`);
   const addText = (old = ''): string => `${old}2`;
@@ -103,7 +103,7 @@ test('a new value keeps the content type and expiry of the old value by default'
 });
 
 test('siblings are decoded as requested, and the merged value gets their latest expiry', async (t) => {
-  const { db, write, read } = await stageOf(t);
+  const { db, write, read } = await createHarness(t);
   const expiresAt = Date.now() + 3_600_000;
   await write('tags/1', '["a"]', undefined, '?ttl=5000');
   await assert.rejects(db.merge<string[]>('tags/1', unionOfSets), needsAs);

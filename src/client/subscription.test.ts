@@ -5,7 +5,7 @@ import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { connect, type Client } from './client.ts';
 
 /** A client whose node serves these streams in order, and then stops replying. */
-function clientOf(streams: readonly string[]): {
+function createClient(streams: readonly string[]): {
   readonly db: Client;
   readonly asked: () => number;
   readonly now: () => number;
@@ -38,7 +38,7 @@ function clientOf(streams: readonly string[]): {
 const event = 'data: {"channel":"news","message":"hello"}\n\n';
 
 test('an aborted signal prevents a subscription, and a later abort rejects the call with its reason', async () => {
-  const { db, asked } = clientOf([]);
+  const { db, asked } = createClient([]);
   const listener = (): void => assert.fail('nothing is published');
   const reason = new RangeError('enough');
   await assert.rejects(db.subscribe('news', listener, { signal: AbortSignal.abort(reason) }), reason);
@@ -50,7 +50,7 @@ test('an aborted signal prevents a subscription, and a later abort rejects the c
 });
 
 test('an error in onReconnect is uncaught, and does not end the subscription', async () => {
-  const { db, asked, thrown } = clientOf([': subscribed\n\n', event]);
+  const { db, asked, thrown } = createClient([': subscribed\n\n', event]);
   const heard: string[] = [];
   const onReconnect = (): void => {
     throw new RangeError('of the application');
@@ -64,7 +64,7 @@ test('an error in onReconnect is uncaught, and does not end the subscription', a
 });
 
 test('a stream that always closes at once is reopened once a second', async () => {
-  const { db, asked, now } = clientOf(Array.from({ length: 1_000 }, () => ': subscribed\n\n'));
+  const { db, asked, now } = createClient(Array.from({ length: 1_000 }, () => ': subscribed\n\n'));
   const subscription = await db.subscribe('news', () => assert.fail('nothing is published'));
   while (now() < 10_000 && asked() < 1_000) await new Promise(setImmediate);
   subscription.end();

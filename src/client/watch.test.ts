@@ -5,14 +5,14 @@ import { after, before, describe, test, type TestContext } from 'node:test';
 
 import { startCluster, type TestCluster } from '../testing/test-cluster.ts';
 import { waitUntil } from '../program/wait-until.ts';
-import { boundMs } from '../../test/e2e/wait-bound.ts';
+import { waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
 import { connect, type Client, type StoreError } from './client.ts';
 import { buildWatchRequests } from './watch-request.ts';
 
 /** A watch by a client whose network and clocks the test controls, and another client that writes. */
-function stageOf(t: TestContext, url: string, wallNow = (): number => Date.now()) {
+function createHarness(t: TestContext, url: string, wallNow = (): number => Date.now()) {
   const world = { isDown: false, failedListings: 0, streams: [] as number[] };
   const connections = new Set<AbortController>();
   const environment = {
@@ -35,8 +35,8 @@ function stageOf(t: TestContext, url: string, wallNow = (): number => Date.now()
     random: () => 0,
   };
   const until = async (isMet: () => boolean): Promise<void> =>
-    assert.ok(await waitUntil(async () => isMet(), { timeoutMs: boundMs }));
-  const watch = (watched: Parameters<Client['watchMany']>[0], timeoutMs = boundMs) => {
+    assert.ok(await waitUntil(async () => isMet(), { timeoutMs: waitTimeoutMs }));
+  const watch = (watched: Parameters<Client['watchMany']>[0], timeoutMs = waitTimeoutMs) => {
     const ending = new AbortController();
     t.after(() => ending.abort());
     const states = new Map<unknown, unknown>();
@@ -54,7 +54,7 @@ function stageOf(t: TestContext, url: string, wallNow = (): number => Date.now()
     world.isDown = true;
     for (const connection of connections) connection.abort();
   };
-  return { db: connect(url, { timeoutMs: boundMs }), world, watch, until, cut };
+  return { db: connect(url, { timeoutMs: waitTimeoutMs }), world, watch, until, cut };
 }
 
 describe('a watch at a real node', () => {
@@ -66,7 +66,7 @@ describe('a watch at a real node', () => {
   after(() => cluster?.close());
 
   test('a prefix watch outlasts outages, at its start and later', async (t) => {
-    const { db, world, watch, until, cut } = stageOf(t, cluster.url('n1'));
+    const { db, world, watch, until, cut } = createHarness(t, cluster.url('n1'));
     await db.put('a/1', 1);
     cut();
     const shows = watch({ prefix: 'a/' }, 300);
@@ -85,7 +85,7 @@ describe('a watch at a real node', () => {
   });
 
   test('a value that cannot be decoded is an error for its key only, and the watch continues', async (t) => {
-    const { db, watch } = stageOf(t, cluster.url('n1'));
+    const { db, watch } = createHarness(t, cluster.url('n1'));
     await db.put('b/broken', '{', { contentType: 'application/json' });
     for (const value of [1, 2]) await db.put('b/several', value);
     const shows = watch({ prefix: 'b/' });
@@ -98,7 +98,7 @@ describe('a watch at a real node', () => {
   });
 
   test('a watch of 1,001 keys gets a stream', async (t) => {
-    const { db, world, watch, until } = stageOf(t, cluster.url('n1'));
+    const { db, world, watch, until } = createHarness(t, cluster.url('n1'));
     const shows = watch(Array.from({ length: 1_001 }, (_, at) => `c/${at}`));
     await shows('c/1000', 'none');
     await until(() => world.streams.length > 0);
@@ -110,7 +110,7 @@ describe('a watch at a real node', () => {
 
 test('a watch notices an expiry that passed while the machine slept', async (t) => {
   const { port, node } = await startHarness(t);
-  const { db, world, watch, until } = stageOf(t, `http://127.0.0.1:${port}`, () => node.wallMs);
+  const { db, world, watch, until } = createHarness(t, `http://127.0.0.1:${port}`, () => node.wallMs);
   await db.put('a/1', 1, { ttlMs: 3_600_000 });
   const shows = watch(['a/1', 'a/2']);
   await until(() => world.streams.length > 0);
@@ -124,7 +124,7 @@ test('a watch notices an expiry that passed while the machine slept', async (t) 
 
 test('a watch notices an expiry although the wall clock of its machine is far behind', async (t) => {
   const { port, node } = await startHarness(t);
-  const { db, watch } = stageOf(t, `http://127.0.0.1:${port}`, () => node.wallMs - 3_600_000);
+  const { db, watch } = createHarness(t, `http://127.0.0.1:${port}`, () => node.wallMs - 3_600_000);
   await db.put('a/1', 1, { ttlMs: 300 });
   const shows = watch(['a/1']);
   await shows('a/1', 1);

@@ -20,7 +20,7 @@ async function watch(story: string, seed = 7): Promise<Map<string, RunReport>> {
   return reports;
 }
 
-function sentencesOf(report: RunReport | undefined): string {
+function captionsOf(report: RunReport | undefined): string {
   return report?.scenes.map(({ caption }) => caption).join(' ') ?? '';
 }
 
@@ -31,7 +31,7 @@ test('watching a run does not change it, and shows hints, handoff and tombstones
   assert.equal(reports.get('')?.traceHash, traceHash);
 
   const deleted = reports.get('delete n1 cart/1');
-  assert.match(sentencesOf(deleted), /^n1 sends the write to n2\. .*n1 keeps a hint for n3\./);
+  assert.match(captionsOf(deleted), /^n1 sends the write to n2\. .*n1 keeps a hint for n3\./);
   assert.deepEqual(
     deleted?.nodes.map(({ state, copies, hints }) => [state, copies[0]?.value, copies[0]?.isNewest, hints]),
     [
@@ -41,7 +41,7 @@ test('watching a run does not change it, and shows hints, handoff and tombstones
     ],
   );
   assert.match(
-    sentencesOf(reports.get('start n3')),
+    captionsOf(reports.get('start n3')),
     /Hinted handoff: n1 delivers the stored write to n2 and n3\./,
   );
 });
@@ -53,10 +53,10 @@ test('a partition, read repair and anti-entropy are shown', async () => {
     ['n1', 'n4'],
     ['n1', 'n5'],
   ]);
-  assert.match(sentencesOf(reports.get('sleep 50ms')), /Messages from n1 to n4 and n5 are lost\./);
-  assert.match(sentencesOf(reports.get('get n3 cart/1')), /Read repair: n3 sends the newer version to n5\./);
+  assert.match(captionsOf(reports.get('sleep 50ms')), /Messages from n1 to n4 and n5 are lost\./);
+  assert.match(captionsOf(reports.get('get n3 cart/1')), /Read repair: n3 sends the newer version to n5\./);
   assert.match(
-    sentencesOf(reports.get('sleep 1s')),
+    captionsOf(reports.get('sleep 1s')),
     /Anti-entropy: n4 finds a difference and fetches versions from n5/,
   );
 });
@@ -68,7 +68,7 @@ test('one of two buyers gets the last apple, by the votes of the replicas', asyn
     reports.get(step)?.scenes.flatMap((scene) => scene.messages.map(({ purpose }) => purpose)) ?? [];
   const bought = reports.get('both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0');
   assert.equal(bought?.output.filter((line) => line.endsWith(': stored')).length, 1);
-  assert.match(sentencesOf(bought), /n3 asks n1 and n2 to vote for its update\..* votes for n3\./);
+  assert.match(captionsOf(bought), /n3 asks n1 and n2 to vote for its update\..* votes for n3\./);
   assert.ok(!flights('both put n1 stock/apples 0 | put n3 stock/apples 0').includes('vote'));
 });
 

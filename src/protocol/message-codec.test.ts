@@ -7,7 +7,7 @@ import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { fingerprintWords, Fingerprints, tokenWords } from '../core/record/fingerprint.ts';
 import { keyBytes, keyOf, keyToString, type TokenKey } from '../core/record/key-bytes.ts';
-import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { limits } from '../core/limits.ts';
 import { encodeRecord, StoredRecord } from '../core/record/record.ts';
 import { compareTokens, murmurHash } from '../core/ring/token.ts';
@@ -59,7 +59,7 @@ const ranges = ascendingTokens.map((drawn) =>
   })),
 );
 
-const healingRequests: fc.Arbitrary<Request> = fc.oneof(
+const antiEntropyRequests: fc.Arbitrary<Request> = fc.oneof(
   fc.record({
     kind: fc.constant('partition-sums' as const),
     timeoutMs: timeouts,
@@ -102,7 +102,7 @@ const versions = {
 };
 const copies = fc.record({ ...versions, siblings: fc.array(fc.record(versions), { maxLength: 3 }) });
 
-const healingReplies: fc.Arbitrary<Reply> = fc.oneof(
+const antiEntropyReplies: fc.Arbitrary<Reply> = fc.oneof(
   fc.record({
     kind: fc.constant('key-trace' as const),
     isAuthoritative: fc.boolean(),
@@ -197,7 +197,7 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
     },
     { requiredKeys: ['kind', 'logEntries', 'suspects'] },
   ),
-  healingRequests,
+  antiEntropyRequests,
   channelRequests,
   fc.record({
     kind: fc.constant('watch' as const),
@@ -218,7 +218,7 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
     hintFor: fc.constantFrom(undefined, 'n2' as NodeId),
     path: fc.constantFrom('write' as const, 'read' as const, 'handoff' as const),
     ageMsMax: fc.option(fc.integer({ min: 1, max: 60_000 }), { nil: undefined }),
-    run: fc.array(records, { maxLength: limits.keysPerMessageMax }).map(runOf),
+    run: fc.array(records, { maxLength: limits.keysPerMessageMax }).map(encodeRun),
   }),
   fc.record({
     kind: fc.constant('get' as const),
@@ -264,7 +264,7 @@ function signedWords(wordsEach: number): fc.Arbitrary<number[]> {
   return words.map((all) => all.slice(0, all.length - (all.length % wordsEach)));
 }
 
-const conditions = fc
+const statuses = fc
   .record({
     wallMs: wallTimes,
     isAuthoritative: fc.boolean(),
@@ -315,9 +315,9 @@ const replies: fc.Arbitrary<Reply> = fc.oneof(
       held.kind === 'got' ? { ...held, kind: 'got-mixed', fingerprints: new Fingerprints(words) } : held,
     ),
   sums.map((sharedHash): Reply => ({ kind: 'pong', sharedHash })),
-  conditions.map((status): Reply => ({ kind: 'pong', status })),
-  fc.tuple(sums, conditions).map(([sharedHash, status]): Reply => ({ kind: 'pong', sharedHash, status })),
-  healingReplies,
+  statuses.map((status): Reply => ({ kind: 'pong', status })),
+  fc.tuple(sums, statuses).map(([sharedHash, status]): Reply => ({ kind: 'pong', sharedHash, status })),
+  antiEntropyReplies,
   fc.record({
     kind: fc.constant('floor-report' as const),
     closedTimestampMs: wallTimes,
@@ -475,7 +475,7 @@ test('lists that exceed their limit are refused before they are decoded', () => 
         hintFor: undefined,
         path: 'handoff',
         ageMsMax: undefined,
-        run: runOf(many(limits.hintReplayBatchMax + excess, () => apple)),
+        run: encodeRun(many(limits.hintReplayBatchMax + excess, () => apple)),
       }),
       encodeRequest(header, {
         kind: 'get',
@@ -549,7 +549,7 @@ test('a large record is sent without a copy: frame and tail together are the mes
     path: 'write',
     ageMsMax: 9,
     hintFor: undefined,
-    run: runOf([record]),
+    run: encodeRun([record]),
   });
   const replyOf = (record: StoredRecord): Reply => ({
     kind: 'got',

@@ -9,31 +9,33 @@ import type { SimNode } from '../sim/sim-node.ts';
 import type { ReadOutcome, WriteOutcome } from './requests/api/request-outcomes.ts';
 import { getPreferenceList } from './node-context.ts';
 import {
-  textOf,
+  readText,
   apiOf,
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-  type StageOptions,
-} from '../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../test/support/replica/sim-harness.ts';
 
 const key = new TextEncoder().encode('cart/1');
 
-interface Story extends Stage {
+interface Story extends SimHarness {
   /** The owners of `key` in preference order, then the other nodes. */
-  readonly owners: Stage['nodes'];
+  readonly owners: SimHarness['nodes'];
   readonly others: readonly SimNode[];
 }
 
-function play(options: StageOptions, story: (stage: Story) => Promise<void>): Promise<void> {
-  return playOnStage({ seed: 7, ...options }, async (stage) => {
+function play(options: SimHarnessOptions, story: (stage: Story) => Promise<void>): Promise<void> {
+  return withSimCluster({ seed: 7, ...options }, async (stage) => {
     const { nodes, cluster } = stage;
     const { replicaIds } = getPreferenceList(cluster.placement, murmurHash(key));
     await story({
       ...stage,
-      owners: replicaIds.flatMap((id) => nodes.filter((node) => node.id === id)) as unknown as Stage['nodes'],
+      owners: replicaIds.flatMap((id) =>
+        nodes.filter((node) => node.id === id),
+      ) as unknown as SimHarness['nodes'],
       others: nodes.filter(({ id }) => !replicaIds.includes(id)),
     });
   });
@@ -94,8 +96,8 @@ test('writes stored on fallbacks can be read while the replicas are down', () =>
     kill(owners[1]);
     await world.sleep(second);
     assert.equal((await put(others[0], 'a')).kind, 'stored');
-    assert.equal(textOf(await get(others[1])), 'a');
-    assert.equal(textOf(await get(owners[2])), 'a');
+    assert.equal(readText(await get(others[1])), 'a');
+    assert.equal(readText(await get(owners[2])), 'a');
   }));
 
 test('a fallback that holds nothing does not prove that a key is missing', () =>
@@ -120,7 +122,7 @@ test('a write that misses its quorum is unknown, says how many acknowledged, and
     assert.equal((await get(owners[0])).kind, 'unavailable');
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(3 * second);
-    assert.equal(textOf(await get(owners[1])), 'a');
+    assert.equal(readText(await get(owners[1])), 'a');
   }));
 
 test('under strict a hint does not make up for an owner', () =>
@@ -141,7 +143,7 @@ test('a request may be strict in a sloppy cluster, and sloppy in a strict one', 
       const node = apiOf(others[0]);
       const value = bytes('a');
       assert.equal((await node.put({ key, value, quorumMode: 'sloppy' })).kind, 'stored');
-      assert.equal(textOf(await node.get({ key, quorumMode: 'sloppy' })), 'a');
+      assert.equal(readText(await node.get({ key, quorumMode: 'sloppy' })), 'a');
       const strictly = await node.put({ key, value, quorumMode: 'strict' });
       assert.ok(strictly.kind === 'unknown' && strictly.acknowledged === 1);
       const outcome = await node.get({ key, quorumMode: 'strict' });
@@ -165,12 +167,12 @@ test('a version that fewer than R hold is written back before a read shows it', 
       writerId: node.id,
       deleted: false,
     });
-    assert.equal(textOf(await get(first)), 'half');
+    assert.equal(readText(await get(first)), 'half');
     const copies = [await held(second_), await held(third)];
     assert.ok(copies.includes('half'), 'by the time of the answer a second owner holds it');
     kill(first);
     await cluster.waitUntil(() => apiOf(second_).readiness().message.includes('down'), 5 * second);
-    assert.equal(textOf(await get(third)), 'half');
+    assert.equal(readText(await get(third)), 'half');
   }));
 
 test('reads find and repair a lagging replica, even if no quorum needs it', () =>
@@ -231,7 +233,7 @@ for (const [where, offsetMs] of [
         [n1, 'c'],
       ] as const) {
         assert.equal((await put(node, value)).kind, 'stored');
-        for (const reader of nodes) assert.equal(textOf(await get(reader)), value);
+        for (const reader of nodes) assert.equal(readText(await get(reader)), value);
       }
       const health = apiOf(n3).health();
       assert.equal(!health.ok && health.code, offsetMs > 0 ? 'CLOCK_AHEAD' : 'CLOCK_BEHIND');
@@ -255,7 +257,7 @@ test('timestamps that a lone node took from a clock an hour ahead block only tha
     assert.equal(outcome.kind === 'refused' && outcome.code, 'CLOCK_AHEAD');
     const { read, write } = apiOf(n3).readiness();
     assert.deepEqual({ read, write }, { read: true, write: false });
-    assert.equal(textOf(await get(n2)), 'a');
+    assert.equal(readText(await get(n2)), 'a');
     // The other clocks reach that hour, so the node can write again.
     for (const node of nodes) node.hardware.jump(3_600_000);
     await world.sleep(5 * second);
@@ -271,7 +273,7 @@ test('a node that has just started makes clients wait for its peers, and refuses
       cluster.start(n1);
       assert.equal(await cluster.waitUntil(() => n1.isServing, 10 * second), true);
       assert.equal((await put(n1, 'a')).kind, 'stored');
-      assert.equal(textOf(await get(n1)), 'a');
+      assert.equal(readText(await get(n1)), 'a');
     }
     for (const node of [n1, n2, n3]) kill(node);
     cluster.start(n1);
@@ -286,7 +288,7 @@ test('a node that has just started makes clients wait for its peers, and refuses
       );
       await world.sleep(second);
     }
-    assert.equal(textOf(await alone), 'a', 'it needed nobody else, so it only had to wait');
+    assert.equal(readText(await alone), 'a', 'it needed nobody else, so it only had to wait');
     assert.equal(await held(n1), 'a');
     assert.equal(
       (await apiOf(n1).put({ key, value: bytes('c'), w: 1 })).kind,
@@ -375,7 +377,7 @@ test('a write with the context of what it replaces wins, however slow the clock 
     const writing = apiOf(n2).put({ key, value: bytes('b'), context: first.dot });
     cluster.network.heal();
     assert.equal((await writing).kind, 'stored');
-    assert.equal(textOf(await get(n1)), 'b');
+    assert.equal(readText(await get(n1)), 'b');
   }));
 
 test('a read continues when the replica that it asked first falls silent', () =>
@@ -383,7 +385,7 @@ test('a read continues when the replica that it asked first falls silent', () =>
     await put(owners[0], 'a');
     owners[0]?.scope?.pause();
     const startMicros = world.scheduler.nowMicros;
-    assert.equal(textOf(await get(others[0])), 'a');
+    assert.equal(readText(await get(others[0])), 'a');
     assert.ok(world.scheduler.nowMicros - startMicros < second / 2, 'and does not wait for its timeout');
     owners[0]?.scope?.resume();
   }));

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { silentObserver } from '../ports/observer.ts';
-import { endsBeforeCut } from '../../test/support/storage/power-cut.ts';
-import { configWith } from '../../test/support/replica/replica-harness-contract.ts';
+import { finishesBeforePowerCut } from '../../test/support/storage/power-cut.ts';
+import { createConfig } from '../../test/support/replica/replica-harness.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
@@ -13,7 +13,7 @@ import type { Store } from '../storage/store.ts';
 import { startNextIncarnation, NodeProcess } from './node-process.ts';
 import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
 
-const config = configWith({ n: 1, r: 1, w: 1 });
+const config = createConfig({ n: 1, r: 1, w: 1 });
 const known = { incarnation: 9, life: 5 };
 
 function openStore(disk: SimDisk): Promise<Store> {
@@ -60,7 +60,9 @@ test('a power cut leaves an incarnation that peers refuse, or a store that vouch
     const store = await openStore(disk);
     await store.clearLoss();
     const identity = await openIdentity(disk);
-    const hasBegun = await endsBeforeCut(disk, at, () => startNextIncarnation(identity, store, known));
+    const hasBegun = await finishesBeforePowerCut(disk, at, () =>
+      startNextIncarnation(identity, store, known),
+    );
     disk.crash({ unsynced: 'lose' });
     const { incarnation } = await openIdentity(disk);
     const { lossReason } = (await openStore(disk)).status();

@@ -6,29 +6,29 @@ import type { NodeId } from '../core/config.ts';
 import {
   bytes,
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-} from '../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../test/support/replica/sim-harness.ts';
 
 const keys = Array.from({ length: 30 }, (_, index) => keyOf(index));
 const fastFloors = { floorMs: 300, floorLagMs: 3_040 };
 
 /** Writes all keys, and waits until earlier tombstones would be purged. */
-async function fill({ node, world }: Stage): Promise<void> {
+async function fill({ node, world }: SimHarness): Promise<void> {
   for (const key of keys) assert.equal((await node(1).put({ key, value: bytes('kept') })).kind, 'stored');
   await world.sleep(5 * second);
 }
 
 /** Restarts the cluster with another nodes file, and returns true if all its nodes start. */
-function restartWith({ cluster }: Stage, numbers: readonly number[]): Promise<boolean> {
+function restartWith({ cluster }: SimHarness, numbers: readonly number[]): Promise<boolean> {
   cluster.powerLoss('lose');
   cluster.changeMembers(numbers.map((number) => ({ id: `n${number}` as NodeId, weight: 1, zone: '' })));
   return cluster.startAll(2 * second);
 }
 
 /** Counts the reads at all nodes that find their key. No read may report it as missing. */
-async function foundOf({ cluster }: Stage): Promise<number> {
+async function foundOf({ cluster }: SimHarness): Promise<number> {
   const reads = cluster.nodes.flatMap(({ api }) => keys.map((key) => api?.get({ key })));
   const kinds = (await Promise.all(reads)).map((outcome) => outcome?.kind);
   assert.ok(!kinds.includes('missing'));
@@ -40,7 +40,7 @@ for (const { n, before, after } of [
   { n: 2, before: 3, after: [1, 2, 3, 4, 5, 6] },
 ]) {
   test(`no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before}`, () =>
-    playOnStage(
+    withSimCluster(
       { nodes: before, quorum: { n, r: Math.min(n, 2), w: Math.min(n, 2) }, timing: fastFloors },
       async (stage) => {
         await fill(stage);
@@ -53,7 +53,7 @@ for (const { n, before, after } of [
 }
 
 test('a node refuses a nodes file that takes out the only owner of keys, and starts with the former one', () =>
-  playOnStage({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
+  withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
     await fill(stage);
     assert.equal(await restartWith(stage, [1, 2]), false);
     assert.match(stage.cluster.failedStarts[0] ?? '', /no longer lists n3.*"mini-dynamo leave n3"/);

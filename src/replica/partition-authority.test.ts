@@ -46,7 +46,7 @@ interface Setup {
 }
 
 /** A node that started at 1,000, so that a request from before its restart may be in flight until 1,500. */
-function vouchingOf(setup: Setup): { readonly vouching: PartitionAuthority; readonly notes: unknown[] } {
+function createAuthority(setup: Setup): { readonly vouching: PartitionAuthority; readonly notes: unknown[] } {
   const {
     n = 3,
     w,
@@ -98,12 +98,12 @@ function vouchingOf(setup: Setup): { readonly vouching: PartitionAuthority; read
 }
 
 /** Returns true if the node vouches after these comparisons. By default other owners are down. */
-async function vouchesAfter(
+async function isAuthoritativeAfter(
   setup: Setup,
   comparisons: readonly (AuthorityState | undefined)[],
   isUp: (id: NodeId) => boolean = () => false,
 ): Promise<boolean> {
-  const { vouching } = vouchingOf(setup);
+  const { vouching } = createAuthority(setup);
   comparisons.forEach((peerAuthority, index) => {
     if (peerAuthority !== undefined)
       vouching.recordComparison(0, { peer: node(index + 2), peerAuthority, startedAtMs: 1_500 });
@@ -113,25 +113,25 @@ async function vouchesAfter(
 }
 
 test('a node whose disk lost nothing vouches for the partitions that it owns', () => {
-  const { vouching } = vouchingOf({ w: 2 });
+  const { vouching } = createAuthority({ w: 2 });
   assert.deepEqual([vouching.isAuthoritative(0), vouching.isAuthoritative(1)], [true, false]);
   assert.equal(vouching.nonAuthoritative, undefined);
 });
 
 test('a node that lost its disk vouches once it has compared with enough vouching replicas', async () => {
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
-    assert.equal(await vouchesAfter({ n: 3, w: 2, cause }, []), false);
-    assert.equal(await vouchesAfter({ n: 3, w: 2, cause }, ['yes']), false);
-    assert.equal(await vouchesAfter({ n: 3, w: 2, cause }, ['yes', 'yes']), true);
-    assert.equal(await vouchesAfter({ n: 3, w: 3, cause }, ['yes']), true);
-    assert.equal(await vouchesAfter({ n: 5, w: 3, cause }, ['yes', 'yes']), false);
-    assert.equal(await vouchesAfter({ n: 5, w: 3, cause }, ['yes', 'yes', 'yes']), true);
+    assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause }, []), false);
+    assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause }, ['yes']), false);
+    assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause }, ['yes', 'yes']), true);
+    assert.equal(await isAuthoritativeAfter({ n: 3, w: 3, cause }, ['yes']), true);
+    assert.equal(await isAuthoritativeAfter({ n: 5, w: 3, cause }, ['yes', 'yes']), false);
+    assert.equal(await isAuthoritativeAfter({ n: 5, w: 3, cause }, ['yes', 'yes', 'yes']), true);
   }
 });
 
 test('a removed node whose disk lost data never vouches, but a member that owns nothing does', () => {
   const vouches = (cause: LossReason | undefined, isRemoved = true): boolean =>
-    vouchingOf({ w: 2, cause, isRemoved, self: n4 }).vouching.isFullyAuthoritative;
+    createAuthority({ w: 2, cause, isRemoved, self: n4 }).vouching.isFullyAuthoritative;
   assert.ok(vouches(undefined) && vouches('fresh'));
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
     assert.equal(vouches(cause), false);
@@ -140,7 +140,7 @@ test('a removed node whose disk lost data never vouches, but a member that owns 
 });
 
 test('a node vouches for all its partitions except those just gained, and notes when it has fetched them', async () => {
-  const { vouching, notes } = vouchingOf({ w: 2, placement: ownedByAll(3, 2), saved: [0] });
+  const { vouching, notes } = createAuthority({ w: 2, placement: ownedByAll(3, 2), saved: [0] });
   vouching.start();
   assert.deepEqual(notes.splice(0), [
     { partition: 0, isVouched: true },
@@ -156,33 +156,33 @@ test('a node vouches for all its partitions except those just gained, and notes 
 });
 
 test('a replica that lost data itself counts only when all replicas have been compared', async () => {
-  assert.equal(await vouchesAfter({ n: 3, w: 3, cause: 'lost' }, ['no']), false);
-  assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'damaged' }, ['no', 'no']), true);
-  assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'lost' }, ['yes']), false);
-  assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'lost' }, ['yes', 'yes']), true);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 3, cause: 'lost' }, ['no']), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'damaged' }, ['no', 'no']), true);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 1, cause: 'lost' }, ['yes']), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 1, cause: 'lost' }, ['yes', 'yes']), true);
 });
 
 test('W fresh owners vouch for all: a new cluster serves at once', async () => {
-  assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'fresh' }, []), false);
-  assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'fresh' }, ['fresh']), true);
-  assert.equal(await vouchesAfter({ n: 3, w: 3, cause: 'fresh' }, ['fresh']), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, []), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, ['fresh']), true);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 3, cause: 'fresh' }, ['fresh']), false);
   // A single fresh node may be a new member of a cluster that has data.
-  assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'fresh' }, []), false);
-  assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'fresh' }, ['fresh']), true);
-  assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'lost' }, ['fresh']), false);
-  assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'fresh' }, ['yes']), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 1, cause: 'fresh' }, []), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 1, cause: 'fresh' }, ['fresh']), true);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'lost' }, ['fresh']), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, ['yes']), false);
 });
 
 test('a node that is the only owner needs no comparison', async () => {
-  assert.equal(await vouchesAfter({ n: 1, w: 1, cause: 'fresh' }, []), true);
-  assert.equal(await vouchesAfter({ n: 1, w: 1, cause: 'damaged' }, []), true);
+  assert.equal(await isAuthoritativeAfter({ n: 1, w: 1, cause: 'fresh' }, []), true);
+  assert.equal(await isAuthoritativeAfter({ n: 1, w: 1, cause: 'damaged' }, []), true);
 });
 
 test('a partition that the nodes file gave to a node is complete once no member has records of it any more', async () => {
   for (const given of [{ saved: [] }, { cause: 'fresh' }] as const) {
     let foreign: readonly number[] | undefined;
     const up = new Set<NodeId>();
-    const { vouching } = vouchingOf({
+    const { vouching } = createAuthority({
       n: 1,
       w: 1,
       ...given,
@@ -206,7 +206,7 @@ test('a partition that the nodes file gave to a node is complete once no member 
 test('where W members have each write, W - 1 of them may be down when the nodes file gives away partitions', async () => {
   const vouches = async (...up: readonly NodeId[]): Promise<boolean> => {
     const members = [n1, n2, n3, n4, node(5)];
-    const { vouching } = vouchingOf({ w: 2, saved: [], members });
+    const { vouching } = createAuthority({ w: 2, saved: [], members });
     for (const peer of [n2, n3])
       vouching.recordComparison(0, { peer, peerAuthority: 'no', startedAtMs: 1_500 });
     for (let look = 0; look < 2; look++) await vouching.promoteSynced((id) => up.includes(id));
@@ -218,13 +218,13 @@ test('where W members have each write, W - 1 of them may be down when the nodes 
 
 test('an owner that is up is waited for', async () => {
   const isUp = (id: NodeId): boolean => id === n3;
-  assert.equal(await vouchesAfter({ n: 3, w: 3, cause: 'lost' }, ['yes'], isUp), false);
-  assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'lost' }, ['yes', 'yes'], isUp), true);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 3, cause: 'lost' }, ['yes'], isUp), false);
+  assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'lost' }, ['yes', 'yes'], isUp), true);
 });
 
 test('a comparison that started while requests from before the restart may be in flight proves nothing', async () => {
   const vouches = async (cause: LossReason, startedAtMs: number): Promise<boolean> => {
-    const { vouching } = vouchingOf({ n: 3, w: 3, cause });
+    const { vouching } = createAuthority({ n: 3, w: 3, cause });
     for (const peer of [n2, n3]) vouching.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs });
     await vouching.promoteSynced(() => false);
     return vouching.isAuthoritative(0);
@@ -235,7 +235,7 @@ test('a comparison that started while requests from before the restart may be in
 });
 
 test('an owner that does not vouch is compared again until it does', async () => {
-  const { vouching, notes } = vouchingOf({ n: 3, w: 2, cause: 'lost' });
+  const { vouching, notes } = createAuthority({ n: 3, w: 2, cause: 'lost' });
   assert.equal(vouching.needsComparison(0, n2), true);
   vouching.recordComparison(0, { peer: n2, peerAuthority: 'no', startedAtMs: 2_000 });
   assert.equal(vouching.needsComparison(0, n2), true);
@@ -268,7 +268,7 @@ test('a node that vouches again has found every acknowledged write, for any set 
         const comparisons = Array.from({ length: n - 1 }, (_, index) =>
           compared.includes(index + 1) ? 'yes' : undefined,
         );
-        const vouches = await vouchesAfter({ n, w, cause: 'lost' }, comparisons);
+        const vouches = await isAuthoritativeAfter({ n, w, cause: 'lost' }, comparisons);
         // With W = 1 the write is gone with its only holder.
         if (vouches && w > 1) assert.ok(holders.some((holder) => compared.includes(holder)));
       },
@@ -288,7 +288,7 @@ function table(isMoving: boolean): PlacementTable {
 
 test('a pending owner compares with enough former owners to find every write', async () => {
   const isDone = async (r: number, w: number, compared: number): Promise<boolean> => {
-    const { vouching } = vouchingOf({ r, w, self: n4, placement: table(true), saved: [] });
+    const { vouching } = createAuthority({ r, w, self: n4, placement: table(true), saved: [] });
     for (const peer of [n1, n2, n3].slice(0, compared)) {
       vouching.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
     }
@@ -308,7 +308,7 @@ test('after a member was removed, either of two replicas may have what the other
   const members = [n1, n2, n4].map((id) => ({ id, weight: 1, zone: '' }));
   const [replicaIds, nextReplicaIds] = [[[n1, n2]], [[n1, n2, n4]]];
   const placement = createPlacement({ epoch: 3, replicationFactor: 3, members, replicaIds, nextReplicaIds });
-  const { vouching } = vouchingOf({ w: 2, self: n4, placement, saved: [] });
+  const { vouching } = createAuthority({ w: 2, self: n4, placement, saved: [] });
   for (const [peer, vouches] of [
     [n2, false],
     [n1, true],
@@ -337,7 +337,7 @@ test('where too few owners are complete, N - W + 1 owners of each other region a
   const vouchesAfterAll = async (
     ...compared: readonly (readonly [NodeId, AuthorityState])[]
   ): Promise<boolean> => {
-    const { vouching } = vouchingOf({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
+    const { vouching } = createAuthority({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
     for (const [peer, peerAuthority] of compared)
       vouching.recordComparison(0, { peer, peerAuthority, startedAtMs: 1_500 });
     await vouching.promoteSynced(() => false);

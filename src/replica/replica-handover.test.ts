@@ -7,11 +7,11 @@ import type { NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
-import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
-import { openTestStore, testClock } from '../../test/support/storage/log-store-harness-contract.ts';
-import { replicaOn, wallMs } from '../../test/support/replica/replica-harness-contract.ts';
+import { openTestStore, testClock } from '../../test/support/storage/log-store-harness.ts';
+import { createReplica, wallMs } from '../../test/support/replica/replica-harness.ts';
 
 const n2 = 'n2' as NodeId;
 function recordOf(name: string): StoredRecord {
@@ -30,11 +30,11 @@ for (const durability of levels) {
     const store = await openTestStore(disk.session(), { clock, durability });
     const records = ['one', 'two', 'three'].map(recordOf);
     const first = records.slice(0, 1);
-    const replica = replicaOn(store);
+    const replica = createReplica(store);
     // The record is held already but not synced. The second merge changes nothing, and must still sync it.
-    assert.deepEqual(await replica.put(runOf(first), { origin: 0 }), []);
-    assert.deepEqual(await replica.putDurably(runOf(first), { origin: 0 }), []);
-    assert.deepEqual(await replica.putDurably(runOf(records), { origin: 0 }), []);
+    assert.deepEqual(await replica.put(encodeRun(first), { origin: 0 }), []);
+    assert.deepEqual(await replica.putDurably(encodeRun(first), { origin: 0 }), []);
+    assert.deepEqual(await replica.putDurably(encodeRun(records), { origin: 0 }), []);
     disk.crash();
     const reopened = await openTestStore(disk.session(), { clock, durability });
     for (const { key, token } of records) assert.ok((await reopened.get(key, token)) !== undefined);
@@ -47,7 +47,9 @@ test('a handed-over record is refused, not lost, if the fsync fails', async () =
   disk.beforeOperation = (operation) => {
     if (operation === 'sync') throw new StoreError('DISK_SYNC_FAILED', 'i/o error');
   };
-  const refusals = await replicaOn(store).putDurably(runOf(['one', 'two'].map(recordOf)), { origin: 0 });
+  const refusals = await createReplica(store).putDurably(encodeRun(['one', 'two'].map(recordOf)), {
+    origin: 0,
+  });
   assert.deepEqual(
     refusals.map(({ index, code }) => [index, code]),
     [
@@ -60,9 +62,9 @@ test('a handed-over record is refused, not lost, if the fsync fails', async () =
 test('a late acknowledgement cancels a hint only if it was for an fsynced copy', async () => {
   for (const durability of levels) {
     const store = await openTestStore(new SimDisk(), { clock, durability });
-    const replica = replicaOn(store);
+    const replica = createReplica(store);
     const record = recordOf('one');
-    await replica.store(runOf([record]), { hintFor: n2, origin: 0 });
+    await replica.store(encodeRun([record]), { hintFor: n2, origin: 0 });
     await replica.cancelHint(n2, record);
     const kept = store.hints().reduce((sum, { count }) => sum + count, 0);
     assert.equal(kept, durability.mode === 'always' ? 0 : 1, durability.mode);

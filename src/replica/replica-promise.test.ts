@@ -9,18 +9,18 @@ import { StoreError } from '../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { partitionOf } from '../core/ring/token.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
-import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
-import { openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore } from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { Counters } from './operator/counters.ts';
 import type { Arrival, Replica } from './replica.ts';
 import {
   pairConfig,
-  replicaOn,
+  createReplica,
   silentCounters,
   wallMs,
-} from '../../test/support/replica/replica-harness-contract.ts';
+} from '../../test/support/replica/replica-harness.ts';
 
 const n2 = 'n2' as NodeId;
 const closedMs = wallMs - 100;
@@ -33,7 +33,7 @@ async function start(): Promise<{ store: LogStore; replica: Replica; counters: C
       if (timestamp <= closedMs) throw new StoreError('STALE_VERSION', 'promised away');
     },
   };
-  return { store, replica: replicaOn(store, { observer: counters, closedTimestamp }), counters };
+  return { store, replica: createReplica(store, { observer: counters, closedTimestamp }), counters };
 }
 
 function recordAt(timestamp: number): StoredRecord {
@@ -50,7 +50,7 @@ async function refusalOf(
   record: StoredRecord,
   arrival: Arrival,
 ): Promise<string | undefined> {
-  const [refusal] = await replica.put(runOf([record]), arrival);
+  const [refusal] = await replica.put(encodeRun([record]), arrival);
   return refusal?.code;
 }
 

@@ -9,26 +9,26 @@ import { pushToken } from '../core/record/fingerprint.ts';
 import { createPlacement } from '../core/ring/placement.ts';
 import { partitionOf } from '../core/ring/token.ts';
 import { withOverrides } from '../sim/with-overrides.ts';
-import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
-import { openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
-import { recordOf } from '../../test/support/storage/store-contract-records.ts';
-import { pairConfig, replicaOn, wallMs } from '../../test/support/replica/replica-harness-contract.ts';
-import { treeRun } from '../../test/support/pages/tree-run.ts';
+import { openTestStore } from '../../test/support/storage/log-store-harness.ts';
+import { createRecord } from '../../test/support/storage/store-contract-records.ts';
+import { pairConfig, createReplica, wallMs } from '../../test/support/replica/replica-harness.ts';
+import { buildBTreeRun } from '../../test/support/pages/tree-run.ts';
 import { replicaLimits } from './replica-limits.ts';
 import type { Arrival } from './replica.ts';
 
 test('refused records are named, whether the replica or its store refused them, and the rest is stored', async () => {
   const store = await openTestStore(new SimDisk().session(), { valueBytesMax: 64 });
-  const replica = replicaOn(store);
+  const replica = createReplica(store);
   const records = [
-    recordOf({ key: 'ahead', wallMs: wallMs + 1_000_000 }),
-    recordOf({ key: 'first', wallMs }),
-    recordOf({ key: 'too long', wallMs, value: 'x'.repeat(10_000) }),
-    recordOf({ key: 'ahead too', wallMs: wallMs + 1_000_000 }),
-    recordOf({ key: 'second', wallMs }),
+    createRecord({ key: 'ahead', wallMs: wallMs + 1_000_000 }),
+    createRecord({ key: 'first', wallMs }),
+    createRecord({ key: 'too long', wallMs, value: 'x'.repeat(10_000) }),
+    createRecord({ key: 'ahead too', wallMs: wallMs + 1_000_000 }),
+    createRecord({ key: 'second', wallMs }),
   ];
-  const refusals = await replica.put(runOf(records), { origin: 0, path: 'write' });
+  const refusals = await replica.put(encodeRun(records), { origin: 0, path: 'write' });
   assert.deepEqual(refusals.map(({ index, code }) => `${index} ${code}`).toSorted(), [
     '0 CLOCK_SKEW',
     '2 VALUE_TOO_LARGE',
@@ -42,8 +42,8 @@ test('refused records are named, whether the replica or its store refused them, 
 });
 
 test('a plain write of a key in a group is refused, but an older record from anti-entropy is accepted', async () => {
-  const replica = replicaOn(await openTestStore(new SimDisk().session()), { groups: ['{}'] });
-  const run = runOf([recordOf({ key: '{a}1', wallMs }), recordOf({ key: 'a', wallMs })]);
+  const replica = createReplica(await openTestStore(new SimDisk().session()), { groups: ['{}'] });
+  const run = encodeRun([createRecord({ key: '{a}1', wallMs }), createRecord({ key: 'a', wallMs })]);
   const refusals = await replica.put(run, { origin: 0, path: 'write' });
   assert.deepEqual(
     refusals.map(({ index, code }) => [index, code]),
@@ -54,17 +54,17 @@ test('a plain write of a key in a group is refused, but an older record from ant
 
 test('a replica reports fingerprints only where it vouches', async () => {
   const store = await openTestStore(new SimDisk().session());
-  const records = Array.from({ length: 40 }, (_, index) => recordOf({ key: `key ${index}`, wallMs }));
-  await store.mergeRun(runOf(records));
+  const records = Array.from({ length: 40 }, (_, index) => createRecord({ key: `key ${index}`, wallMs }));
+  await store.mergeRun(encodeRun(records));
   // One copy of each key: this node owns half of them, and vouches for half of those.
   const config = { ...pairConfig, quorum: { n: 1, r: 1, w: 1 } };
-  const vouchesFor = (partition: number): boolean => partition % 4 < 2;
-  const replica = replicaOn(store, { config, vouchesFor });
+  const isAuthoritative = (partition: number): boolean => partition % 4 < 2;
+  const replica = createReplica(store, { config, isAuthoritative });
   const tokens: number[] = [];
   for (const { token } of records) pushToken(tokens, token);
   const fingerprints = await replica.reads.fingerprints(tokens);
   const vouched = records.filter(
-    ({ token }) => replica.owns(token) && vouchesFor(partitionOf(token, config.partitions)),
+    ({ token }) => replica.owns(token) && isAuthoritative(partitionOf(token, config.partitions)),
   );
   assert.ok(vouched.length > 2 && vouched.length < 20);
   assert.deepEqual(
@@ -92,7 +92,7 @@ test('a replica that starts to vouch during a read does not vouch for the result
     fingerprints: (tokens) => Promise.resolve(store.fingerprints(tokens)),
   });
   let vouches = false;
-  const replica = replicaOn(slow, { vouchesFor: () => vouches });
+  const replica = createReplica(slow, { isAuthoritative: () => vouches });
   const fingerprints = replica.reads.fingerprints([1, 1]);
   vouches = true;
   assert.equal((await fingerprints).isAuthoritative(0), false);
@@ -101,9 +101,9 @@ test('a replica that starts to vouch during a read does not vouch for the result
 
 test('in a run that was corrupted in transit only the corrupt records are refused', async () => {
   const store = await openTestStore(new SimDisk().session());
-  const replica = replicaOn(store);
-  const records = ['a', 'b', 'c'].map((key) => recordOf({ key, wallMs, value: 'as it was written' }));
-  const run = runOf(records);
+  const replica = createReplica(store);
+  const records = ['a', 'b', 'c'].map((key) => createRecord({ key, wallMs, value: 'as it was written' }));
+  const run = encodeRun(records);
   const second = run.records[1];
   assert.ok(second !== undefined);
   run.source[second.end - 1] = 0;
@@ -122,9 +122,9 @@ test('in a run that was corrupted in transit only the corrupt records are refuse
 test('an accept is refused by a replica that has lost data, and when it arrives too late', async () => {
   const store = await openTestStore(new SimDisk().session());
   let vouches = false;
-  const replica = replicaOn(store, { vouchesFor: () => vouches });
+  const replica = createReplica(store, { isAuthoritative: () => vouches });
   const codeOf = async (arrival: Omit<Arrival, 'origin'>): Promise<string | undefined> => {
-    const run = runOf([recordOf({ key: 'a', wallMs, agreed: true })]);
+    const run = encodeRun([createRecord({ key: 'a', wallMs, isConsensus: true })]);
     return (await replica.put(run, { origin: 0, ageMsMax: 1_000, ...arrival }))[0]?.code;
   };
   assert.equal(await codeOf({ path: 'write' }), 'NOT_READY');
@@ -151,19 +151,19 @@ test('a pending owner promises and accepts, but returns its records only once it
     nextReplicaIds: replicaIds.map(() => self),
   });
   let vouches = false;
-  const replica = replicaOn(store, { placement, vouchesFor: () => vouches });
+  const replica = createReplica(store, { placement, isAuthoritative: () => vouches });
   // It may have kept this record from an earlier time as an owner.
-  await store.merge(recordOf({ key: 'a', wallMs: wallMs - 1, agreed: true }));
+  await store.merge(createRecord({ key: 'a', wallMs: wallMs - 1, isConsensus: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
-    const prepare = recordOf({ key: 'a', wallMs, counter });
-    const { refusals, records, nonAuthoritative } = await replica.prepare(runOf([prepare]), {
+    const prepare = createRecord({ key: 'a', wallMs, counter });
+    const { refusals, records, nonAuthoritative } = await replica.prepare(encodeRun([prepare]), {
       ageMsMax: 1_000,
     });
     assert.deepEqual([refusals, nonAuthoritative.size], [[], 0]);
     return records[0]?.wallMs;
   };
   assert.equal(await toldOf(1), undefined);
-  const version = runOf([recordOf({ key: 'a', wallMs, counter: 1, agreed: true })]);
+  const version = encodeRun([createRecord({ key: 'a', wallMs, counter: 1, isConsensus: true })]);
   assert.deepEqual(await replica.put(version, { origin: 0, ageMsMax: 1_000, path: 'write' }), []);
   vouches = true;
   assert.equal(await toldOf(2), wallMs);
@@ -171,11 +171,14 @@ test('a pending owner promises and accepts, but returns its records only once it
 
 test('a write that loses to a version which reads reject is not acknowledged', async () => {
   const store = await openTestStore(new SimDisk().session());
-  const replica = replicaOn(store);
+  const replica = createReplica(store);
   await store.merge(
-    recordOf({ key: 'a', wallMs: wallMs + 60_000, value: 'stamped by a clock that was ahead' }),
+    createRecord({ key: 'a', wallMs: wallMs + 60_000, value: 'stamped by a clock that was ahead' }),
   );
-  const refusals = await replica.put(runOf([recordOf({ key: 'a', wallMs })]), { origin: 0, ageMsMax: 1_000 });
+  const refusals = await replica.put(encodeRun([createRecord({ key: 'a', wallMs })]), {
+    origin: 0,
+    ageMsMax: 1_000,
+  });
   assert.deepEqual(
     refusals.map(({ code }) => code),
     ['CLOCK_SKEW'],
@@ -185,7 +188,7 @@ test('a write that loses to a version which reads reject is not acknowledged', a
 test('while a replica fetches a large value, few of its next versions wait, and the rest are refused immediately', async () => {
   const store = await openTestStore(new SimDisk().session());
   const fetched = createDeferred<readonly []>();
-  const replica = replicaOn(store, { fetch: () => fetched.promise });
+  const replica = createReplica(store, { fetch: () => fetched.promise });
   const entries = Array.from({ length: 2_000 }, (_, number) => {
     const value = new TextEncoder().encode(`item ${number}`);
     return { key: new Uint8Array(0), value, expiresAtMs: 0 };
@@ -194,7 +197,7 @@ test('while a replica fetches a large value, few of its next versions wait, and 
   const refused: string[] = [];
   const arrive = async (counter: number): Promise<void> => {
     const dot = { wallMs, counter, actor: 'n1.a' };
-    const run = treeRun(new TextEncoder().encode('list'), dot, { trees }, (page) => page > 0);
+    const run = buildBTreeRun(new TextEncoder().encode('list'), dot, { trees }, (page) => page > 0);
     for (const { code } of await replica.store(run, { origin: 0 })) refused.push(code);
   };
   const { btreeVersionsQueuedMax } = replicaLimits;

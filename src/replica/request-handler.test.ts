@@ -11,10 +11,10 @@ import type { Transport } from '../ports/transport.ts';
 import { decodeMessage, encodeRequest } from '../protocol/message-codec.ts';
 import type { PutRequest, Reply, Request } from '../protocol/messages.ts';
 import { largeTail } from '../protocol/request-codec.ts';
-import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
-import { openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore } from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { Counters } from './operator/counters.ts';
 import { initialVersion } from '../core/ring/cluster-record.ts';
@@ -24,11 +24,11 @@ import type { Replica } from './replica.ts';
 import { RequestAge, toTick } from './peers/rpc/request-age.ts';
 import { RequestHandler } from './request-handler.ts';
 import {
-  nodeClockOn,
-  replicaOn,
+  createNodeClock,
+  createReplica,
   silentCounters,
   wallMs,
-} from '../../test/support/replica/replica-harness-contract.ts';
+} from '../../test/support/replica/replica-harness.ts';
 
 const n2 = 'n2' as NodeId;
 const key = new TextEncoder().encode('cart/1');
@@ -58,7 +58,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   };
   const counters = silentCounters();
   const store = await openTestStore(disk);
-  const nodeClock = nodeClockOn(clock);
+  const nodeClock = createNodeClock(clock);
   const shared = { transport: transport as Transport, nodeClock, observer: counters, epoch: initialVersion };
   const calls = new RemoteCalls({
     ...shared,
@@ -67,10 +67,10 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     clockReading: () => nodeClock.last,
     peerIncarnation: () => 1,
   });
-  const replica = replicaOn(store, {
+  const replica = createReplica(store, {
     clock: nodeClock,
     observer: counters,
-    vouchesFor: () => store.status().lossReason !== 'damaged',
+    isAuthoritative: () => store.status().lossReason !== 'damaged',
   });
   const antiEntropy = {
     onPing: () => ({ kind: 'pong' }) as const,
@@ -116,13 +116,13 @@ function wholeOf(frame: Uint8Array, tail: Uint8Array | undefined): Uint8Array {
 }
 
 function putOf(record: StoredRecord, path: PutRequest['path'] = 'read', ageMsMax?: number): Request {
-  return { kind: 'put', hintFor: undefined, path, ageMsMax, run: runOf([record]) };
+  return { kind: 'put', hintFor: undefined, path, ageMsMax, run: encodeRun([record]) };
 }
 
 const stored: Reply = { kind: 'stored', count: 1, refusals: [] };
 
 /** The record in a reply to a get of one key, and whether the replica vouches for it. */
-function heldIn(reply: Reply): { readonly record: StoredRecord | undefined; readonly isVouched: boolean } {
+function storedIn(reply: Reply): { readonly record: StoredRecord | undefined; readonly isVouched: boolean } {
   assert.ok(reply.kind === 'got', reply.kind);
   return { record: reply.records[0], isVouched: !reply.nonAuthoritative.has(0) };
 }
@@ -140,9 +140,9 @@ const get: Request = { kind: 'get', timeoutMs: 1_000, keys: [{ ...keyBytes(key),
 
 test('a record is stored and read back, and its owner vouches for it', async () => {
   const { ask } = await startHandler();
-  assert.deepEqual(heldIn(await ask(get)), { record: undefined, isVouched: true });
+  assert.deepEqual(storedIn(await ask(get)), { record: undefined, isVouched: true });
   assert.deepEqual(await ask(putOf(recordOf('apples'))), stored);
-  const { record, isVouched } = heldIn(await ask(get));
+  const { record, isVouched } = storedIn(await ask(get));
   assert.ok(record !== undefined && isVouched);
 });
 
@@ -150,7 +150,7 @@ test('a large record is sent without a copy, and arrives whole', async () => {
   const { ask } = await startHandler();
   const long = recordOf('x'.repeat(limits.peerFragmentBytes));
   assert.deepEqual(await ask(putOf(long)), stored);
-  const { record } = heldIn(await ask(get));
+  const { record } = storedIn(await ask(get));
   assert.ok(record !== undefined && Buffer.compare(record.bytes, long.bytes) === 0);
 });
 
@@ -192,7 +192,7 @@ test('a request that was delayed for less than its timeout is answered', async (
   const { ask, counters, clock } = await startHandler();
   await ask(get);
   clock.advance(5_000);
-  assert.equal(heldIn(await ask(get, initialVersion, clock.monotonicNow() - 950)).isVouched, true);
+  assert.equal(storedIn(await ask(get, initialVersion, clock.monotonicNow() - 950)).isVouched, true);
   assert.equal(counters.read('requests.expired'), 0);
 });
 
@@ -220,9 +220,9 @@ test('a node whose disk has lost something still answers, but does not vouch for
   await disk.makeDirectory('quarantine');
   disk.writeNow('quarantine/evidence-lost', new Uint8Array(0));
   const { ask } = await startHandler(disk);
-  assert.deepEqual(heldIn(await ask(get)), { record: undefined, isVouched: false });
+  assert.deepEqual(storedIn(await ask(get)), { record: undefined, isVouched: false });
   await ask(putOf(recordOf('apples')));
-  const { record, isVouched } = heldIn(await ask(get));
+  const { record, isVouched } = storedIn(await ask(get));
   assert.ok(record !== undefined && !isVouched);
 });
 

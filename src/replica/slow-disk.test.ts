@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { UpdateRequest } from './requests/api/update-request.ts';
-import { bytes, keyOf, playOnStage, second } from '../../test/support/replica/stage-harness-contract.ts';
+import { bytes, keyOf, withSimCluster, second } from '../../test/support/replica/sim-harness.ts';
 
 const slowDisk = { operationMicrosMax: 100, syncMicrosMin: 1_500_000, syncMicrosMax: 1_500_001 };
 
 test('clients of a node with a slow disk are answered as soon as the others have their writes', () =>
-  playOnStage({}, async ({ machine, node, world, timeMs }) => {
+  withSimCluster({}, async ({ machine, node, world, timeMs }) => {
     machine(3).latency = slowDisk;
     let late = 0;
     const answeredSoon = async (action: Promise<{ readonly kind: string }>, kind: string): Promise<void> => {

@@ -16,7 +16,7 @@ import { writeJoinFile, readJoinFile } from './joined-node.ts';
 
 const shared = { clusterName: 'shop', partitions: 16, n: 3, r: 2, w: 2, timing: { heartbeatMs: 300 } };
 
-interface Stage {
+interface JoinHarness {
   readonly member: Harness;
   readonly folder: string;
   /** The settings of `serve --id n4` with these options. */
@@ -24,7 +24,7 @@ interface Stage {
 }
 
 /** A running member, and an empty data directory for n4. */
-async function stage(t: TestContext, needs: Partial<JoinConfig> = {}): Promise<Stage> {
+async function setUp(t: TestContext, needs: Partial<JoinConfig> = {}): Promise<JoinHarness> {
   const folder = await mkdtemp(join(tmpdir(), 'joined-node-'));
   t.after(() => rm(folder, { recursive: true }));
   const joinConfig = { settings: shared, needsCertificate: false, needsNodesFile: false, ...needs };
@@ -53,7 +53,7 @@ async function writeNodesFile(folder: string, fields: object = {}): Promise<stri
 }
 
 test('a node that joins gets its settings from a member, and needs it only once', async (t) => {
-  const { member, folder, serve } = await stage(t);
+  const { member, folder, serve } = await setUp(t);
   const settings = await serve({ listen, zone: 'b', weight: 2 });
   assert.deepEqual(settings.config.quorum, { n: 3, r: 2, w: 2 });
   assert.deepEqual([settings.config.clusterName, settings.config.timing.heartbeatMs], ['shop', 300]);
@@ -74,7 +74,7 @@ test('a node that joins gets its settings from a member, and needs it only once'
 });
 
 test('a node of a cluster with as many partitions as there may be starts again', async (t) => {
-  const { member, folder } = await stage(t);
+  const { member, folder } = await setUp(t);
   const { record } = member.node.members;
   const members = Array.from({ length: 5 }, (_, index) => ({
     id: `n${index}` as NodeId,
@@ -88,7 +88,7 @@ test('a node of a cluster with as many partitions as there may be starts again',
 });
 
 test('a node that starts at another address notifies the members', async (t) => {
-  const { member, serve } = await stage(t);
+  const { member, serve } = await setUp(t);
   await serve({ listen });
   const now = { host: '10.0.0.44', port: 9001 };
   assert.deepEqual((await serve({ listen: now })).node.address, now);
@@ -99,7 +99,7 @@ test('a node that starts at another address notifies the members', async (t) => 
 });
 
 test('a node on all interfaces says where the others reach it', async (t) => {
-  const { member, serve } = await stage(t);
+  const { member, serve } = await setUp(t);
   const everywhere = { host: '0.0.0.0', port: 9004 };
   await assert.rejects(serve({}), /--join needs --listen/);
   await assert.rejects(serve({ listen: everywhere }), /can't connect to 0\.0\.0\.0:9004: use --addr/);
@@ -109,7 +109,7 @@ test('a node on all interfaces says where the others reach it', async (t) => {
 });
 
 test('the workers of a node join together', async (t) => {
-  const { member, serve } = await stage(t);
+  const { member, serve } = await setUp(t);
   const alone = { listen, workers: 2, zone: 'b' };
   await assert.rejects(serve(alone), /peerAddr is missing/);
   const options = { ...alone, peerListen: { host: '', port: 9101 } };
@@ -131,7 +131,7 @@ test('the workers of a node join together', async (t) => {
 });
 
 test('a nodes file overrides the shared settings of a joined node, but only while it is given', async (t) => {
-  const { folder, serve } = await stage(t);
+  const { folder, serve } = await setUp(t);
   await serve({ listen });
   const config = await writeNodesFile(folder, { r: 1, w: 3 });
   const settings = await serve({ config });
@@ -140,7 +140,7 @@ test('a nodes file overrides the shared settings of a joined node, but only whil
 });
 
 test('a node that joined starts from a restored folder, which has the cluster record alone', async (t) => {
-  const { folder, serve, member } = await stage(t);
+  const { folder, serve, member } = await setUp(t);
   await serve({ listen });
   const { record } = member.node.members;
   const disk = new FileDisk({ root: folder });
@@ -151,7 +151,7 @@ test('a node that joined starts from a restored folder, which has the cluster re
 });
 
 test('a node without the users of its cluster neither joins nor starts', async (t) => {
-  const { folder, serve } = await stage(t, { needsNodesFile: true });
+  const { folder, serve } = await setUp(t, { needsNodesFile: true });
   await assert.rejects(
     serve({ listen }),
     /this cluster uses authentication .* same nodes file as the members/,
@@ -163,7 +163,7 @@ test('a node without the users of its cluster neither joins nor starts', async (
 });
 
 test('a node that is refused leaves its data directory as it was', async (t) => {
-  const { folder, serve, member } = await stage(t, { needsCertificate: true });
+  const { folder, serve, member } = await setUp(t, { needsCertificate: true });
   await assert.rejects(serve({ listen }), /use TLS with each other: give the new node its certificate first/);
   const files = { peerCa: 'ca.crt', peerCert: 'n4.crt', peerKey: 'n4.key' };
   await assert.rejects(serve({ listen, ...files }), /ca\.crt must exist before the node joins/);

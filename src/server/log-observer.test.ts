@@ -6,7 +6,7 @@ import { programLimits } from '../program/program-limits.ts';
 import type { LogLevel, Observer } from '../ports/observer.ts';
 import { createLogObserver, createLineWriter, type LogFormat } from './log-observer.ts';
 
-function observing(format: LogFormat, level: LogLevel): { observer: Observer; lines: string[] } {
+function createTestObserver(format: LogFormat, level: LogLevel): { observer: Observer; lines: string[] } {
   const lines: string[] = [];
   const write = (line: string): void => void lines.push(line);
   const observer = createLogObserver({ format, level, write, nowMs: () => 0 });
@@ -14,7 +14,7 @@ function observing(format: LogFormat, level: LogLevel): { observer: Observer; li
 }
 
 test('a text line has time, level, event, message and the fields that are given', () => {
-  const { observer, lines } = observing('text', 'info');
+  const { observer, lines } = createTestObserver('text', 'info');
   observer.log('warn', 'log.cut', 'cut a torn tail', { file: 'a b', offset: 7, peer: 'n2', none: undefined });
   assert.deepEqual(lines, [
     '1970-01-01T00:00:00.000Z warn  log.cut  cut a torn tail  file="a b"  offset=7  peer=n2\n',
@@ -22,7 +22,7 @@ test('a text line has time, level, event, message and the fields that are given'
 });
 
 test('a JSON line is one object, and fields cannot overwrite its time, level, event or message', () => {
-  const { observer, lines } = observing('json', 'info');
+  const { observer, lines } = createTestObserver('json', 'info');
   observer.log('error', 'x.y', 'two\nlines', { level: 'debug', peer: 'n2' });
   assert.equal(lines.length, 1);
   assert.deepEqual(JSON.parse(lines[0] ?? ''), {
@@ -35,13 +35,13 @@ test('a JSON line is one object, and fields cannot overwrite its time, level, ev
 });
 
 test('a message with line breaks and escapes stays one harmless line', () => {
-  const { observer, lines } = observing('text', 'debug');
+  const { observer, lines } = createTestObserver('text', 'debug');
   observer.log('debug', 'x', 'a\nb\u001B[2J');
   assert.match(lines[0] ?? '', /a\\nb\\u001b\[2J\n$/);
 });
 
 test('lines below the level are left out', () => {
-  const { observer, lines } = observing('text', 'warn');
+  const { observer, lines } = createTestObserver('text', 'warn');
   observer.log('info', 'x', 'not shown');
   observer.log('warn', 'x', 'shown');
   assert.equal(lines.length, 1);

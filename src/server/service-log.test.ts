@@ -9,7 +9,7 @@ const ready: Readiness = { ready: true, read: true, write: true, message: 'all n
 const alone: Readiness = { ready: false, read: false, write: false, message: 'down: n2, n3' };
 
 /** A node under the control of a test, and the log of it: `after` lets seconds pass, and gives the lines since. */
-class Stage {
+class Harness {
   readiness = ready;
   counters: Record<string, number> = {};
   readonly #clock = new ManualClock();
@@ -26,7 +26,7 @@ class Stage {
   after(seconds: number): string[] {
     const before = this.#observer.lines.length;
     for (let second = 0; second < seconds; second++) {
-      this.#clock.sleepThrough(1_000);
+      this.#clock.stall(1_000);
       this.#log.check();
     }
     return this.#observer.lines
@@ -36,7 +36,7 @@ class Stage {
 }
 
 test('the log records when quorums were lost and regained, and why', (context) => {
-  const stage = new Stage(context);
+  const stage = new Harness(context);
   assert.deepEqual(stage.after(20), ['info node.ready read and write quorums are available']);
   stage.readiness = { ...alone, read: true };
   assert.deepEqual(stage.after(1), [
@@ -50,7 +50,7 @@ test('the log records when quorums were lost and regained, and why', (context) =
 });
 
 test('flapping readiness logs only two lines', (context) => {
-  const stage = new Stage(context);
+  const stage = new Harness(context);
   stage.after(1);
   const lines = Array.from({ length: 100 }, (_, second) => {
     stage.readiness = second % 2 === 0 ? alone : ready;
@@ -61,7 +61,7 @@ test('flapping readiness logs only two lines', (context) => {
 });
 
 test('a node may take a moment to find its peers, but not for ever', (context) => {
-  const stage = new Stage(context, alone);
+  const stage = new Harness(context, alone);
   assert.deepEqual(stage.after(9), []);
   assert.deepEqual(stage.after(5), [
     'warn node.not-ready reads and writes may fail for lack of a quorum: down: n2, n3',
@@ -69,7 +69,7 @@ test('a node may take a moment to find its peers, but not for ever', (context) =
 });
 
 test('failed requests are logged immediately, then once a minute, and so is the recovery', (context) => {
-  const stage = new Stage(context);
+  const stage = new Harness(context);
   stage.after(30);
   stage.counters = { 'gets.unavailable': 2, 'puts.acknowledged': 9 };
   assert.deepEqual(stage.after(1), ['warn requests.failing 2 requests have failed']);

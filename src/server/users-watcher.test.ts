@@ -13,7 +13,7 @@ const nodes = { nodes: [{ id: 'n1', addr: '127.0.0.1:9001' }], n: 1, r: 1, w: 1 
 const alice = { token: hashToken('a'), write: ['cart/'] };
 const bob = { token: hashToken('b'), admin: true };
 
-function watchOf(
+function createWatcher(
   context: TestContext,
   nodesFile: string,
 ): { readonly watch: UsersWatcher; readonly access: Access; readonly logged: readonly string[] } {
@@ -38,7 +38,7 @@ function watchOf(
 test('changed users apply at the next check, and an invalid file keeps the previous users', async (context) => {
   const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-users-'));
   context.after(() => rm(folder, { recursive: true }));
-  const { watch, access, logged } = watchOf(context, join(folder, 'nodes.json'));
+  const { watch, access, logged } = createWatcher(context, join(folder, 'nodes.json'));
   const after = async (text: unknown, file = 'nodes.json'): Promise<readonly string[] | undefined> => {
     await writeFile(join(folder, file), typeof text === 'string' ? text : JSON.stringify(text));
     await watch.check();
@@ -78,7 +78,7 @@ test(
     await writeFile(path, JSON.stringify({ ...nodes, users: { alice } }));
     const mounted = await open(path);
     context.after(() => mounted.close());
-    const { watch, logged } = watchOf(context, `/proc/self/fd/${mounted.fd}`);
+    const { watch, logged } = createWatcher(context, `/proc/self/fd/${mounted.fd}`);
     await watch.check();
     assert.equal(logged.length, 1, logged.join('\n'));
     await rm(path);

@@ -50,7 +50,7 @@ class ScriptedProcess implements WorkerProcess {
   }
 }
 
-class Stage {
+class Harness {
   readonly clock = new ManualClock();
   readonly launched: ScriptedProcess[] = [];
   readonly errors: string[] = [];
@@ -80,8 +80,8 @@ class Stage {
   }
 
   /** Starts two workers and lets them serve. */
-  static async serving(): Promise<Stage> {
-    const stage = new Stage(2);
+  static async serving(): Promise<Harness> {
+    const stage = new Harness(2);
     const started = stage.supervisor.start();
     for (const process of stage.launched) process.serve();
     assert.deepEqual(await started, { kind: 'serving' });
@@ -90,7 +90,7 @@ class Stage {
 }
 
 test('the start is complete once every worker serves', async () => {
-  const stage = new Stage(3);
+  const stage = new Harness(3);
   let outcome: unknown;
   void stage.supervisor.start().then((started) => (outcome = started));
   stage.process(0).serve();
@@ -104,7 +104,7 @@ test('the start is complete once every worker serves', async () => {
 });
 
 test('a worker that exits before it serves stops the other workers too', async () => {
-  const stage = new Stage(3);
+  const stage = new Harness(3);
   const started = stage.supervisor.start();
   stage.process(0).serve();
   stage.process(1).end({ code: 2, signal: null });
@@ -118,7 +118,7 @@ test('a worker that exits before it serves stops the other workers too', async (
 });
 
 test('a worker that exits with any code is restarted, and the exit is logged as an error', async () => {
-  const stage = await Stage.serving();
+  const stage = await Harness.serving();
   stage.process(1).end(killed);
   assert.deepEqual(stage.supervisor.pids, [100]);
   stage.clock.advance(programLimits.workerRestartMsMin);
@@ -135,7 +135,7 @@ test('a worker that exits with any code is restarted, and the exit is logged as 
 });
 
 test('a worker that has left the cluster stays down, and the node exits with its last worker', async () => {
-  const stage = await Stage.serving();
+  const stage = await Harness.serving();
   const gone = { code: 3, signal: null };
   stage.process(0).end(gone);
   stage.clock.advance(60_000);
@@ -145,7 +145,7 @@ test('a worker that has left the cluster stays down, and the node exits with its
 });
 
 test('the backoff grows up to a limit while a worker keeps crashing, and a long run resets it', async () => {
-  const stage = await Stage.serving();
+  const stage = await Harness.serving();
   stage.process(0).end(killed);
   let pauseMs: number = programLimits.workerRestartMsMin;
   for (let start = 2; start < 20; start++) {
@@ -165,7 +165,7 @@ test('the backoff grows up to a limit while a worker keeps crashing, and a long 
 });
 
 test('stop asks all workers, restarts none, and resolves when all have exited', async () => {
-  const stage = await Stage.serving();
+  const stage = await Harness.serving();
   stage.process(1).end(killed);
   let ends: readonly WorkerExit[] | undefined;
   void stage.supervisor.stop().then((all) => (ends = all));
@@ -182,7 +182,7 @@ test('stop asks all workers, restarts none, and resolves when all have exited', 
 });
 
 test('a stop before all workers serve aborts the start', async () => {
-  const stage = new Stage(2);
+  const stage = new Harness(2);
   const started = stage.supervisor.start();
   stage.process(0).serve();
   const stopped = stage.supervisor.stop();

@@ -19,7 +19,7 @@ import { runWorld, type World } from './kernel/simulation.ts';
 const second = 1_000_000;
 const heartbeatMicros = defaultTiming.heartbeatMs * 1_000;
 
-class Stage {
+class Fixture {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly n1: SimNode;
@@ -53,8 +53,8 @@ class Stage {
 }
 
 /** Plays on three nodes, N = 3, R = W = 2, that are up. */
-function onStage(
-  play: (stage: Stage) => Promise<void>,
+function withFixture(
+  play: (stage: Fixture) => Promise<void>,
   {
     seed = 5,
     durability = { mode: 'always' },
@@ -84,7 +84,7 @@ function onStage(
             preallocatedBytes: 0,
           }),
       });
-      const stage = new Stage(world, cluster);
+      const stage = new Fixture(world, cluster);
       await stage.start(...cluster.nodes);
       await play(stage);
     });
@@ -103,11 +103,11 @@ function corrupt(node: SimNode, where: 'midst' | 'end'): void {
   node.disk.corrupt(path, where === 'end' ? length - 3 : Math.floor(length / 2), 1);
 }
 
-const doubtOf = (node: SimNode): unknown => node.store?.status().lossReason;
+const lossReasonOf = (node: SimNode): unknown => node.store?.status().lossReason;
 
 describe('a node that comes back with an old disk', () => {
   test('is noticed at its first contact, serves as a new actor, and does not vouch', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { n2, n3 } = stage;
       crash(n3);
       const snapshot = n3.snapshotDisk();
@@ -117,7 +117,7 @@ describe('a node that comes back with an old disk', () => {
       n3.rollBackDisk(snapshot);
       await stage.start(n3);
       assert.equal(n3.api?.incarnation, 3);
-      assert.equal(doubtOf(n3), 'rolled-back');
+      assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(stage.world.coverage.read('log node.rolled-back'), 1);
       await stage.start(n2);
       const after = await stage.put(n3, 'b', 'two');
@@ -125,7 +125,7 @@ describe('a node that comes back with an old disk', () => {
     }));
 
   test('mints no dot twice although its clock was rolled back with the disk', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       crash(n3);
       const snapshot = n3.snapshotDisk();
@@ -145,7 +145,7 @@ describe('a node that comes back with an old disk', () => {
     }));
 
   test('is noticed also by peers that lost power after they had seen its later incarnation', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { n1, n2, n3 } = stage;
       crash(n3);
       const snapshot = n3.snapshotDisk();
@@ -154,12 +154,12 @@ describe('a node that comes back with an old disk', () => {
       n3.rollBackDisk(snapshot);
       await stage.start(n1, n2, n3);
       assert.equal(n3.api?.incarnation, 3);
-      assert.equal(doubtOf(n3), 'rolled-back');
-      assert.notEqual(doubtOf(n1), 'rolled-back');
+      assert.equal(lossReasonOf(n3), 'rolled-back');
+      assert.notEqual(lossReasonOf(n1), 'rolled-back');
     }));
 
   test('is noticed however often it loses power while it finds out', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       crash(n3);
       const snapshot = n3.snapshotDisk();
@@ -171,7 +171,7 @@ describe('a node that comes back with an old disk', () => {
         await world.sleep(3 * second);
         n3.disarmCrash();
         await stage.start(n3);
-        assert.equal(doubtOf(n3), 'rolled-back', `after ${operations} operations`);
+        assert.equal(lossReasonOf(n3), 'rolled-back', `after ${operations} operations`);
       }
       assert.ok((world.coverage.read('crash.in-midst-of-code') ?? 0) >= 5);
     }));
@@ -179,7 +179,7 @@ describe('a node that comes back with an old disk', () => {
 
 describe('a copy of the disk from the most recent incarnation', () => {
   test('is noticed by its log, which is shorter than its peers know it was', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       const before = await stage.put(n3, 'a', 'one');
       const snapshot = n3.snapshotDisk();
@@ -188,12 +188,12 @@ describe('a copy of the disk from the most recent incarnation', () => {
       n3.rollBackDisk(snapshot);
       await stage.start(n3);
       assert.equal(n3.api?.incarnation, 3, 'after the 2 that it came with');
-      assert.equal(doubtOf(n3), 'rolled-back');
+      assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.notEqual((await stage.put(n3, 'c', 'three')).actor, before.actor);
     }));
 
   test('is noticed also by peers that lost power after they learned the length of its log', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n1, n2, n3 } = stage;
       const snapshot = n3.snapshotDisk();
       await stage.put(n3, 'a', 'one');
@@ -201,12 +201,12 @@ describe('a copy of the disk from the most recent incarnation', () => {
       stage.cluster.powerLoss('lose');
       n3.rollBackDisk(snapshot);
       await stage.start(n1, n2, n3);
-      assert.equal(doubtOf(n3), 'rolled-back');
+      assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(world.coverage.read('log node.rolled-back'), 1, 'n1 and n2 have all that they had');
     }));
 
   test('is noticed after any number of starts without its peers', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n1, n2, n3 } = stage;
       const snapshot = n3.snapshotDisk();
       await stage.put(n3, 'a', 'one');
@@ -215,15 +215,15 @@ describe('a copy of the disk from the most recent incarnation', () => {
       crash(n1, n2);
       for (let round = 0; round < 4; round++) {
         await stage.start(n3);
-        assert.notEqual(doubtOf(n3), 'rolled-back');
+        assert.notEqual(lossReasonOf(n3), 'rolled-back');
         crash(n3);
       }
       await stage.start(n1, n2, n3);
-      assert.equal(doubtOf(n3), 'rolled-back');
+      assert.equal(lossReasonOf(n3), 'rolled-back');
     }));
 
   test('is an ordinary restart when nothing was written since', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       await stage.put(n3, 'a', 'one');
       await world.sleep(4 * heartbeatMicros);
@@ -234,7 +234,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
     }));
 
   test('counts against the node only once: its peers forget the position of the former log', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       const snapshot = n3.snapshotDisk();
       for (let index = 0; index < 30; index++) await stage.put(n3, `key ${index}`, 'one');
@@ -261,7 +261,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
 
 describe('the position that a log had reached', () => {
   test('is never beyond what survives a crash under durability always', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, cluster, n3 } = stage;
       const random = world.random.fork('crashes');
       let isOver = false;
@@ -291,7 +291,7 @@ describe('the position that a log had reached', () => {
 
   for (const durability of [{ mode: 'never' }, { mode: 'interval', intervalMs: 3_600_000 }] as const) {
     test(`is detected as lost after a power loss under ${durability.mode}, but not after a process crash`, () =>
-      onStage(
+      withFixture(
         async (stage) => {
           const { world, n3 } = stage;
           await stage.put(n3, 'a', 'one');
@@ -304,52 +304,52 @@ describe('the position that a log had reached', () => {
           crash(n3);
           await stage.start(n3);
           assert.equal(world.coverage.read('log node.rolled-back'), 1);
-          assert.equal(doubtOf(n3), 'rolled-back');
+          assert.equal(lossReasonOf(n3), 'rolled-back');
         },
         { durability },
       ));
   }
 
   test('is detected as lost when the durable end of the log is corrupt, which locally looks like a torn write', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       for (const key of ['a', 'b', 'c']) await stage.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
       corrupt(n3, 'end');
       await stage.start(n3);
-      assert.equal(doubtOf(n3), 'rolled-back');
+      assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
     }));
 
   test('is not lost when corruption in the middle of the log is quarantined, which the node detects itself', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { world, n3 } = stage;
       for (const key of ['a', 'b', 'c']) await stage.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
       corrupt(n3, 'midst');
       await stage.start(n3);
-      assert.equal(doubtOf(n3), 'damaged');
+      assert.equal(lossReasonOf(n3), 'damaged');
       assert.equal(world.coverage.read('log node.rolled-back'), 0);
     }));
 });
 
 describe('a node that comes back with an empty disk', () => {
   test('is noticed, although a first start looks the same', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { n3 } = stage;
       const before = await stage.put(n3, 'a', 'one');
       crash(n3);
       n3.replaceDisk();
       await stage.start(n3);
       assert.equal(n3.api?.incarnation, 2);
-      assert.equal(doubtOf(n3), 'lost');
+      assert.equal(lossReasonOf(n3), 'lost');
       assert.notEqual((await stage.put(n3, 'a', 'two')).actor, before.actor);
     }));
 
   test('is admitted, one after the other, by peers that know different incarnations of it', () =>
-    onStage(async (stage) => {
+    withFixture(async (stage) => {
       const { n1, n2, n3 } = stage;
       crash(n2);
       for (let start = 0; start < 4; start++) {
@@ -368,7 +368,7 @@ describe('a node that comes back with an empty disk', () => {
 });
 
 test('empty disks of new nodes and ordinary restarts do not count as rolled back', () =>
-  onStage(async (stage) => {
+  withFixture(async (stage) => {
     for (let round = 0; round < 3; round++) {
       stage.cluster.powerLoss('lose');
       await stage.start(...stage.cluster.nodes);
@@ -381,7 +381,7 @@ test('empty disks of new nodes and ordinary restarts do not count as rolled back
   }));
 
 test('a restarted peer is admitted even while its previous process still seems connected', () =>
-  onStage(async (stage) => {
+  withFixture(async (stage) => {
     const { world, n3 } = stage;
     crash(n3);
     const snapshot = n3.snapshotDisk();
@@ -397,11 +397,11 @@ test('a restarted peer is admitted even while its previous process still seems c
 
 describe('an old disk never makes an acknowledged write read as missing', () => {
   for (let seed = 1; seed <= 12; seed++) {
-    test(`seed ${seed}: a read finds it or fails as unavailable`, () => onStage(playOldDisk, { seed }));
+    test(`seed ${seed}: a read finds it or fails as unavailable`, () => withFixture(runOldDisk, { seed }));
   }
 });
 
-async function playOldDisk(stage: Stage): Promise<void> {
+async function runOldDisk(stage: Fixture): Promise<void> {
   const { n3 } = stage;
   const random = stage.world.random.fork('story');
   const acknowledged = new Map<string, string>();

@@ -13,14 +13,14 @@ const second = 1_000_000;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const names = Array.from({ length: 200 }, (_, index) => `key-${index}`);
 
-interface Stage {
+interface Fixture {
   readonly world: World;
   readonly healthy: SimNode;
   readonly rotten: SimNode;
 }
 
 /** Plays on three nodes with small segments and 200 keys. Only anti-entropy brings replicas in sync. */
-function play(settings: Partial<NodeConfig>, story: (stage: Stage) => Promise<void>): Promise<void> {
+function withFixture(settings: Partial<NodeConfig>, story: (stage: Fixture) => Promise<void>): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world, {
       config: { partitions: 8, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0, ...settings },
@@ -67,7 +67,7 @@ describe('a record that is corrupt on one disk', () => {
   const rotting = ['key-3', 'key-17', 'key-40'];
 
   test('is found by a scrub, quarantined, and repaired from the other replicas byte for byte', () =>
-    play({}, async ({ world, healthy, rotten }) => {
+    withFixture({}, async ({ world, healthy, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       const progress: number[] = [];
       const report = await rotten.api?.operator.scrub(({ records }) => void progress.push(records));
@@ -90,7 +90,7 @@ describe('a record that is corrupt on one disk', () => {
     }));
 
   test('is found and repaired automatically after the scrub period', () =>
-    play({ scrubMs: 20_000 }, async ({ world, healthy, rotten }) => {
+    withFixture({ scrubMs: 20_000 }, async ({ world, healthy, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       await world.sleep(45 * second);
       const { completed } = rotten.api?.operator.scrubStatus() ?? {};
@@ -102,7 +102,7 @@ describe('a record that is corrupt on one disk', () => {
     }));
 
   test('stays as it is without scrubs and reads', () =>
-    play({ scrubMs: 0 }, async ({ world, rotten }) => {
+    withFixture({ scrubMs: 0 }, async ({ world, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       await world.sleep(45 * second);
       assert.equal(rotten.api?.counters()['scrub.corrupt'], undefined);

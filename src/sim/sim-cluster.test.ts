@@ -13,7 +13,7 @@ import { parseWriterId } from './clients/unique-value.ts';
 const second = 1_000_000;
 const key = 'a key';
 
-interface Stage {
+interface Fixture {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly client: SimClient;
@@ -22,9 +22,9 @@ interface Stage {
 }
 
 /** Plays a story on a cluster of N = 3, R = W = 2 that is up. */
-function onCluster(
+function withCluster(
   options: { readonly nodes: number; readonly quorumMode: NodeConfig['quorumMode'] },
-  story: (stage: Stage) => Promise<void>,
+  story: (stage: Fixture) => Promise<void>,
 ): Promise<void> {
   const { nodes, quorumMode } = options;
   const body = async (world: World): Promise<void> => {
@@ -54,7 +54,7 @@ function at<Item>(items: readonly Item[], index: number): Item {
 
 describe('SimCluster', () => {
   test('a value put through one node is read through every other', () =>
-    onCluster({ nodes: 5, quorumMode: 'sloppy' }, async ({ client, nodes }) => {
+    withCluster({ nodes: 5, quorumMode: 'sloppy' }, async ({ client, nodes }) => {
       const put = await client.put(at(nodes, 4), key, 500);
       assert.equal(put.end?.outcome.kind, 'stored');
       for (const node of nodes) {
@@ -65,7 +65,7 @@ describe('SimCluster', () => {
     }));
 
   test('an acknowledged write is there after all nodes lost power in the same instant', () =>
-    onCluster({ nodes: 3, quorumMode: 'sloppy' }, async ({ world, cluster, client, nodes }) => {
+    withCluster({ nodes: 3, quorumMode: 'sloppy' }, async ({ world, cluster, client, nodes }) => {
       const put = await client.put(at(nodes, 0), key, 500);
       assert.equal(put.end?.outcome.kind, 'stored');
       cluster.powerLoss('lose');
@@ -81,7 +81,7 @@ describe('SimCluster', () => {
     }));
 
   test('a client of a node that dies, or is down, gets the outcome lost or not-sent', () =>
-    onCluster({ nodes: 3, quorumMode: 'sloppy' }, async ({ client, nodes }) => {
+    withCluster({ nodes: 3, quorumMode: 'sloppy' }, async ({ client, nodes }) => {
       const node = at(nodes, 0);
       node.armCrash(1, { kind: 'killed', unsynced: 'lose' });
       assert.equal((await client.put(node, key, 100)).end?.outcome.kind, 'lost');
@@ -89,7 +89,7 @@ describe('SimCluster', () => {
     }));
 
   test('under strict quorums a hint does not count toward a read quorum', () =>
-    onCluster({ nodes: 4, quorumMode: 'strict' }, async ({ world, cluster, client, nodes }) => {
+    withCluster({ nodes: 4, quorumMode: 'strict' }, async ({ world, cluster, client, nodes }) => {
       const [first, other, third, spare] = [at(nodes, 0), at(nodes, 1), at(nodes, 2), at(nodes, 3)];
       cluster.network.partition([first.id, other.id], [third.id, spare.id]);
       await world.sleep(8 * second);

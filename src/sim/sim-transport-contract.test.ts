@@ -1,11 +1,11 @@
 import {
   contractLog,
   testTransportContract,
-  type RestartedLife,
+  type NextIncarnation,
   type TransportMember,
   type WithTransports,
 } from '../../test/support/ports/transport-contract.ts';
-import { testTransportLives } from '../../test/support/ports/transport-contract-lives.ts';
+import { testTransportIncarnations } from '../../test/support/ports/transport-contract-incarnations.ts';
 import { RecordingAdmission } from '../../test/support/ports/transport-contract-admission.ts';
 import type { NodeId } from '../core/config.ts';
 import type { Transport } from '../ports/transport.ts';
@@ -31,7 +31,9 @@ class SimMember implements TransportMember {
     this.transport = this.#nextLife();
   }
 
-  async restart(next: RestartedLife = { incarnation: this.incarnation + 1, life: this.life }): Promise<void> {
+  async restart(
+    next: NextIncarnation = { incarnation: this.incarnation + 1, life: this.life },
+  ): Promise<void> {
     await this.transport.stop();
     this.incarnation = next.incarnation;
     this.life = next.life;
@@ -60,5 +62,5 @@ for (const seed of [1, 2, 3]) {
     );
   };
   testTransportContract(`simulated network, seed ${seed}`, withTransports);
-  testTransportLives(`simulated network, seed ${seed}`, withTransports);
+  testTransportIncarnations(`simulated network, seed ${seed}`, withTransports);
 }

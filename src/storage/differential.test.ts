@@ -16,24 +16,24 @@ import fc from 'fast-check';
 import { isNodeId, type NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { formatDot } from '../core/record/dot.ts';
-import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { StoreError } from '../core/errors.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { compareTokens } from '../core/ring/token.ts';
 import type { SimDisk } from '../sim/disk/sim-disk.ts';
 import { snapshotDirectory } from './recovery/checkpoint-file.ts';
-import { LogStoreHarness } from '../../test/support/storage/log-store-harness-contract.ts';
+import { LogStoreHarness } from '../../test/support/storage/log-store-harness.ts';
 import { MemoryStore, type ModelledStore } from '../../test/support/storage/memory-store.ts';
 import type { LogStore } from './log-store.ts';
 import { logDirectory } from './log/segment-name.ts';
 import {
   collidingKeys,
   digestOf,
-  heldAfter,
+  storedAfter,
   keyText,
-  recordOf,
+  createRecord,
   scanAll,
-  sumOfScan,
+  computeHashByScan,
   wholeRing,
 } from '../../test/support/storage/store-contract-records.ts';
 
@@ -76,7 +76,7 @@ const draft = fc.record({
 type Draft = typeof draft extends fc.Arbitrary<infer Value> ? Value : never;
 
 function recordFor({ key, fill, valueBytes, ...fields }: Draft): StoredRecord {
-  return recordOf({ ...fields, key: keys[key] ?? '', value: fill.repeat(valueBytes) });
+  return createRecord({ ...fields, key: keys[key] ?? '', value: fill.repeat(valueBytes) });
 }
 
 const target = fc.constantFrom(...targets);
@@ -134,18 +134,18 @@ function draftsOf(change: Change): readonly Draft[] {
 async function apply(store: ModelledStore, change: Change): Promise<unknown> {
   if (change.kind === 'run') {
     const records = change.drafts.map(recordFor);
-    const results = await store.mergeRun(runOf(records));
+    const results = await store.mergeRun(encodeRun(records));
     return results.map((result, index) => {
       const record = records[index];
       assert.ok(record !== undefined && !(result instanceof StoreError));
-      return { changed: result.changed, held: digestOf(heldAfter(record, result)) };
+      return { changed: result.changed, held: digestOf(storedAfter(record, result)) };
     });
   }
   const record = recordFor(change.draft);
   switch (change.kind) {
     case 'merge': {
       const result = await store.merge(record);
-      return { changed: result.changed, held: digestOf(heldAfter(record, result)) };
+      return { changed: result.changed, held: digestOf(storedAfter(record, result)) };
     }
     case 'putHint':
       return store.putHint(change.target, record);
@@ -173,7 +173,7 @@ async function contentOf(store: ModelledStore): Promise<unknown> {
     hints.push((await store.readHints(target, 1_000)).map(textOf).toSorted(byText));
   }
   return {
-    records: await Promise.all(keys.map((key) => keyContent(store, recordOf({ key })))),
+    records: await Promise.all(keys.map((key) => keyContent(store, createRecord({ key })))),
     hints,
     ...(await sumsOf(store)),
     scan: await scanOf(store, { limit: 1_000 }),
@@ -184,7 +184,7 @@ async function contentOf(store: ModelledStore): Promise<unknown> {
 async function sumsOf(store: ModelledStore): Promise<object> {
   const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
   for (const [partition, sum] of sums.entries()) {
-    assert.deepEqual(sum, await sumOfScan(store, { partition }), `the sum of partition ${partition}`);
+    assert.deepEqual(sum, await computeHashByScan(store, { partition }), `the sum of partition ${partition}`);
   }
   const { versions } = await store.listVersions(wholeRing, 1_000);
   return {

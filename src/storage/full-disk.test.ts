@@ -14,13 +14,9 @@ import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
-import {
-  openTestStore,
-  testClock,
-  type TestOptions,
-} from '../../test/support/storage/log-store-harness-contract.ts';
-import { endsBeforeCut } from '../../test/support/storage/power-cut.ts';
-import { assertHeld, recordOf } from '../../test/support/storage/store-contract-records.ts';
+import { openTestStore, testClock, type TestOptions } from '../../test/support/storage/log-store-harness.ts';
+import { finishesBeforePowerCut } from '../../test/support/storage/power-cut.ts';
+import { assertStored, createRecord } from '../../test/support/storage/store-contract-records.ts';
 import type { LogStore } from './log-store.ts';
 import { replenishReserve } from './node-files/reserve.ts';
 import { storageLimits } from './storage-limits.ts';
@@ -55,10 +51,10 @@ class FullDisk {
 }
 
 const valueOf = (number: number, wallMs = 1_000): StoredRecord =>
-  recordOf({ key: `key ${number}`, value: `${number}`.padEnd(600, '.'), wallMs });
+  createRecord({ key: `key ${number}`, value: `${number}`.padEnd(600, '.'), wallMs });
 
 const deleteOf = (number: number): StoredRecord =>
-  recordOf({ key: `key ${number}`, tombstone: true, wallMs: 2_000 });
+  createRecord({ key: `key ${number}`, tombstone: true, wallMs: 2_000 });
 
 /** Writes values until one is refused; returns their number. */
 async function fill(store: LogStore, from = 0): Promise<number> {
@@ -84,7 +80,10 @@ describe('a full disk of constant size', () => {
     for (let number = 20; number < 30; number++) {
       await store.merge(deleteOf(number));
       // A value is refused even if it would fit into the space that the reserve leaves for deletes.
-      await assert.rejects(store.merge(recordOf({ key: 'short' })), { code: 'DISK_FULL', retryable: true });
+      await assert.rejects(store.merge(createRecord({ key: 'short' })), {
+        code: 'DISK_FULL',
+        retryable: true,
+      });
     }
     for (let number = 30; number < count; number++) {
       await store.merge(deleteOf(number));
@@ -94,7 +93,7 @@ describe('a full disk of constant size', () => {
     assert.equal(store.status().state, 'open', store.status().reason);
     const again = (await fill(store, 1_000)) - 1_000;
     assert.ok(again > count / 3, `${again} values fit again after ${count}`);
-    await assertHeld(store, ...Array.from({ length: 10 }, (_, number) => valueOf(number)));
+    await assertStored(store, ...Array.from({ length: 10 }, (_, number) => valueOf(number)));
   });
 
   test('frees segments of which only every second entry is dead', async () => {
@@ -109,7 +108,7 @@ describe('a full disk of constant size', () => {
     assert.equal(store.status().state, 'open', store.status().reason);
     await store.merge(valueOf(1_000));
     const kept = Array.from({ length: Math.floor(count / 2) }, (_, number) => valueOf(2 * number + 1));
-    await assertHeld(store, ...kept);
+    await assertStored(store, ...kept);
   });
 
   test('recovers its space and loses nothing, whenever the power fails', async () => {
@@ -133,7 +132,7 @@ describe('a full disk of constant size', () => {
         }
       };
       const store = await full.open();
-      await endsBeforeCut(full.disk, cut, () => fill(store, 1_000).then(() => empty(store)));
+      await finishesBeforePowerCut(full.disk, cut, () => fill(store, 1_000).then(() => empty(store)));
       full.disk.crash();
       const restarted = await full.open();
       await fill(restarted, 2_000);
@@ -141,8 +140,8 @@ describe('a full disk of constant size', () => {
       await full.beat(restarted, 5);
       assert.equal(restarted.status().state, 'open', `cut at ${cut}: ${restarted.status().reason}`);
       await restarted.merge(valueOf(3_000));
-      await assertHeld(restarted, ...Array.from({ length: 10 }, (_, number) => valueOf(number)));
-      for (const number of deleted) await assertHeld(restarted, deleteOf(number));
+      await assertStored(restarted, ...Array.from({ length: 10 }, (_, number) => valueOf(number)));
+      for (const number of deleted) await assertStored(restarted, deleteOf(number));
     }
   });
 
@@ -239,7 +238,7 @@ describe('writes that arrive together and exceed a segment', () => {
       }
       await full.beat(store, 5);
       assert.equal(store.status().state, 'open', store.status().reason);
-      await assertHeld(store, ...values.filter((_, number) => number % 2 === 1));
+      await assertStored(store, ...values.filter((_, number) => number % 2 === 1));
     });
   }
 

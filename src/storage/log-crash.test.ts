@@ -12,9 +12,9 @@ import { SimulatedCrash } from '../sim/disk/disk-faults.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import type { UnsyncedPolicy } from '../sim/disk/sim-inode.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
-import { openTestStore, type TestOptions } from '../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore, type TestOptions } from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from './log-store.ts';
-import { keyText, recordOf } from '../../test/support/storage/store-contract-records.ts';
+import { keyText, createRecord } from '../../test/support/storage/store-contract-records.ts';
 
 const target = nodeId('n2');
 
@@ -81,14 +81,14 @@ async function live(disk: SimDisk, guarantees: Guarantees, more: TestOptions): P
     for (let batch = 0; batch < 8; batch++) {
       const wallMs = 1_000 + start * 100 + batch;
       await Promise.all([
-        guarantees.merge(store, recordOf({ key: 'hot', value: `hot ${wallMs}`, wallMs })),
-        guarantees.merge(store, recordOf({ key: `warm ${batch % 3}`, value: `${wallMs}`, wallMs })),
-        guarantees.merge(store, recordOf({ key: `cold ${start} ${batch}`, wallMs })),
-        guarantees.hint(store, recordOf({ key: `hint ${start} ${batch}`, wallMs })),
+        guarantees.merge(store, createRecord({ key: 'hot', value: `hot ${wallMs}`, wallMs })),
+        guarantees.merge(store, createRecord({ key: `warm ${batch % 3}`, value: `${wallMs}`, wallMs })),
+        guarantees.merge(store, createRecord({ key: `cold ${start} ${batch}`, wallMs })),
+        guarantees.hint(store, createRecord({ key: `hint ${start} ${batch}`, wallMs })),
       ]);
       if (batch % 4 === 3) {
         const hinted = [batch - 1, batch - 2].map((number) => `hint ${start} ${number}`);
-        await Promise.all(hinted.map((key) => guarantees.drop(store, recordOf({ key, wallMs: 5_000 }))));
+        await Promise.all(hinted.map((key) => guarantees.drop(store, createRecord({ key, wallMs: 5_000 }))));
       }
       if (batch === 5) await store.checkpoint();
     }
@@ -121,7 +121,7 @@ async function liveUntil(at: number, fate: UnsyncedPolicy, more: TestOptions): P
   disk.crash({ unsynced: fate });
   const store = await openTestStore(disk.session(), { ...options, ...more });
   await guarantees.check(store);
-  await guarantees.merge(store, recordOf({ key: 'hot', value: 'after', wallMs: 9_000 }));
+  await guarantees.merge(store, createRecord({ key: 'hot', value: 'after', wallMs: 9_000 }));
   await store.close();
   const again = await openTestStore(disk.session(), { ...options, ...more });
   await guarantees.check(again);
@@ -182,7 +182,7 @@ async function liveRelaxed(
   for (let batch = 0; batch < 16; batch++) {
     const wallMs = 1_000 + batch;
     const records = ['hot', `warm ${batch % 3}`, `cold ${batch}`].map((key) =>
-      recordOf({ key, value: 'x'.repeat(40), wallMs }),
+      createRecord({ key, value: 'x'.repeat(40), wallMs }),
     );
     await Promise.all(records.map((record) => store.merge(record)));
     for (const record of records) written.set(keyText(record.key), record);

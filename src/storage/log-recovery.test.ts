@@ -11,23 +11,23 @@ import type { StoredRecord } from '../core/record/record.ts';
 import type { LogLevel, Observer } from '../ports/observer.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import {
-  holdingDisk,
+  createPausingDisk,
   openOnDisk,
   openTestStore,
   testClock,
   type TestOptions,
-} from '../../test/support/storage/log-store-harness-contract.ts';
+} from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from './log-store.ts';
 import { batchHeaderBytes, firstGeneration, segmentHeaderBytes } from './log/segment-format.ts';
 import { segmentPath } from './log/segment-name.ts';
 import { refuseNewerFormats } from './recovery/format-check.ts';
-import { recordOf } from '../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../test/support/storage/store-contract-records.ts';
 
 const n2 = 'n2' as NodeId;
 
 function recordsOf(count: number, prefix = 'key'): StoredRecord[] {
   return Array.from({ length: count }, (_, index) =>
-    recordOf({ key: `${prefix} ${index}`, value: `value ${index}`.repeat(5) }),
+    createRecord({ key: `${prefix} ${index}`, value: `value ${index}`.repeat(5) }),
   );
 }
 
@@ -98,7 +98,7 @@ describe('corruption in a finished segment', () => {
         store.status().quarantined.map(({ file, offset, bytes }) => ({ file, offset, bytes })),
         [{ file: path, offset: 0, bytes: segmentHeaderBytes }],
       );
-      await store.merge(recordOf({ key: 'later' }));
+      await store.merge(createRecord({ key: 'later' }));
       disk.crash();
       assert.equal((await openTestStore(disk.session())).status().keys, records.length + 1);
     }
@@ -138,14 +138,14 @@ describe('corruption in a finished segment', () => {
     const [first = ''] = segmentPaths(forged);
     const batches = forged.readNow(first)?.subarray(segmentHeaderBytes) ?? new Uint8Array(0);
     const { disk, store } = await openOnDisk({ random: { below: () => 0x1234_5678 } });
-    await store.merge(recordOf({ key: 'carrier', value: batches }));
-    await store.merge(recordOf({ key: 'behind' }));
+    await store.merge(createRecord({ key: 'carrier', value: batches }));
+    await store.merge(createRecord({ key: 'behind' }));
     disk.crash();
     disk.corrupt(first, segmentHeaderBytes + 4, 0xff);
     const corrupt = await openTestStore(disk.session());
-    const stolen = recordOf({ key: 'forged 0' });
+    const stolen = createRecord({ key: 'forged 0' });
     assert.equal(await corrupt.get(stolen.key, stolen.token), undefined);
-    const behind = recordOf({ key: 'behind' });
+    const behind = createRecord({ key: 'behind' });
     assert.ok((await corrupt.get(behind.key, behind.token)) !== undefined);
   });
 });
@@ -153,7 +153,7 @@ describe('corruption in a finished segment', () => {
 describe('a torn tail', () => {
   test('that repeats an old batch is not mistaken for a new batch', async () => {
     const { disk, store } = await openOnDisk();
-    const hint = recordOf({ key: 'a' });
+    const hint = createRecord({ key: 'a' });
     await store.putHint(n2, hint);
     const path = segmentPaths(disk)[0] ?? '';
     const first = disk.readNow(path)?.subarray(segmentHeaderBytes) ?? new Uint8Array(0);
@@ -235,7 +235,7 @@ describe('a checkpoint', () => {
     const records = recordsOf(6);
     const store = await openTestStore(disk.session(), { partitions: 4 });
     await mergeAll(store, records);
-    await store.putHint(n2, recordOf({ key: 'hint' }));
+    await store.putHint(n2, createRecord({ key: 'hint' }));
     await store.close();
     const path = disk.paths().find((name) => name.endsWith('.ckpt')) ?? '';
     const files = new Map(disk.paths().map((name) => [name, disk.readNow(name) ?? new Uint8Array(0)]));
@@ -251,13 +251,13 @@ describe('a checkpoint', () => {
   });
 
   test('whose slots point past a truncated tail is set aside', async () => {
-    const disk = holdingDisk();
+    const disk = createPausingDisk();
     const store = await openTestStore(disk.session());
-    const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
+    const [before, after] = [createRecord({ key: 'before' }), createRecord({ key: 'after' })];
     await store.merge(before);
-    disk.holds = (operation) => operation === 'open';
+    disk.shouldPause = (operation) => operation === 'open';
     const checkpoint = store.checkpoint();
-    while (disk.held.length === 0) await Promise.resolve();
+    while (disk.paused.length === 0) await Promise.resolve();
     // This entry is after the position of the checkpoint, but is in its tables.
     await store.merge(after);
     disk.release();
@@ -274,13 +274,14 @@ describe('a checkpoint', () => {
   });
 
   test('does not refer to a segment that has no batch yet', async () => {
-    const disk = holdingDisk();
+    const disk = createPausingDisk();
     const store = await openTestStore(disk.session(), { segmentBytesMax: 1_000 });
     await mergeAll(store, recordsOf(3));
-    disk.holds = (operation, bytes) => operation === 'write' && bytes > 1_000 && disk.held.length === 0;
+    disk.shouldPause = (operation, bytes) =>
+      operation === 'write' && bytes > 1_000 && disk.paused.length === 0;
     // This record starts a new segment, and its write never finishes.
-    store.merge(recordOf({ key: 'large', value: 'x'.repeat(1_500) })).catch(() => undefined);
-    while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
+    store.merge(createRecord({ key: 'large', value: 'x'.repeat(1_500) })).catch(() => undefined);
+    while (disk.paused.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     await store.checkpoint();
     const checkpoints = disk.paths().filter((path) => path.startsWith('snapshot/'));
     for (let start = 0; start < 2; start++) {
@@ -356,7 +357,7 @@ describe('a log of commit faf497c with `.hint` files (test/fixtures/segment-hint
       }
       const store = await openTestStore(disk.session());
       for (let index = 0; index < 12; index++) {
-        const { key, token } = recordOf({ key: `key-${index}` });
+        const { key, token } = createRecord({ key: `key-${index}` });
         const stored = await store.get(key, token);
         const text = new TextDecoder().decode(stored?.version.value);
         assert.equal(text, index % 3 === 0 ? 'second' : 'first');
@@ -388,7 +389,7 @@ describe('a start', () => {
   test('makes the recovered data durable before it serves any request', async () => {
     const disk = new SimDisk();
     const written = await openTestStore(disk.session(), { durability: { mode: 'never' } });
-    const record = recordOf({ key: 'a' });
+    const record = createRecord({ key: 'a' });
     await written.merge(record);
     // The process dies, but the machine keeps running: written bytes are still in the page cache.
     const restarted = await openTestStore(disk.session());
@@ -399,7 +400,7 @@ describe('a start', () => {
   });
 
   test('makes durable what a failed fsync left in the page cache', async () => {
-    const record = recordOf({ key: 'a' });
+    const record = createRecord({ key: 'a' });
     const disk = new SimDisk();
     const failing = await openTestStore(disk.session());
     disk.failNext({ operation: 'sync', pathIncludes: '.seg' });
@@ -437,7 +438,7 @@ describe('a start', () => {
         const stored = await countStored(store, records);
         assert.ok(stored > records.length / 2 && stored < records.length);
         assert.equal(store.status().lossReason, 'damaged');
-        const later = recordOf({ key: 'later' });
+        const later = createRecord({ key: 'later' });
         await store.merge(later);
         disk.crash();
         assert.equal(await countStored(await openTestStore(disk.session()), [later]), 1);
@@ -447,7 +448,7 @@ describe('a start', () => {
 
   test('writes nothing into a segment that a checkpoint lists as finished', async () => {
     const disk = new SimDisk();
-    const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
+    const [before, after] = [createRecord({ key: 'before' }), createRecord({ key: 'after' })];
     await (await openTestStore(disk.session())).merge(before);
     disk.crash();
     // The next segment was created, and a crash came before the first write to it.
@@ -463,8 +464,8 @@ describe('a start', () => {
 
   test('creates no segment before the end of a checkpoint whose last segment was abandoned', async () => {
     const disk = new SimDisk();
-    const records = [1, 2, 3].map((number) => recordOf({ key: `key-${number}` }));
-    const [first = recordOf({ key: '' }), second = first, third = first] = records;
+    const records = [1, 2, 3].map((number) => createRecord({ key: `key-${number}` }));
+    const [first = createRecord({ key: '' }), second = first, third = first] = records;
     await (await openTestStore(disk.session())).merge(first);
     disk.crash();
     const empty = segmentPath({ firstId: 3, lastId: 3, generation: firstGeneration });
@@ -498,7 +499,7 @@ describe('a start', () => {
     const { disk, store } = await openOnDisk({ segmentBytesMax: 600 });
     await mergeAll(store, recordsOf(20, 'value'));
     await store.checkpoint();
-    const record = recordOf({ key: 'a' });
+    const record = createRecord({ key: 'a' });
     // To this release, a record of a later format: valid, but unreadable.
     record.bytes[4] = 2;
     await store.merge(record);

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openOnDisk, openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
+import { openOnDisk, openTestStore } from '../../test/support/storage/log-store-harness.ts';
 import type { NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';

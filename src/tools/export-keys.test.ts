@@ -34,7 +34,7 @@ test('an unreadable key is reported and the export continues, but a node that is
   assert.deepEqual([keys, next, lines.length, wasMigrating], [2, undefined, 2, false]);
   assert.match(refused.join(), /^rotten: .*damaged/);
 
-  node.readyNow = { ready: false, read: false, write: false, message: 'no peers' };
+  node.currentReadiness = { ready: false, read: false, write: false, message: 'no peers' };
   assert.match((await exportAll()).failure?.message ?? '', /damaged/);
 });
 

@@ -16,7 +16,7 @@ import { RetryingClient } from './retrying-client.ts';
 import { formatCounts } from './version-writer.ts';
 import { readLines } from './line-reader.ts';
 
-const faults: string[] = [];
+const errors: string[] = [];
 
 async function importText(
   { port }: Harness,
@@ -27,8 +27,8 @@ async function importText(
   const source = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(Buffer.from(text));
   };
-  faults.length = 0;
-  const onError = (name: string, reason: string): void => void faults.push(`${name}: ${reason}`);
+  errors.length = 0;
+  const onError = (name: string, reason: string): void => void errors.push(`${name}: ${reason}`);
   const entries = toImportEntries(readLines(source(), 10_000));
   return await importKeys({ client, task, from, overwrite, entries, progress: () => 0, onError });
 }
@@ -92,8 +92,8 @@ test('invalid lines are reported and the rest is written; if nearly all are inva
   const { counts, next } = await importText(harness, lines.join('\n'));
   assert.deepEqual(counts, { written: 2, newer: 0, deleted: 0, expired: 0, refused: 2 });
   assert.equal(next, undefined);
-  assert.deepEqual(faults.toSorted()[0], 'Line 2: invalid JSON');
-  assert.match(faults.toSorted()[1] ?? '', /^Line 3: .*10/);
+  assert.deepEqual(errors.toSorted()[0], 'Line 2: invalid JSON');
+  assert.match(errors.toSorted()[1] ?? '', /^Line 3: .*10/);
   const csv = await importText(harness, 'key,value\n'.repeat(1_000));
   assert.match(csv.failure?.message ?? '', /^20 entries cannot be imported; the rest were not attempted/);
 });
@@ -108,9 +108,9 @@ test('all elements of a collection are imported except oversized ones, in one pa
   using client = new RetryingClient({ host: '127.0.0.1', port: harness.port });
   const missing = /^Part \d: 1 element was skipped: .*600000 bytes/;
   for (const parts of [[partOf(0, items)], items.map((item, index) => partOf(index, [item]))]) {
-    faults.length = 0;
+    errors.length = 0;
     const entries = Readable.from(parts) as AsyncIterable<ImportEntry>;
-    const onError = (name: string, reason: string): void => void faults.push(`${name}: ${reason}`);
+    const onError = (name: string, reason: string): void => void errors.push(`${name}: ${reason}`);
     const options = {
       client,
       task: new LongTask(),
@@ -121,8 +121,8 @@ test('all elements of a collection are imported except oversized ones, in one pa
       onError,
     };
     assert.equal((await importKeys(options)).counts.refused, 1);
-    assert.equal(faults.length, 1);
-    assert.match(faults[0] ?? '', missing);
+    assert.equal(errors.length, 1);
+    assert.match(errors[0] ?? '', missing);
     assert.equal(await valueOf(harness, 'l'), '["a","b","c","d"]');
     await harness.request('DELETE', '/kv/l');
   }
@@ -196,7 +196,7 @@ test('siblings come back as they were exported, unless the key has been merged o
   const plain = await startHarness(t);
   for (const overwrites of [false, true]) {
     assert.equal((await importText(plain, text, { overwrites })).counts.refused, 1);
-    assert.match(faults.join(), /enable siblings for its prefix|does not have siblings enabled/);
+    assert.match(errors.join(), /enable siblings for its prefix|does not have siblings enabled/);
     assert.deepEqual([...plain.node.records.keys()], ['cart/2']);
   }
 

@@ -96,7 +96,7 @@ export function examplesUnder(heading: string): readonly string[] {
 }
 
 /** Fills the template of one of an application's files with the page's examples. */
-export function sourceOf({ name, language, template }: Application, file: string): string {
+export function readSource({ name, language, template }: Application, file: string): string {
   const examples = examplesUnder(name);
   return readFileSync(join(import.meta.dirname, language, `${template ?? file}.in`), 'utf8')
     .replaceAll('{{name}}', name)

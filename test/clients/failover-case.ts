@@ -18,10 +18,14 @@ import { Redis } from 'ioredis';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { FaultNetwork } from '../e2e/faults/fault-network.ts';
-import { endWithOutside, isInsideOwnNetwork, runInOwnNetwork } from '../e2e/faults/own-network.ts';
-import { boundMs } from '../e2e/wait-bound.ts';
+import {
+  exitWithParent,
+  isInNetworkNamespace,
+  runInNetworkNamespace,
+} from '../e2e/faults/network-namespace.ts';
+import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import type { CommandLine, InstalledApplication } from './install.ts';
-import { commandsOf, hostOf, initialize, machines, ports, repository, type System } from './servers.ts';
+import { prepareMachine, hostOf, initialize, machines, ports, repository, type System } from './servers.ts';
 
 export const faults = ['kill', 'freeze', 'cable'] as const;
 export type Fault = (typeof faults)[number];
@@ -53,7 +57,7 @@ export async function runCase(given: Case): Promise<readonly Outcome[]> {
   const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-clients-'));
   try {
     await writeFile(join(folder, 'case.json'), JSON.stringify(given));
-    const code = await runInOwnNetwork([import.meta.filename, folder]);
+    const code = await runInNetworkNamespace([import.meta.filename, folder]);
     if (code !== 0) throw new Error(`the case "${given.fault}" of ${given.system} has exited with ${code}`);
     return JSON.parse(await readFile(join(folder, 'outcomes.json'), 'utf8')) as Outcome[];
   } finally {
@@ -129,7 +133,7 @@ class Site {
     this.#login = { username: 'app', password };
     this.#tls = { ca };
     for (const machine of machines)
-      this.#commands.set(machine, commandsOf(given.system, machine, folder, password));
+      this.#commands.set(machine, prepareMachine(given.system, machine, folder, password));
   }
 
   start(machine: string): void {
@@ -172,7 +176,7 @@ class Site {
       const hasReplicas = views.every((view) => view.match(/master-link-status,ok/g)?.length === 2);
       return hasReplicas && hosts().every((host) => host !== undefined && host === hosts()[0]);
     };
-    if (await waitUntil(isSettled, { timeoutMs: boundMs, intervalMs: 500 })) return hosts()[0] ?? '';
+    if (await waitUntil(isSettled, { timeoutMs: waitTimeoutMs, intervalMs: 500 })) return hosts()[0] ?? '';
     const logs = [...this.#programs.values()].flat().map(({ log }) => log);
     throw new Error(`the sentinels don't agree:\n${[...views, ...logs].join('\n')}`);
   }
@@ -270,7 +274,7 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
       console.error(`${each.application.name}: ${each.failure}\n${each.program.log}`);
     }
   };
-  await allWork('before the fault', boundMs);
+  await allWork('before the fault', waitTimeoutMs);
   // On a busy machine, the start of the applications can delay heartbeats enough to move the master, and to leave connections on any node.
   // A forced failover closes the connections of the former master, so one round through the nodes gathers them all on the first.
   for (
@@ -279,12 +283,12 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
     count++
   ) {
     master = await site.failOver();
-    await allWork('after SENTINEL FAILOVER', boundMs);
+    await allWork('after SENTINEL FAILOVER', waitTimeoutMs);
   }
   const proxied = given.applications.filter(({ isProxied }) => isProxied);
   if (proxied.length > 0) await startHaproxy(folder);
   all.push(...proxied.map((application) => new Observed(application, folder)));
-  await allWork('before the fault', boundMs);
+  await allWork('before the fault', waitTimeoutMs);
 
   const faultAtMs = Date.now();
   site.inject();
@@ -319,7 +323,11 @@ async function outcomeOf(
   const { name, key = name, subscribes } = application;
   const acknowledged = writes.map(({ beganMs }) => String(beganMs));
   let members: unknown;
-  if (!(await waitUntil(async () => Array.isArray((members = await membersOf(key))), { timeoutMs: boundMs })))
+  if (
+    !(await waitUntil(async () => Array.isArray((members = await membersOf(key))), {
+      timeoutMs: waitTimeoutMs,
+    }))
+  )
     throw new Error(String(members));
   const stored = new Set(members as string[]);
   const longestGapMs = (times: readonly number[]): number => {
@@ -338,8 +346,8 @@ async function outcomeOf(
 }
 
 const [, entry, folder] = process.argv;
-if (isInsideOwnNetwork() && entry === import.meta.filename && folder !== undefined) {
-  endWithOutside();
+if (isInNetworkNamespace() && entry === import.meta.filename && folder !== undefined) {
+  exitWithParent();
   const given = JSON.parse(await readFile(join(folder, 'case.json'), 'utf8')) as Case;
   await writeFile(join(folder, 'outcomes.json'), JSON.stringify(await play(given, join(folder, 'shop'))));
   // The servers and the applications exit when their namespace is destroyed.

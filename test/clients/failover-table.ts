@@ -10,8 +10,8 @@
 
 import { parseArgs } from 'node:util';
 
-import { describeProcessors } from '../../benchmark/suite/machine.ts';
-import { ownNetworkProblem } from '../e2e/faults/own-network.ts';
+import { describeCpus } from '../../benchmark/suite/machine.ts';
+import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
 import { applications } from './applications.ts';
 import { faults, runCase, type Fault, type Outcome } from './failover-case.ts';
 import { install } from './install.ts';
@@ -40,7 +40,9 @@ const names = choose(
 );
 const rounds = Number(values.rounds);
 const problem =
-  Number.isInteger(rounds) && rounds > 0 ? ownNetworkProblem() : '--rounds must be a whole number above 0';
+  Number.isInteger(rounds) && rounds > 0
+    ? checkNamespaceSupport()
+    : '--rounds must be a whole number above 0';
 if (problem !== undefined) refuse(problem);
 
 // HAProxy's health check is one of mini-dynamo.
@@ -60,7 +62,7 @@ for (let round = 1; round <= rounds; round++) {
   }
 }
 
-const { cpu, cores } = describeProcessors();
+const { cpu, cores } = describeCpus();
 console.log(`${system}, worst of ${rounds} on ${cores} cores of ${cpu}. The longest gap in seconds:\n`);
 const titles = ['commands', 'subscriber'].flatMap((what) => chosenFaults.map((fault) => `${what}: ${fault}`));
 console.log(

@@ -8,7 +8,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { languages, sourceOf, type Application, type Language } from './applications.ts';
+import { languages, readSource, type Application, type Language } from './applications.ts';
 
 /** Whether to use the versions in this folder's manifests, or the newest that the registries have. */
 export type Versions = 'pinned' | 'latest';
@@ -131,7 +131,7 @@ export async function install(
     chosen.map(async (application) => {
       const { language, files, packages } = application;
       const [toolchain, folder] = [toolchains[language], join(cache, versions, language)];
-      for (const file of files) await writeFile(join(folder, file), sourceOf(application, file));
+      for (const file of files) await writeFile(join(folder, file), readSource(application, file));
       const found = await Promise.all(packages.map((name) => toolchain.versionOf(folder, name)));
       return {
         ...application,

@@ -29,7 +29,7 @@ export function initialize(folder: string): string {
 }
 
 /** Prepares one machine, and returns the command lines of its processes. They must run in the machine's folder. */
-export function commandsOf(
+export function prepareMachine(
   system: System,
   machine: string,
   folder: string,

@@ -19,8 +19,8 @@ import { promisify } from 'node:util';
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { createAuthority, issueCertificate } from '../../src/cli/init/certificate-authority.ts';
-import { blocksOf, eventually } from '../e2e/runbooks/manual.ts';
-import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
+import { readCodeBlocks, eventually } from '../e2e/runbooks/manual.ts';
+import { chartFolder, allFeatureArgs, findManifest, parseManifests, render } from './chart.ts';
 
 const host = '127.0.0.1';
 const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-api-server-'));
@@ -110,15 +110,15 @@ async function checkRelease(): Promise<void> {
   });
   await eventually(() => send('GET', `/apis/${group}/v1/servicemonitors`));
   await createNamespace('everything');
-  await createAll('everything', render(everything));
+  await createAll('everything', render(allFeatureArgs));
 
   await createNamespace('release');
   const helm = helmIn('release');
-  await helm('install', 'shop', chartFolder, ...everything);
+  await helm('install', 'shop', chartFolder, ...allFeatureArgs);
   for (const replicas of [3, 5, 3]) {
     await helm('upgrade', 'shop', chartFolder, '--reuse-values', '--set', `replicas=${replicas}`);
     const set = await send('GET', '/apis/apps/v1/namespaces/release/statefulsets/shop');
-    assert.equal(manifestOf(set, 'StatefulSet').spec.replicas, replicas);
+    assert.equal(findManifest(set, 'StatefulSet').spec.replicas, replicas);
   }
   await helm('uninstall', 'shop');
   const claim = await send('GET', '/api/v1/namespaces/release/persistentvolumeclaims/shop-backup');
@@ -159,7 +159,7 @@ async function checkUpgrade(): Promise<void> {
     cwd: join(chartFolder, '../../..'),
   });
   execFileSync('tar', ['-x'], { cwd: folder, input: archive });
-  const [block = ''] = blocksOf('operations/kubernetes.md', 'Upgrade', 1);
+  const [block = ''] = readCodeBlocks('operations/kubernetes.md', 'Upgrade', 1);
   const upgrade = /^helm (.*)/.exec(block)?.[1]?.split(' ').with(2, chartFolder) ?? [];
   for (const phase of ['Pending', 'Bound']) {
     const namespace = phase.toLowerCase();
@@ -168,7 +168,7 @@ async function checkUpgrade(): Promise<void> {
     const claim = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/mini-dynamo-backup`;
     const image = async (): Promise<unknown> => {
       const set = await send('GET', `/apis/apps/v1/namespaces/${namespace}/statefulsets/mini-dynamo`);
-      return manifestOf(set, 'StatefulSet').spec.template.spec.containers[0]['image'];
+      return findManifest(set, 'StatefulSet').spec.template.spec.containers[0]['image'];
     };
     await helm('install', 'mini-dynamo', join(folder, 'deploy/helm/mini-dynamo'), '--set', 'image=old:1');
     await send('PATCH', `${claim}/status`, { status: { phase } });
@@ -197,7 +197,7 @@ function helmIn(namespace: string): (...words: readonly string[]) => Promise<str
 
 /** The unique id of an object, which must not be marked for deletion. */
 async function uidOf(path: string): Promise<unknown> {
-  const { metadata } = manifestsIn(await send('GET', path))[0] ?? assert.fail(path);
+  const { metadata } = parseManifests(await send('GET', path))[0] ?? assert.fail(path);
   assert.equal(metadata['deletionTimestamp'], undefined, path);
   return metadata['uid'];
 }
@@ -209,7 +209,7 @@ async function createNamespace(name: string): Promise<void> {
 }
 
 async function createAll(namespace: string, yaml: string): Promise<void> {
-  for (const manifest of manifestsIn(yaml)) {
+  for (const manifest of parseManifests(yaml)) {
     const { apiVersion, kind } = manifest;
     const plural = `${kind.toLowerCase().replace(/y$/, 'ie')}s`;
     const path = `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${namespace}/${plural}`;

@@ -10,7 +10,7 @@ import manifest from '../../package.json' with { type: 'json' };
 import { parseNodesFile } from '../../src/config/nodes-file.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../support/skips.ts';
-import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
+import { chartFolder, allFeatureArgs, findManifest, parseManifests, render } from './chart.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 const read = (name: string): string => readFileSync(path.join(repository, name), 'utf8');
@@ -18,7 +18,7 @@ const plain = read('deploy/kubernetes.yaml');
 const skip = withoutProgram('helm');
 
 test('helm lint finds nothing, with the defaults and with every optional part', { skip }, () => {
-  for (const options of [[], everything]) {
+  for (const options of [[], allFeatureArgs]) {
     const { status, stdout, stderr } = spawnSync('helm', ['lint', '--strict', chartFolder, ...options], {
       encoding: 'utf8',
     });
@@ -34,7 +34,7 @@ test('kubernetes.yaml is the rendered chart', { skip }, () => {
 
 test('the founding pods are the nodes of their file, and find each other before they are ready', () => {
   const { nodes, warnings } = parseNodesFile(
-    manifestOf(plain, 'ConfigMap').data['nodes.json'] ?? '',
+    findManifest(plain, 'ConfigMap').data['nodes.json'] ?? '',
     'nodes.json',
   );
   assert.deepEqual(warnings, []);
@@ -43,7 +43,7 @@ test('the founding pods are the nodes of their file, and find each other before 
     [0, 1, 2].map((ordinal) => `mini-dynamo-${ordinal} mini-dynamo-${ordinal}.mini-dynamo:9001`),
   );
   const specOf = (kind: string, name: string): unknown =>
-    manifestsIn(plain).find((each) => each.kind === kind && each.metadata.name === name)?.['spec'];
+    parseManifests(plain).find((each) => each.kind === kind && each.metadata.name === name)?.['spec'];
   const selector = { 'app.kubernetes.io/name': 'mini-dynamo' };
   assert.partialDeepStrictEqual(specOf('Service', 'mini-dynamo'), {
     clusterIP: 'None',
@@ -93,21 +93,21 @@ test(
     assert.equal(five.replace('replicas: 5', 'replicas: 3'), render());
     const changed = render(['--set', 'settings.valueBytesMax=20000000']);
     assert.equal(
-      parseNodesFile(manifestOf(changed, 'ConfigMap').data['nodes.json'] ?? '', '').config.valueBytesMax,
+      parseNodesFile(findManifest(changed, 'ConfigMap').data['nodes.json'] ?? '', '').config.valueBytesMax,
       20_000_000,
     );
-    const metadataIn = (yaml: string): unknown => manifestOf(yaml, 'StatefulSet').spec.template.metadata;
+    const metadataIn = (yaml: string): unknown => findManifest(yaml, 'StatefulSet').spec.template.metadata;
     assert.notDeepEqual(metadataIn(changed), metadataIn(five));
   },
 );
 
 test('optional parts use the secrets, and another release shares no name', { skip }, () => {
-  const yaml = render([...everything, '--namespace', 'prod'], 'shop');
-  const manifests = manifestsIn(yaml);
+  const yaml = render([...allFeatureArgs, '--namespace', 'prod'], 'shop');
+  const manifests = parseManifests(yaml);
   assert.ok(manifests.every(({ metadata }) => metadata.name.startsWith('shop')));
   assert.doesNotMatch(yaml, /name: mini-dynamo[ ,]/);
   const { nodes, tls, peerTls, users } = parseNodesFile(
-    manifestOf(yaml, 'ConfigMap').data['nodes.json'] ?? '',
+    findManifest(yaml, 'ConfigMap').data['nodes.json'] ?? '',
     '',
   );
   assert.deepEqual(
@@ -158,8 +158,8 @@ test(
   'the Sentinel port is in the pods, the service and the network policy, and is off for values without it',
   { skip },
   () => {
-    const yaml = render(everything);
-    assert.deepEqual(manifestOf(yaml, 'StatefulSet').spec.template.spec.containers[0].env.at(-1), {
+    const yaml = render(allFeatureArgs);
+    assert.deepEqual(findManifest(yaml, 'StatefulSet').spec.template.spec.containers[0].env.at(-1), {
       name: 'MINI_DYNAMO_SENTINEL_LISTEN',
       value: ':26379',
     });

@@ -9,7 +9,7 @@ import * as z from 'zod';
 export const chartFolder = join(import.meta.dirname, '../../deploy/helm/mini-dynamo');
 
 /** Helm arguments that enable every optional feature of the chart. */
-export const everything = [
+export const allFeatureArgs = [
   'tls.secretName=certificates,users.secretName=logins,replicas=5,qualifiedAddresses=true,zoneSpread=DoNotSchedule',
   'serviceMonitor.enabled=true,serviceMonitor.labels.release=prometheus,storage.className=fast,backup.className=cheap',
   'networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=shop',
@@ -69,10 +69,12 @@ export function render(options: readonly string[] = [], release = 'mini-dynamo')
   });
 }
 
-export function manifestsIn(yaml: string): readonly z.infer<typeof manifestSchema>[] {
+export function parseManifests(yaml: string): readonly z.infer<typeof manifestSchema>[] {
   return parseAllDocuments(yaml).map((document) => manifestSchema.parse(document.toJS()));
 }
 
-export function manifestOf<Kind extends keyof typeof schemas>(yaml: string, kind: Kind): Manifest<Kind> {
-  return schemas[kind].parse(manifestsIn(yaml).find((manifest) => manifest.kind === kind)) as Manifest<Kind>;
+export function findManifest<Kind extends keyof typeof schemas>(yaml: string, kind: Kind): Manifest<Kind> {
+  return schemas[kind].parse(
+    parseManifests(yaml).find((manifest) => manifest.kind === kind),
+  ) as Manifest<Kind>;
 }

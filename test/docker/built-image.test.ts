@@ -8,10 +8,10 @@ import path from 'node:path';
 import { test } from 'node:test';
 
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { healthCheckOf, replayImage, startInImage } from './replayed-image.ts';
+import { parseHealthCheck, replayImage, startInImage } from './replayed-image.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
-const healthCheck = healthCheckOf(readFileSync(path.join(repository, 'Dockerfile'), 'utf8'));
+const healthCheck = parseHealthCheck(readFileSync(path.join(repository, 'Dockerfile'), 'utf8'));
 
 test('the commands of the Dockerfile build an image whose node starts, without what only developers need', async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-image-'));

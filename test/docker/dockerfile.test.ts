@@ -6,7 +6,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { DockerfileParser } from 'dockerfile-ast';
 import { validate } from 'dockerfile-utils';
-import { healthCheckOf } from './replayed-image.ts';
+import { parseHealthCheck } from './replayed-image.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 const text = readFileSync(path.join(repository, 'Dockerfile'), 'utf8');
@@ -29,5 +29,5 @@ test('the node runs as a user without rights, and says how to ask for its health
     ['node'],
   );
   assert.equal(dockerfile.getHEALTHCHECKs().length, 1);
-  assert.equal(healthCheckOf(text)[0], 'node');
+  assert.equal(parseHealthCheck(text)[0], 'node');
 });

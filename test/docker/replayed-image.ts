@@ -34,7 +34,7 @@ interface Stage {
 }
 
 /** Returns the command and arguments of the `HEALTHCHECK` instruction. */
-export function healthCheckOf(dockerfile: string): string[] {
+export function parseHealthCheck(dockerfile: string): string[] {
   return execForm(/^HEALTHCHECK (?:.*\n)*?.*CMD (\[.*\])$/m.exec(dockerfile)?.[1] ?? '', 'HEALTHCHECK');
 }
 

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { accessWith } from '../support/access/known-users.ts';
+import { createAccess } from '../support/access/known-users.ts';
 import { startHarness } from '../support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../support/redis/test-harness.ts';
 
-const { access } = accessWith({
+const { access } = createAccess({
   alice: { write: ['cart/'] },
   prometheus: { isMonitor: true },
 });

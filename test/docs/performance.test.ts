@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
 import { collectionResultsSchema, collectionsMarkdown } from '../../benchmark/collection-results.ts';
-import { outsideReferences, reportHtml } from '../../benchmark/suite/html/write-report.ts';
+import { findExternalReferences, reportHtml } from '../../benchmark/suite/html/write-report.ts';
 import { readResults } from '../../benchmark/suite/results-file.ts';
 import { summaryMarkdown } from '../../benchmark/suite/summary.ts';
 
@@ -80,7 +80,7 @@ test('the report is what the results file gives, needs nothing else, and is smal
   const expected = reportHtml(results);
   if (isUpdate) writeFileSync(report, expected);
   assert.ok(readFileSync(report, 'utf8') === expected, 'make it anew: npm run bench -- --report-only');
-  assert.deepEqual(outsideReferences(expected), []);
+  assert.deepEqual(findExternalReferences(expected), []);
   assert.ok(statSync(report).size + statSync(new URL('results.json', folder)).size < reportBytesMax);
 });
 

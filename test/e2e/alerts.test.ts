@@ -16,7 +16,7 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const skip = withoutProgram('prometheus');
 const answerSchema = z.object({
@@ -67,5 +67,5 @@ test('Prometheus alerts on a member that is down', { skip }, async (context) => 
       .map(({ labels }) => `${labels['alertname']} ${labels['instance']}`);
     return ['n1', 'n3'].every((id) => firing.includes(`MiniDynamoMemberDown ${id}`));
   };
-  assert.ok(await waitUntil(tell, { timeoutMs: boundMs }), `only these fire: ${firing.join(', ')}`);
+  assert.ok(await waitUntil(tell, { timeoutMs: waitTimeoutMs }), `only these fire: ${firing.join(', ')}`);
 });

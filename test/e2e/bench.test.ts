@@ -16,7 +16,7 @@ import { test, type TestContext } from 'node:test';
 import { missing } from '../support/skips.ts';
 import { missingReason } from '../../benchmark/suite/contestants.ts';
 import { isOverload } from '../../benchmark/suite/fill.ts';
-import { outsideReferences } from '../../benchmark/suite/html/write-report.ts';
+import { findExternalReferences } from '../../benchmark/suite/html/write-report.ts';
 import { readResults } from '../../benchmark/suite/results-file.ts';
 import { sectionNames, type Results } from '../../benchmark/suite/results.ts';
 import { browserProgram, withoutBrowser } from './browser.ts';
@@ -95,7 +95,7 @@ test('every workload of every server that is there is answered right, and report
   assert.equal(measured.has('redis-plain'), missingReason('redis') === undefined);
   const absent = (['etcd', 'nats', 'redis'] as const).filter((name) => missingReason(name) !== undefined);
   if (absent.length > 0) context.skip(missing(absent.join(', ')));
-  assert.deepEqual(outsideReferences(html), []);
+  assert.deepEqual(findExternalReferences(html), []);
   for (const { name } of results.servers) assert.ok(html.includes(name), name);
   const noBrowser = withoutBrowser();
   if (noBrowser !== false) return context.skip(noBrowser);

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import { browsers, findProgram } from '../../scripts/test-environment.mjs';
 import { missing, systemOnly } from '../support/skips.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 export const browserProgram = browsers.map(findProgram).find((path) => path !== undefined) ?? '';
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -18,12 +18,12 @@ export function withoutBrowser(): string | false {
 }
 
 export function startBrowser(): Promise<Browser> {
-  return chromium.launch({ executablePath: browserProgram, timeout: boundMs });
+  return chromium.launch({ executablePath: browserProgram, timeout: waitTimeoutMs });
 }
 
 export async function openPage(browser: Browser, options?: BrowserContextOptions): Promise<Page> {
   const page = await browser.newPage(options);
-  page.setDefaultTimeout(boundMs);
+  page.setDefaultTimeout(waitTimeoutMs);
   return page;
 }
 

@@ -12,8 +12,8 @@ import { faults, runCase } from '../clients/failover-case.ts';
 import { install, type InstalledApplication } from '../clients/install.ts';
 import { missing, systemOnly, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { serverPath } from './failover/documented-proxies.ts';
-import { ownNetworkProblem } from './faults/own-network.ts';
-import { boundMs } from './wait-bound.ts';
+import { checkNamespaceSupport } from './faults/network-namespace.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 function whySkipped(): string | false {
   const reason =
@@ -21,7 +21,7 @@ function whySkipped(): string | false {
     withoutLinux ||
     withoutProgram('python3', 'npm') ||
     (!existsSync(serverPath('haproxy')) && missing('haproxy'));
-  const problem = reason === false ? ownNetworkProblem() : undefined;
+  const problem = reason === false ? checkNamespaceSupport() : undefined;
   return problem === undefined ? reason : unsupported(problem);
 }
 
@@ -43,7 +43,7 @@ describe("the manual's clients, with TLS and users", { skip: whySkipped() }, () 
         fault,
         applications: installed,
         faultMsMin: 0,
-        faultMsMax: boundMs,
+        faultMsMax: waitTimeoutMs,
       });
       assert.equal(outcomes.length, installed.length);
       for (const { name, failure, lost, log } of outcomes) {

@@ -5,7 +5,7 @@ import { after, before, describe, test } from 'node:test';
 
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 describe('a node', () => {
   let cluster: TestCluster;
@@ -22,7 +22,7 @@ describe('a node', () => {
       body: JSON.stringify({ prefixes: [''] }),
     });
     assert.ok(status === 200 && body !== null);
-    const db = cluster.client('n1', { timeoutMs: boundMs });
+    const db = cluster.client('n1', { timeoutMs: waitTimeoutMs });
     let heard = '';
     for await (const text of body.pipeThrough(new TextDecoderStream())) {
       heard += text;
@@ -41,6 +41,6 @@ describe('a node', () => {
       body: JSON.stringify({ commands: [['SET', 'late', 1]] }),
     });
     assert.equal(status, 408);
-    assert.equal(await cluster.client('n1', { timeoutMs: boundMs }).command('GET', 'late'), null);
+    assert.equal(await cluster.client('n1', { timeoutMs: waitTimeoutMs }).command('GET', 'late'), null);
   });
 });

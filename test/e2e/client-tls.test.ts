@@ -18,7 +18,7 @@ import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 
 const host = '127.0.0.1';
@@ -104,7 +104,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     const first = new Redis({ host, port: portOf('n1'), tls: { ca }, ...login });
     const many = new Redis.Cluster([{ host, port: portOf('n1') }], {
       redisOptions: { tls: { ca }, ...login },
-      slotsRefreshTimeout: boundMs,
+      slotsRefreshTimeout: waitTimeoutMs,
     });
     const socket = { host, port: portOf('n3'), tls: true, ca, reconnectStrategy: false } as const;
     const second = await createClient({ socket, ...login }).connect();
@@ -156,11 +156,16 @@ describe('nodes that speak TLS with clients and with each other', () => {
     };
     const old = await open();
     await install('expired');
-    assert.ok(await waitUntil(() => logged('tls.not-reloaded'), { timeoutMs: boundMs, intervalMs: 500 }));
+    assert.ok(
+      await waitUntil(() => logged('tls.not-reloaded'), { timeoutMs: waitTimeoutMs, intervalMs: 500 }),
+    );
     assert.equal(await shownName(), 'node');
     await install('renewed');
     assert.ok(
-      await waitUntil(async () => (await shownName()) === 'renewed', { timeoutMs: boundMs, intervalMs: 500 }),
+      await waitUntil(async () => (await shownName()) === 'renewed', {
+        timeoutMs: waitTimeoutMs,
+        intervalMs: 500,
+      }),
     );
     old.write('GET /health HTTP/1.1\r\nHost: a\r\n\r\n');
     const [answer]: Buffer[] = await once(old, 'data');

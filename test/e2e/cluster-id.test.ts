@@ -14,11 +14,11 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
-import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
+import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases } from '../support/releases/release-list.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, startCommand } from './run-command.ts';
-import { asks, meet, regionOf } from './small-region.ts';
+import { runCli, linkRegions, startRegion } from './small-region.ts';
 
 /** Waits until all nodes have one id. */
 async function idOf({ nodes }: TemporaryCluster): Promise<string> {
@@ -29,17 +29,22 @@ async function idOf({ nodes }: TemporaryCluster): Promise<string> {
     );
     return ids.every((id) => typeof id === 'string' && id === ids[0]);
   };
-  assert.ok(await waitUntil(areEqual, { timeoutMs: boundMs }), ids.join(', '));
+  assert.ok(await waitUntil(areEqual, { timeoutMs: waitTimeoutMs }), ids.join(', '));
   return String(ids[0]);
 }
 
 async function restore(cluster: TemporaryCluster, ...words: readonly string[]): Promise<void> {
-  assert.match(await asks(cluster, 'restore', ...words, '--data-dir', cluster.local.dataRoot), /restored to/);
+  assert.match(
+    await runCli(cluster, 'restore', ...words, '--data-dir', cluster.local.dataRoot),
+    /restored to/,
+  );
 }
 
 async function untilValue(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
   assert.ok(
-    await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), { timeoutMs: boundMs }),
+    await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), {
+      timeoutMs: waitTimeoutMs,
+    }),
     key,
   );
 }
@@ -50,10 +55,10 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   t.after(() => Promise.all([shop.remove(), copy.remove()]));
   await shop.start();
   const id = await idOf(shop);
-  assert.match(await asks(shop, 'members'), new RegExp(`^The cluster id is ${id}\\.$`, 'm'));
+  assert.match(await runCli(shop, 'members'), new RegExp(`^The cluster id is ${id}\\.$`, 'm'));
   assert.ok(hasStatus(await shop.client('n1').put('price', '100'), 204));
   const backup = join(shop.folder, 'backup');
-  assert.match(await asks(shop, 'backup', backup), /is a backup of the whole cluster/);
+  assert.match(await runCli(shop, 'backup', backup), /is a backup of the whole cluster/);
 
   await shop.kill('n2');
   await Promise.all([restore(copy, backup), restore(shop, backup, 'n2', '--replace')]);
@@ -70,21 +75,21 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   });
   t.after(() => rm(mixed.folder, { recursive: true }));
   const [status, refused] = await Promise.all([
-    asks(mixed, 'status'),
-    asks(mixed, 'backup', join(mixed.folder, 'backup')),
+    runCli(mixed, 'status'),
+    runCli(mixed, 'backup', join(mixed.folder, 'backup')),
   ]);
   assert.match(status, new RegExp(`belong to different clusters.*: n1 is in ${id}, n2 is in ${copyId}`));
   assert.match(refused, /^exit code 1: .*belong to different clusters/s);
 });
 
 test('a restored region is refused by the other one until it is added again', async (t) => {
-  const [eu, us] = [await regionOf('e1'), await regionOf('u1')];
+  const [eu, us] = [await startRegion('e1'), await startRegion('u1')];
   t.after(() => Promise.all([eu.remove(), us.remove()]));
   await Promise.all([eu.start(), us.start()]);
-  await meet(eu, us);
+  await linkRegions(eu, us);
   const id = await idOf(eu);
   const backup = join(eu.folder, 'backup');
-  assert.match(await asks(eu, 'backup', backup), /is a backup of the whole cluster/);
+  assert.match(await runCli(eu, 'backup', backup), /is a backup of the whole cluster/);
   await eu.kill('e1');
   await restore(eu, backup, '--replace');
   await eu.start();
@@ -93,16 +98,16 @@ test('a restored region is refused by the other one until it is added again', as
     (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
       `knows region eu as cluster ${id}, but e1 has ${restoredId}`,
     );
-  assert.ok(await waitUntil(isRefused, { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(isRefused, { timeoutMs: waitTimeoutMs }));
 
-  await meet(eu, us);
+  await linkRegions(eu, us);
   const isStored = async (): Promise<boolean> => hasStatus(await eu.client('e1').put('later', '1'), 204);
-  assert.ok(await waitUntil(isStored, { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(isStored, { timeoutMs: waitTimeoutMs }));
   await untilValue(us, 'u1', 'later');
 });
 
 test('a member that announces its new address to another cluster is not admitted there', async (t) => {
-  const [shop, staging] = [await regionOf('n1'), await regionOf('n1')];
+  const [shop, staging] = [await startRegion('n1'), await startRegion('n1')];
   t.after(() => Promise.all([shop.remove(), staging.remove()]));
   await Promise.all([shop.start(), staging.start()]);
   const [shopId, stagingId] = [await idOf(shop), await idOf(staging)];
@@ -125,7 +130,7 @@ test('a member that announces its new address to another cluster is not admitted
 for (const release of releases.filter(({ level }) => level === levelFor.clusterIds - 1)) {
   const title = `a stranger of ${release.commit} does not get in, remembers no member, and is told to upgrade`;
   test(title, { skip: withoutRelease(release) }, async (t) => {
-    const { main, folder } = await formerProgram(release);
+    const { main, folder } = await extractPreviousProgram(release);
     const shop = await TemporaryCluster.create({ nodes: 3 });
     t.after(() => Promise.all([shop.remove(), rm(folder, { recursive: true, force: true })]));
     await shop.start();
@@ -140,7 +145,7 @@ for (const release of releases.filter(({ level }) => level === levelFor.clusterI
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (log += String(chunk)));
     const isTold = (): Promise<boolean> =>
       Promise.resolve(['n1', 'n3'].every((peer) => log.includes(`VERSION_UNSUPPORTED: ${peer} `)));
-    assert.ok(await waitUntil(isTold, { timeoutMs: boundMs }), log);
+    assert.ok(await waitUntil(isTold, { timeoutMs: waitTimeoutMs }), log);
     child.kill('SIGTERM');
     assert.equal((await result).code, 0);
     assert.ok(!(await readdir(data)).includes('known-peers.json'));

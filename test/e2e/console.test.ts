@@ -13,7 +13,7 @@ import { startCluster, type TestCluster } from '../../src/testing/test-cluster.t
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 describe('the console', { skip: withoutBrowser() }, () => {
   let cluster: TestCluster;
@@ -74,7 +74,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
   /** Waits until a field has this value. */
   async function shows(field: string, value: string, where = page): Promise<void> {
     const isShown = async (): Promise<boolean> => (await where.locator(field).first().inputValue()) === value;
-    assert.ok(await waitUntil(isShown, { timeoutMs: boundMs }), `${field} shows ${value}`);
+    assert.ok(await waitUntil(isShown, { timeoutMs: waitTimeoutMs }), `${field} shows ${value}`);
   }
 
   const item = (name: string): Locator => page.getByRole('treeitem', { name }).first();
@@ -471,7 +471,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await cluster.kill('n1');
     await page.locator('.alarm h2', { hasText: 'n1 is not responding' }).waitFor();
     const isInTitle = async (): Promise<boolean> => (await page.title()).startsWith('n1 is not responding');
-    assert.ok(await waitUntil(isInTitle, { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(isInTitle, { timeoutMs: waitTimeoutMs }));
     const link = page.locator('.alarm').getByRole('link', { name: 'n2' });
     assert.equal(await link.getAttribute('href'), `${cluster.url('n2')}/ui`);
   });

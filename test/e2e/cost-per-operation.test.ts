@@ -16,10 +16,10 @@ import { getHeapStatistics } from 'node:v8';
 import { unsupported, withoutProgram } from '../support/skips.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { budgets, syncsOfOnePut, type CostBudget } from './costs/cost-budgets.ts';
+import { budgets, syncsPerPut, type CostBudget } from './costs/cost-budgets.ts';
 import { CountedClient } from './costs/counted-client.ts';
-import { CountedNode, countsOf, type Counts } from './costs/counted-node.ts';
-import { boundMs } from './wait-bound.ts';
+import { CountedNode, sumCounts, type Counts } from './costs/counted-node.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 /** Operations before counting, until code is compiled and keys are there, and those that are counted. */
 const warmUpOperations = 512;
@@ -42,7 +42,7 @@ describe('what an operation costs three nodes', { skip }, () => {
     nodes = cluster.ids.map((id) => new CountedNode(cluster, id));
     const answers = async (id: string): Promise<boolean> =>
       (await cluster.client(id).get('any')).kind === 'answered';
-    for (const id of cluster.ids) await waitUntil(() => answers(id), { timeoutMs: boundMs });
+    for (const id of cluster.ids) await waitUntil(() => answers(id), { timeoutMs: waitTimeoutMs });
     await cluster.waitForPeers();
     idle = await idleRate(nodes);
   });
@@ -68,9 +68,9 @@ describe('what an operation costs three nodes', { skip }, () => {
     await withClient(budget, async (client) => {
       await client.send(warmUp / budget.pipeline);
       const startedMs = performance.now();
-      const first = await countsOf(nodes);
+      const first = await sumCounts(nodes);
       await client.send(countedOperations / budget.pipeline);
-      const last = await countsOf(nodes);
+      const last = await sumCounts(nodes);
       const seconds = (performance.now() - startedMs) / 1_000;
       const ofAll = costBetween(first, last, countedOperations);
       // On a slow machine, more background work is attributed to each operation.
@@ -127,7 +127,7 @@ describe('what an operation costs three nodes', { skip }, () => {
       const syncs = (await strace.end()) / syncedPuts;
       context.diagnostic(`${syncs} syncs`);
       // The third replica may lag, and then fsyncs two writes at once. Nodes also fsync to advance their clock bounds.
-      assert.ok(syncs >= syncsOfOnePut.min && syncs < syncsOfOnePut.max + 0.9, `${syncs} syncs`);
+      assert.ok(syncs >= syncsPerPut.min && syncs < syncsPerPut.max + 0.9, `${syncs} syncs`);
     });
   });
 });
@@ -137,9 +137,9 @@ async function idleRate(nodes: readonly CountedNode[]): Promise<Counts> {
   const rates: Counts[] = [];
   for (let window = 0; window < idleWindows; window++) {
     const startedMs = performance.now();
-    const first = await countsOf(nodes);
+    const first = await sumCounts(nodes);
     await sleep(idleWindowMs);
-    const last = await countsOf(nodes);
+    const last = await sumCounts(nodes);
     rates.push(costBetween(first, last, (performance.now() - startedMs) / 1_000));
   }
   const least = (field: keyof Counts): number => Math.min(...rates.map((rate) => rate[field]));

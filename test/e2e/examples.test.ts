@@ -18,7 +18,7 @@ import { startCluster, type TestCluster } from '../../src/testing/test-cluster.t
 import { waitUntil } from '../../src/program/wait-until.ts';
 import type { Client } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 // An application imports the package; here the client replaces it, as one module that also runs in a browser.
 const built = await mkdtemp(path.join(tmpdir(), 'examples-'));
@@ -71,7 +71,7 @@ async function startShop(context: TestContext, answersMax: number): Promise<stri
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   context.after(() => child.kill());
-  const port: unknown[] = await once(child.stdout, 'data', { signal: AbortSignal.timeout(boundMs) });
+  const port: unknown[] = await once(child.stdout, 'data', { signal: AbortSignal.timeout(waitTimeoutMs) });
   return `http://127.0.0.1:${Number.parseInt(String(port[0]))}`;
 }
 
@@ -201,7 +201,7 @@ test('the sum of all accounts stays when a node dies', async () => {
   // Groups begin soon after the first start.
   const hasGroups = (): Promise<boolean> =>
     transfer('ada', 'bob', 1).then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(hasGroups, { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(hasGroups, { timeoutMs: waitTimeoutMs }));
   const transfers = Array.from({ length: 20 }, (_, index) => {
     const moved = index % 2 === 0 ? transfer('ada', 'bob', 5) : transfer('bob', 'cy', 5);
     return moved.catch(() => 0);
@@ -250,7 +250,7 @@ test('every mail of the queue is sent, also when a worker and a node die', async
   const { open, addMail, work, redis } = await load<Example>('mail-queue.mjs');
   // The nodes agree on the compatibility level soon after their start.
   const isOpen = (): Promise<boolean> => open().then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(isOpen, { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(isOpen, { timeoutMs: waitTimeoutMs }));
   const [sent, end, death] = [new Set<number>(), new AbortController(), new AbortController()];
   const dying = work('dying', () => new Promise(() => death.abort()), death.signal);
   const working = [1, 2].map((name) => work(`worker ${name}`, ({ to }) => sent.add(to), end.signal));
@@ -258,12 +258,12 @@ test('every mail of the queue is sent, also when a worker and a node die', async
     for (let to = 0; to < 40; to++) {
       // When a node dies, it may be unknown whether the mail was enqueued. A duplicate does no harm here.
       const isAdded = (): Promise<boolean> => addMail({ to }).then(...([() => true, () => false] as const));
-      assert.ok(await waitUntil(isAdded, { timeoutMs: boundMs }), `mail ${to} can't be added`);
+      assert.ok(await waitUntil(isAdded, { timeoutMs: waitTimeoutMs }), `mail ${to} can't be added`);
       if (to === 20) await cluster.kill('n1');
     }
     const isEmpty = async (): Promise<boolean> =>
       sent.size === 40 && (await redis.xlen('mails').catch(() => -1)) === 0;
-    assert.ok(await waitUntil(isEmpty, { timeoutMs: boundMs }), `${sent.size} are sent`);
+    assert.ok(await waitUntil(isEmpty, { timeoutMs: waitTimeoutMs }), `${sent.size} are sent`);
   } finally {
     death.abort();
     end.abort();

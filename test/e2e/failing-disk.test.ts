@@ -19,7 +19,7 @@ import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-c
 import { checkHealth } from '../../src/program/api-client/health-check.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 import { mountSmallDisk } from './small-disk.ts';
@@ -48,11 +48,11 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
 
   await rm(ballast);
   const recovered = await waitUntil(async () => hasStatus(await client.put('after', 'space'), 204), {
-    timeoutMs: boundMs,
+    timeoutMs: waitTimeoutMs,
   });
   assert.ok(recovered, 'there is space, but writes are still refused');
   const well = await waitUntil(async () => (await checkHealth(cluster.node('n1').address)).kind === 'ok', {
-    timeoutMs: boundMs,
+    timeoutMs: waitTimeoutMs,
   });
   assert.ok(well, 'there is space, but the node still calls itself unwell');
 
@@ -108,7 +108,7 @@ test('with one full disk of three, quorums are met by the others and a write to 
     return health.kind === 'failed' && health.message.includes('DISK_FULL');
   };
   assert.ok(
-    await waitUntil(isFull, { timeoutMs: boundMs, intervalMs: 0 }),
+    await waitUntil(isFull, { timeoutMs: waitTimeoutMs, intervalMs: 0 }),
     'n3 never said that its disk is full',
   );
   assert.match(refusal, /^50[37] .*"outcome":"unknown"/);
@@ -141,7 +141,7 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
   const ended = once(child, 'exit');
   const client = cluster.client('n1');
   const stored = await waitUntil(async () => hasStatus(await client.put('a', 'kept'), 204), {
-    timeoutMs: boundMs,
+    timeoutMs: waitTimeoutMs,
   });
   assert.ok(stored, `the node does not serve (exit code ${child.exitCode})`);
   child.kill('SIGTERM');
@@ -224,9 +224,9 @@ async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
   strace.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
   const failed = once(strace, 'error').then(([error]) => firstLine(error));
   const ended = once(strace, 'exit').then(() => firstLine(said));
-  const attached = waitUntil(() => Promise.resolve(said.includes('attached')), { timeoutMs: boundMs }).then(
-    (yes) => (yes ? undefined : 'it does not attach'),
-  );
+  const attached = waitUntil(() => Promise.resolve(said.includes('attached')), {
+    timeoutMs: waitTimeoutMs,
+  }).then((yes) => (yes ? undefined : 'it does not attach'));
   const problem = await Promise.race([failed, ended, attached]);
   if (problem === undefined) return true;
   context.skip(unsupported(`strace cannot make syncs fail: ${problem}`));

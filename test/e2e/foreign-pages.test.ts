@@ -9,7 +9,7 @@ import { chromium } from 'playwright-core';
 
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { browserProgram, openPage, withoutBrowser } from './browser.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 test('a foreign page changes no key, and an allowed one uses REST', { skip: withoutBrowser() }, async (t) => {
   const pages = createServer((_, response) =>
@@ -22,7 +22,11 @@ test('a foreign page changes no key, and an allowed one uses REST', { skip: with
   await using cluster = await startCluster({ nodes: 1, settings });
   const url = cluster.url('n1');
   const args = ['--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
-  await using browser = await chromium.launch({ executablePath: browserProgram, timeout: boundMs, args });
+  await using browser = await chromium.launch({
+    executablePath: browserProgram,
+    timeout: waitTimeoutMs,
+    args,
+  });
   const page = await openPage(browser);
 
   await page.goto(`http://evil.test:${port}/`);

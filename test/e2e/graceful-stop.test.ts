@@ -11,8 +11,8 @@ import { hasStatus, formatStatus } from '../../src/program/api-client/key-client
 import { replyFields } from '../../src/program/api-client/reply-fields.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
+import { numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { serveNode } from './serve-process.ts';
 
 const inFlight = 32;
@@ -35,12 +35,12 @@ test(
     await cluster.waitForPeers();
     // A new node writes an empty checkpoint once its peers have said that nothing is missing.
     snapshotBytesBefore = await snapshotBytesOf('n1');
-    const keys = numbered('under-way', inFlight);
+    const keys = numberedKeys('under-way', inFlight);
     const writes = await Promise.all(keys.map((key) => halfSentPut(key)));
     n1.child.kill('SIGTERM');
     const refusing = await waitUntil(
       async () => (await cluster.client('n1').get('any')).kind === 'unreachable',
-      { timeoutMs: boundMs },
+      { timeoutMs: waitTimeoutMs },
     );
     assert.ok(refusing, 'the node still takes connections after SIGTERM');
     const answers = await Promise.all(writes.map((write) => write.finish()));
@@ -81,7 +81,7 @@ test(
     const { code, stderr } = await n1.ended;
     heldUpMs = performance.now() - started;
     assert.equal(code, 0, stderr);
-    assert.ok(heldUpMs < boundMs);
+    assert.ok(heldUpMs < waitTimeoutMs);
     write.abandon();
   },
 );
@@ -91,7 +91,7 @@ test('a second signal stops the process at once', { skip: withoutPosix }, async 
   const write = await halfSentPut('never-finished');
   n1.child.kill('SIGTERM');
   await waitUntil(async () => (await cluster.client('n1').get('any')).kind === 'unreachable', {
-    timeoutMs: boundMs,
+    timeoutMs: waitTimeoutMs,
   });
   const started = performance.now();
   n1.child.kill('SIGTERM');

@@ -28,7 +28,7 @@ import {
   type Program,
 } from './failover/client-port-clients.ts';
 import { serverPath, startHaproxy, startNginx } from './failover/documented-proxies.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot } from './run-command.ts';
 
 const host = '127.0.0.1';
@@ -78,7 +78,7 @@ class Site {
       named = others.find(([, port]) => answers.every((answer) => answer === `${host},${port}`))?.[0];
       return named !== undefined;
     };
-    await waitUntil(isAgreed, { timeoutMs: boundMs, intervalMs: 200 });
+    await waitUntil(isAgreed, { timeoutMs: waitTimeoutMs, intervalMs: 200 });
     return named ?? assert.fail('the nodes name no healthy node');
   }
 
@@ -91,7 +91,7 @@ class Site {
       for (const program of [...this.clients, ...this.proxies]) program.assertRunning();
       return Promise.resolve(stalled().length === 0);
     };
-    await waitUntil(isDone, { timeoutMs: boundMs });
+    await waitUntil(isDone, { timeoutMs: waitTimeoutMs });
     assert.deepEqual(
       stalled().map(({ name, output }) => `${name} stalls ${when}: ${output.slice(-1_000)}`),
       [],
@@ -104,7 +104,7 @@ class Site {
       let members: unknown;
       const isRead = async (): Promise<boolean> =>
         Array.isArray((members = await this.#call(this.#ports.get(at) ?? 0, 'SMEMBERS', name)));
-      assert.ok(await waitUntil(isRead, { timeoutMs: boundMs }), String(members));
+      assert.ok(await waitUntil(isRead, { timeoutMs: waitTimeoutMs }), String(members));
       const stored = new Set((members as string[]).map(Number));
       assert.deepEqual(
         acknowledged.filter((time) => !stored.has(time)),
@@ -139,7 +139,9 @@ async function exchange(port: number, path: string, body?: string, headers = {})
         .end(body);
     });
   let answer = '';
-  await waitUntil(async () => /^[234]/.test((answer = await once().catch(String))), { timeoutMs: boundMs });
+  await waitUntil(async () => /^[234]/.test((answer = await once().catch(String))), {
+    timeoutMs: waitTimeoutMs,
+  });
   return answer;
 }
 

@@ -11,8 +11,8 @@ import { parseArgs } from 'node:util';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
-import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
-import { boundMs } from './wait-bound.ts';
+import { findMismatch, type ApiDocument } from '../support/frontends/openapi-conformance.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand } from './run-command.ts';
 
 /** The subset of JSON Schema that is used to generate request bodies. */
@@ -141,9 +141,9 @@ export async function withSmallHeap(work: (url: string) => Promise<void>): Promi
       () => false,
     );
   try {
-    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }));
     await work(url);
-    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }));
   } catch (cause) {
     child.kill('SIGKILL');
     const { stdout, stderr } = await result;
@@ -178,7 +178,7 @@ export async function fuzzJsonRoutes(
       const isStream = contentType?.startsWith('text/event-stream') === true;
       const text = isStream ? ((await answer.body?.cancel()) ?? '') : await answer.text();
       assert.notEqual(status, 500, what);
-      assert.equal(mismatchOf(document, `POST ${path}`, { status, contentType, text }), undefined, what);
+      assert.equal(findMismatch(document, `POST ${path}`, { status, contentType, text }), undefined, what);
       statuses.set(status, (statuses.get(status) ?? 0) + 1);
     }
   }

@@ -11,7 +11,7 @@ import { hasStatus, formatStatus } from '../../src/program/api-client/key-client
 import { formatAddress } from '../../src/program/address.ts';
 import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { contentOf } from './folder-content.ts';
+import { listFolderContent } from './folder-content.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
 /** Between the requests of a client. */
@@ -238,7 +238,7 @@ test('a data directory belongs to one process', async () => {
 test('a start that is refused leaves the data as it was', async () => {
   await succeeds('down', 'n3');
   const folder = cluster.dataDirectory('n3');
-  const before = await contentOf(folder);
+  const before = await listFolderContent(folder);
   const file: unknown = JSON.parse(await readFile(cluster.local.configPath, 'utf8'));
   const other = join(cluster.folder, 'other.json');
   await writeFile(other, JSON.stringify({ ...Object(file), vnodes: 128 }));
@@ -272,7 +272,7 @@ test('a start that is refused leaves the data as it was', async () => {
   const { code, stderr } = await runCommand(['up', '--config', other, '--data-dir', cluster.local.dataRoot]);
   assert.match(stderr, /n3 belongs to a cluster of 256 partitions, not 512.*\nNothing was started/s);
   assert.equal(code, 2);
-  assert.deepEqual(await contentOf(folder), before);
+  assert.deepEqual(await listFolderContent(folder), before);
 });
 
 test('up shows the log of a node that does not start', async () => {

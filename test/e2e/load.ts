@@ -7,7 +7,7 @@ const arriveWithinMs = 60_000;
 const readers = 16;
 
 /** Returns the keys `name-1` to `name-<count>`. */
-export function numbered(name: string, count: number): readonly string[] {
+export function numberedKeys(name: string, count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `${name}-${index + 1}`);
 }
 
@@ -28,7 +28,7 @@ export async function eachInParallel<Item>(
  * Waits until a node stores all these keys locally, with the expected values if `valueOf` is given. Returns the number of keys that are
  * still missing at the timeout.
  */
-export async function missingAt(
+export async function findMissingKeys(
   node: KeyClient,
   keys: readonly string[],
   valueOf?: (key: string) => string,

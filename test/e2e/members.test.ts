@@ -17,13 +17,13 @@ import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client
 import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
-import { eachInParallel, numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
+import { clusterPage, findMisplacedKeys } from './placement-check.ts';
+import { eachInParallel, numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, startCommand, type CommandResult, type RunningCommand } from './run-command.ts';
 
-const kept = numbered('kept', 150);
-const deleted = numbered('deleted', 50);
+const kept = numberedKeys('kept', 150);
+const deleted = numberedKeys('deleted', 50);
 /** Between the requests of a client, which leaves the nodes time for the change. */
 const pauseMs = 200;
 const settings = { quorumMode: 'strict', durability: 'interval:50' };
@@ -137,11 +137,11 @@ async function assertOnOwners(keys?: readonly string[]): Promise<void> {
   const isRight = await waitUntil(
     async () => {
       const nodes = new Map(cluster.ids.map((id) => [id, clientOf(id)]));
-      const { misplaced, of } = await misplacedKeys(nodes, keys);
+      const { misplaced, of } = await findMisplacedKeys(nodes, keys);
       wrong = `${misplaced.length} of ${of} keys, such as ${misplaced[0] ?? ''}`;
       return misplaced.length === 0;
     },
-    { timeoutMs: boundMs, intervalMs: 300 },
+    { timeoutMs: waitTimeoutMs, intervalMs: 300 },
   );
   assert.ok(isRight, wrong);
 }
@@ -150,7 +150,7 @@ async function assertOnOwners(keys?: readonly string[]): Promise<void> {
 async function hasBegun({ child }: RunningCommand): Promise<void> {
   const isChanging = async (): Promise<boolean> =>
     child.exitCode !== null || (await clusterPage(clientOf('n2'))).changing;
-  assert.ok(await waitUntil(isChanging, { timeoutMs: boundMs, intervalMs: 10 }));
+  assert.ok(await waitUntil(isChanging, { timeoutMs: waitTimeoutMs, intervalMs: 10 }));
 }
 
 test(
@@ -171,7 +171,7 @@ test(
       assert.ok(hasStatus(await node.delete(key), 204));
     });
     let isOver = false;
-    const writers = numbered('writer', 3).map((name) => new Writer(name));
+    const writers = numberedKeys('writer', 3).map((name) => new Writer(name));
     const writing = Promise.all(writers.map((writer) => writer.run(() => isOver)));
     writing.catch(() => undefined);
 
@@ -215,7 +215,9 @@ test(
     assert.equal(code, 1);
     assert.match(stderr, /^If the change has started, it continues in the background.*: .* members /m);
     assert.ok(
-      await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { timeoutMs: boundMs }),
+      await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, {
+        timeoutMs: waitTimeoutMs,
+      }),
     );
     await cluster.reloadMembers();
     assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);
@@ -263,7 +265,7 @@ test('up brings back those that joined, and nobody who has left', { skip: withou
     await succeeds('start', id);
     const isReady = async (): Promise<boolean> =>
       new RegExp(`^${id} .* ready$`, 'm').test(await succeeds('ps'));
-    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }), `${id} finds the others`);
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), `${id} finds the others`);
   }
   const again = await runCommand(['start', 'n1', ...location()]);
   assert.equal(again.code, 2);

@@ -13,7 +13,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect } from '../../src/client/client.ts';
 import { openChat } from './chat-server.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 
@@ -37,7 +37,7 @@ describe('two nodes, of which one dies', () => {
         await client.publish(channel, String(++count));
         return isEnough();
       },
-      { timeoutMs: boundMs },
+      { timeoutMs: waitTimeoutMs },
     );
     client.disconnect();
     assert.ok(hasHeard, `${channel} is silent`);
@@ -77,7 +77,7 @@ describe('two nodes, of which one dies', () => {
       listen: async (channel, heard) => {
         const client = new Cluster(
           ports.map((port) => ({ host, port })),
-          { slotsRefreshTimeout: boundMs },
+          { slotsRefreshTimeout: waitTimeoutMs },
         );
         client.on('message', (_channel, message) => heard.push(Number(message)));
         client.on('error', () => {});
@@ -137,7 +137,7 @@ describe('two nodes, of which one dies', () => {
     const subscription = await db.subscribe('both', ({ text }) => heard.push(`http ${text}`));
     assert.equal(await db.publish('both', 'a'), 3);
     assert.equal(await other.publish('both', 'b'), 3);
-    assert.ok(await waitUntil(() => Promise.resolve(heard.length === 6), { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(() => Promise.resolve(heard.length === 6), { timeoutMs: waitTimeoutMs }));
     for (const [listener, first] of [
       ['http', 'http a'],
       ['ioredis', 'ioredis both a'],
@@ -150,7 +150,8 @@ describe('two nodes, of which one dies', () => {
   });
 
   test('socket.io servers share their events, even after a node dies', async (context) => {
-    const open = (port: number): Cluster => new Cluster([{ host, port }], { slotsRefreshTimeout: boundMs });
+    const open = (port: number): Cluster =>
+      new Cluster([{ host, port }], { slotsRefreshTimeout: waitTimeoutMs });
     const chats = await Promise.all(
       ports.map((port) =>
         openChat(
@@ -171,17 +172,17 @@ describe('two nodes, of which one dies', () => {
         timeoutMs: 1_000,
       });
     };
-    assert.ok(await waitUntil(areJoined, { timeoutMs: boundMs }), 'the servers do not find each other');
+    assert.ok(await waitUntil(areJoined, { timeoutMs: waitTimeoutMs }), 'the servers do not find each other');
     assert.ok(await isHeard('to all'));
     await cluster.kill('n2');
     try {
       let attempt = 0;
       assert.ok(
-        await waitUntil(() => isHeard(`again ${++attempt}`), { timeoutMs: boundMs }),
+        await waitUntil(() => isHeard(`again ${++attempt}`), { timeoutMs: waitTimeoutMs }),
         'nobody hears the other',
       );
       assert.ok(
-        await waitUntil(areJoined, { timeoutMs: boundMs }),
+        await waitUntil(areJoined, { timeoutMs: waitTimeoutMs }),
         'the servers do not find each other again',
       );
     } finally {

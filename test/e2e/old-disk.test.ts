@@ -9,7 +9,7 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 
@@ -51,7 +51,7 @@ async function heardEntries(id: string, of: string): Promise<number> {
 async function serveUntilNoticed(incarnation: number): Promise<string> {
   const { child, ended } = await serveNode(cluster, 'n3');
   const noticed = await waitUntil(async () => (await incarnationOf('n3').catch(() => 0)) === incarnation, {
-    timeoutMs: boundMs,
+    timeoutMs: waitTimeoutMs,
   });
   await cluster.waitForPeers();
   if (noticed) {
@@ -120,7 +120,7 @@ test("a copy made during the node's last run is detected by its shorter log", as
   await put('n3', 'after the copy');
   const written = await logEntriesOf('n3');
   const isHeard = async (): Promise<boolean> => (await heardEntries('n1', 'n3')) >= written;
-  assert.ok(await waitUntil(isHeard, { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(isHeard, { timeoutMs: waitTimeoutMs }));
   await cluster.kill('n3');
   await rm(folder, { recursive: true });
   await cp(copy, folder, { recursive: true });

@@ -8,8 +8,8 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 
 import { startCluster } from '../../src/testing/test-cluster.ts';
-import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
-import { installedOnce, npm } from '../support/releases/installed-once.ts';
+import { findMismatch, type ApiDocument } from '../support/frontends/openapi-conformance.ts';
+import { installCached, npm } from '../support/releases/install-cache.ts';
 import { systemOnly } from '../support/skips.ts';
 
 const packages = [
@@ -128,7 +128,7 @@ test('real answers match the description, with and without an Accept header', as
         text: await answer.text(),
       };
       if (wanted !== 0) assert.equal(seen.status, wanted, `${method} ${target}: ${seen.text}`);
-      assert.equal(mismatchOf(document, name, seen), undefined);
+      assert.equal(findMismatch(document, name, seen), undefined);
       if (seen.status < 400 || accept !== '*/*') continue;
       // Generators read the first media type.
       const { responses = {} } = document.paths[template]?.[method.toLowerCase()] ?? {};
@@ -144,7 +144,7 @@ test(
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const url = cluster.url('n1');
-    const folder = await installedOnce('openapi-tools', async (made) => {
+    const folder = await installCached('openapi-tools', async (made) => {
       await writeFile(path.join(made, 'package.json'), '{"type":"module"}');
       await npm(made, 'install', '--no-audit', '--no-fund', ...packages);
     });

@@ -16,7 +16,7 @@ import { withoutPosix } from '../support/skips.ts';
 import { findProcesses } from '../../src/server/local-cluster/local-cluster.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot } from './run-command.ts';
 
 const host = '127.0.0.1';
@@ -91,7 +91,7 @@ for (const isEncrypted of [false, true]) {
           const reply = await other.put(key, 'new');
           return reply.kind === 'answered' && reply.status === 204;
         };
-        assert.ok(await waitUntil(isWritten, { timeoutMs: boundMs }), key);
+        assert.ok(await waitUntil(isWritten, { timeoutMs: waitTimeoutMs }), key);
       }
       goOn();
       await cluster.waitForPeers();

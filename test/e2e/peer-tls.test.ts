@@ -10,8 +10,8 @@ import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { deployedQueries } from '../docs/deploy-files.ts';
-import { eachInParallel, missingAt, numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
+import { eachInParallel, findMissingKeys, numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 
@@ -46,7 +46,11 @@ async function putAll(id: string, keys: readonly string[]): Promise<void> {
 }
 
 async function holdsAll(id: string, keys: readonly string[]): Promise<void> {
-  assert.equal(await missingAt(cluster.client(id), keys), 0, `${id} lacks some of ${keys.length} records`);
+  assert.equal(
+    await findMissingKeys(cluster.client(id), keys),
+    0,
+    `${id} lacks some of ${keys.length} records`,
+  );
 }
 
 function logOf(id: string): Promise<string> {
@@ -54,7 +58,7 @@ function logOf(id: string): Promise<string> {
 }
 
 test('a write on one node is read on another, and all peer traffic uses TLS', async () => {
-  const keys = numbered('encrypted', 100);
+  const keys = numberedKeys('encrypted', 100);
   await putAll('n1', keys);
   const large = Buffer.alloc(3_000_000, 'large');
   assert.ok(hasStatus(await cluster.client('n2').put('large', large), 204));
@@ -87,7 +91,7 @@ async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
       text = hasStatus(reply, 200) ? reply.body.toString() : '';
       return text.includes(`\nmini_dynamo_hint_age_seconds{target="${missing}"} `);
     },
-    { timeoutMs: boundMs },
+    { timeoutMs: waitTimeoutMs },
   );
   assert.ok(keepsHints, text);
   const queries = deployedQueries().join('\n');
@@ -106,7 +110,7 @@ async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
 
 test('a node that was killed receives the writes that it missed', async () => {
   await cluster.kill('n2');
-  const keys = numbered('missed', 100);
+  const keys = numberedKeys('missed', 100);
   await putAll('n3', keys);
   await servesWhatIsAsked('n3', 'n2');
   await cluster.start('n2');
@@ -127,7 +131,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
     async () =>
       /peer\.refused .*TLS_REQUIRED: n3 requires TLS between peers/.test(await logOf('n3')) &&
       /peer\.unreachable .*the other end does not speak TLS/.test(await logOf('n1')),
-    { timeoutMs: boundMs },
+    { timeoutMs: waitTimeoutMs },
   );
   assert.deepEqual(await cluster.client('n2').peersUp(), []);
   const metrics = await cluster.client('n3').request('GET', '/metrics');

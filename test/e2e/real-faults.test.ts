@@ -12,9 +12,9 @@ import { test, type TestContext } from 'node:test';
 
 import { missing, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { fakeClockLibrary } from './faults/fake-clock.ts';
-import { skippedExitCode } from './faults/own-network.ts';
+import { skippedExitCode } from './faults/network-namespace.ts';
 import { stories } from './faults/stories.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const programPath = join(import.meta.dirname, 'real-faults.ts');
 const mixSeconds = 8;
@@ -39,7 +39,7 @@ async function play(context: TestContext, words: readonly string[]): Promise<voi
   const options = [...words, '--seed', String(seed), '--seconds', String(mixSeconds)];
   const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
   // SIGTERM, so that the program removes its namespaces.
-  const bound = setTimeout(() => child.kill('SIGTERM'), 4 * boundMs);
+  const bound = setTimeout(() => child.kill('SIGTERM'), 4 * waitTimeoutMs);
   const closed = once(child, 'close');
   const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
   clearTimeout(bound);

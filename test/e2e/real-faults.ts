@@ -21,24 +21,24 @@ import { parseArgs } from 'node:util';
 import { formatHistoryJson } from '../../src/sim/linearizability/history-json.ts';
 import type { Violation } from '../../src/sim/checkers/violation.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
-import { formerProgram } from '../support/releases/former-release.ts';
+import { extractPreviousProgram } from '../support/releases/previous-release.ts';
 import { supportedReleases, type Release } from '../support/releases/release-list.ts';
 import { fakeClockLibrary } from './faults/fake-clock.ts';
 import { CountedLoad } from './faults/counted-load.ts';
 import { FaultCluster, type FaultClusterOptions } from './faults/fault-cluster.ts';
 import { MixedLoad } from './faults/mixed-load.ts';
 import {
-  endWithOutside,
-  isInsideOwnNetwork,
-  ownNetworkProblem,
-  runInOwnNetwork,
+  exitWithParent,
+  isInNetworkNamespace,
+  checkNamespaceSupport,
+  runInNetworkNamespace,
   skippedExitCode,
-} from './faults/own-network.ts';
-import { strikeAtRandom } from './faults/random-mix.ts';
+} from './faults/network-namespace.ts';
+import { injectRandomFaults } from './faults/random-mix.ts';
 import { RecordedLoad } from './faults/recorded-load.ts';
 import { upgradeUnderFaults } from './faults/rolling-upgrade.ts';
 import { stories, type Story } from './faults/stories.ts';
-import { awaitEqualReplicas, judge } from './faults/verdict.ts';
+import { awaitEqualReplicas, checkRun } from './faults/check-run.ts';
 
 const { values } = parseArgs({
   options: {
@@ -63,8 +63,8 @@ if (values.story === 'list') {
   for (const { name, title } of all) console.log(`${name.padEnd(12)} ${title}`);
 } else {
   const chosen = values.story.split(',').map(storyOf);
-  if (isInsideOwnNetwork()) {
-    endWithOutside();
+  if (isInNetworkNamespace()) {
+    exitWithParent();
     process.exit(await run(chosen));
   }
   process.exitCode = await runOutside(chosen);
@@ -73,7 +73,7 @@ if (values.story === 'list') {
 async function runOutside(chosen: readonly Story[]): Promise<number> {
   const needsClocks = chosen.some(({ name, options }) => name !== 'mix' && options?.fakeClocks === true);
   const noClocks = needsClocks && fakeClockLibrary() === undefined;
-  const problem = ownNetworkProblem() ?? (noClocks ? 'libfaketime is not installed' : undefined);
+  const problem = checkNamespaceSupport() ?? (noClocks ? 'libfaketime is not installed' : undefined);
   if (problem !== undefined) {
     console.log(problem);
     return skippedExitCode;
@@ -81,11 +81,11 @@ async function runOutside(chosen: readonly Story[]): Promise<number> {
   // Pass the seed explicitly, since the default is random and the inner process must use the same seed.
   const words = [import.meta.filename, ...process.argv.slice(2), '--seed', String(seed)];
   const commit = values['upgrade-from'];
-  if (commit === undefined) return await runInOwnNetwork(words);
+  if (commit === undefined) return await runInNetworkNamespace(words);
   if (chosen[0]?.name !== 'mix') throw new Error('--upgrade-from needs the story mix, as the first one');
-  const { main, folder } = await formerProgram(releaseOf(commit));
+  const { main, folder } = await extractPreviousProgram(releaseOf(commit));
   try {
-    return await runInOwnNetwork([...words, '--former-main', main]);
+    return await runInNetworkNamespace([...words, '--former-main', main]);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
@@ -127,7 +127,7 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
     await Promise.all([load.stop(), counted.stop(), mixed?.stop()]);
     playedMs = performance.now();
     console.log(`${story.name}: clients have stopped; waiting for hints, then judging`);
-    broken = [...(await judge(cluster, load)), ...(await counted.judge())];
+    broken = [...(await checkRun(cluster, load)), ...(await counted.judge())];
     if (mixed !== undefined) {
       console.log(
         `${story.name}: ${broken.length} broken so far; waiting for equal replicas, then reading the mixed keys`,
@@ -184,7 +184,7 @@ function randomMix(): Story {
       const random = new SimRandom(seed);
       const phase = { seconds: formerMain === undefined ? seconds : seconds / 2, onFault };
       if (formerMain !== undefined) await upgradeUnderFaults(cluster, random.fork('upgrade'), phase);
-      await strikeAtRandom(cluster, random.fork('faults'), phase);
+      await injectRandomFaults(cluster, random.fork('faults'), phase);
     },
   };
 }

@@ -10,8 +10,8 @@ import { Cluster, Redis } from 'ioredis';
 
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
+import { numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 /** The pause between increments of a counter. Without it, the clients would starve the nodes of CPU. */
@@ -33,7 +33,7 @@ interface Work {
 async function connectIoredis(ports: readonly number[]): Promise<Client> {
   const client = new Cluster(
     ports.map((port) => ({ host, port })),
-    { slotsRefreshTimeout: boundMs },
+    { slotsRefreshTimeout: waitTimeoutMs },
   );
   await client.ping();
   return { increment: (key) => client.incr(key), close: () => client.disconnect() };
@@ -54,18 +54,18 @@ export const clusterClients = [
 ] as const;
 
 /** Increments counters through a client while its `victim` node is killed, checks the totals, and restarts the node. */
-export async function countThroughDeath(
+export async function incrementAcrossCrash(
   cluster: TemporaryCluster,
   { name, connect, victim, resends }: (typeof clusterClients)[number],
 ): Promise<void> {
   const ports = cluster.nodes.map(({ address }) => address.port);
   const commandsBefore = await Promise.all(ports.map(commandsAt));
   const client = await connect(ports);
-  const works = numbered(name, 12).map((key): Work => ({ key, acknowledged: 0, errors: [] }));
+  const works = numberedKeys(name, 12).map((key): Work => ({ key, acknowledged: 0, errors: [] }));
   const hasGoneOn = (): Promise<boolean> => {
     const reached = works.map(({ acknowledged }) => acknowledged + 10);
     return waitUntil(async () => works.every((work, index) => work.acknowledged >= (reached[index] ?? 0)), {
-      timeoutMs: boundMs,
+      timeoutMs: waitTimeoutMs,
     });
   };
   let isOver = false;

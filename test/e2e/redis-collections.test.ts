@@ -10,7 +10,7 @@ import { setCommands } from '../../src/frontends/redis/collections/set-commands.
 import { sortedSetCommands } from '../../src/frontends/redis/collections/sorted-set-commands.ts';
 import { toKeyword } from '../../src/frontends/redis/command/command-args.ts';
 import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
-import { CommandKeys, valueOfReply } from '../support/redis/command-keys.ts';
+import { CommandKeys, parseReply } from '../support/redis/command-keys.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
 
@@ -201,7 +201,7 @@ test(
 /** The part of a reply that must be equal. */
 function comparable(name: string, raw: string): unknown {
   if (isChoice.test(name)) {
-    const value = valueOfReply(raw);
+    const value = parseReply(raw);
     return Array.isArray(value) ? value.length : /^[-_]/.test(raw) ? raw : raw[0];
   }
   return isUnordered.test(name) ? raw.split('\r\n').sort() : raw;

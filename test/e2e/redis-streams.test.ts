@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { dumpCommands } from '../../src/frontends/redis/keys/dump-commands.ts';
 import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { CommandKeys } from '../support/redis/command-keys.ts';
-import { commandsOnStreams, comparable, randomStreamCalls } from '../support/redis/stream-calls.ts';
+import { commandsOnStreams, normalizeReply, randomStreamCalls } from '../support/redis/stream-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { multibulk, type RawRedisClient } from '../support/redis/test-harness.ts';
 
@@ -35,7 +35,7 @@ test(
           if (theirs[index]?.includes(refusedOnlyByRedis) === true) continue;
           const ours = keys.run(line.map((word) => Buffer.from(word)));
           const told = lines.slice(2, index + 3).map((words) => words.join(' '));
-          assert.equal(comparable(ours), comparable(theirs[index] ?? ''), told.join('\n'));
+          assert.equal(normalizeReply(ours), normalizeReply(theirs[index] ?? ''), told.join('\n'));
         }
         await bringThereAndBack(client, keys);
       }
@@ -57,7 +57,7 @@ async function bringThereAndBack(client: RawRedisClient, keys: CommandKeys): Pro
   const dumped = bytesIn(ours('dump', 'k'));
   assert.equal(await redis('restore', 'copy', '0', dumped, 'replace'), '+OK\r\n');
   assert.equal(ours('restore', 'copy', '0', dumped, 'replace'), '+OK\r\n');
-  assert.equal(comparable(ours(...shown)), comparable(await redis(...shown)));
+  assert.equal(normalizeReply(ours(...shown)), normalizeReply(await redis(...shown)));
   assert.equal(ours('restore', 'copy', '0', bytesIn(await redis('dump', 'k')), 'replace'), '+OK\r\n');
-  assert.equal(comparable(ours(...shown)), comparable(await redis(...shown)));
+  assert.equal(normalizeReply(ours(...shown)), normalizeReply(await redis(...shown)));
 }

@@ -12,7 +12,7 @@ import { commands } from '../../src/frontends/redis/command/command-table.ts';
 import type { Command } from '../../src/frontends/redis/command/command.ts';
 import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { treeThresholdBytes } from '../../src/replica/pages/tree-pages.ts';
-import { valueOfReply } from '../support/redis/command-keys.ts';
+import { parseReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { multibulk, startRedisHarness } from '../support/redis/test-harness.ts';
@@ -125,7 +125,7 @@ async function startBoth(
     Promise.all(
       [ours, theirs].map(async (client) => {
         client.send(Buffer.concat(calls.map((call) => multibulk(...call))));
-        return (await client.replies(calls.length)).map(valueOfReply);
+        return (await client.replies(calls.length)).map(parseReply);
       }),
     );
 }

@@ -14,9 +14,9 @@ import { withoutProgram } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
-import { clusterClients, countThroughDeath } from './redis-cluster.ts';
+import { numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+import { clusterClients, incrementAcrossCrash } from './redis-cluster.ts';
 
 const host = '127.0.0.1';
 
@@ -70,7 +70,7 @@ describe('three nodes, asked by Redis clients', () => {
 
     // As rate limiters send it.
     const counted = clients.flatMap((client) =>
-      numbered('call', 20).map(async () => {
+      numberedKeys('call', 20).map(async () => {
         const answers = await client.multi().set('rate', 0, 'EX', 60, 'NX').incr('rate').pttl('rate').exec();
         return Number(answers?.[1]?.[1]);
       }),
@@ -83,7 +83,7 @@ describe('three nodes, asked by Redis clients', () => {
 
   test('ioredis pipelines, manually and automatically', async (context) => {
     const client = ioredis(context, 'n1', true);
-    const keys = numbered('pipelined', 200);
+    const keys = numberedKeys('pipelined', 200);
     await Promise.all(keys.map((key) => client.set(key, `value of ${key}`)));
     const pipeline = client.pipeline();
     for (const key of keys) pipeline.get(key);
@@ -100,7 +100,7 @@ describe('three nodes, asked by Redis clients', () => {
 
   test('ioredis scans every key that is there', async (context) => {
     const client = ioredis(context, 'n1');
-    const keys = numbered('scanned', 150);
+    const keys = numberedKeys('scanned', 150);
     await Promise.all(keys.map((key) => client.set(key, 'x')));
     const [removed = '', ...expected] = keys.toSorted();
     assert.equal(await client.del(removed), 1);
@@ -112,7 +112,7 @@ describe('three nodes, asked by Redis clients', () => {
         }
         return [...found].toSorted().join() === expected.join();
       },
-      { timeoutMs: boundMs },
+      { timeoutMs: waitTimeoutMs },
     );
     assert.ok(complete, 'the scan lacks a key, or has one too many');
   });
@@ -120,7 +120,7 @@ describe('three nodes, asked by Redis clients', () => {
   test('FLUSHALL on one node empties all nodes, and later writes stay', async (context) => {
     const first = ioredis(context, 'n1');
     const second = ioredis(context, 'n2');
-    await first.mset(Object.fromEntries(numbered('flushed', 100).map((key) => [key, 'x'])));
+    await first.mset(Object.fromEntries(numberedKeys('flushed', 100).map((key) => [key, 'x'])));
     assert.ok((await second.dbsize()) >= 100);
     assert.equal(await second.flushall(), 'OK');
     assert.deepEqual(await first.scan(0), ['0', []]);
@@ -142,7 +142,7 @@ describe('three nodes, asked by Redis clients', () => {
     assert.deepEqual(await client.mGet(['node:a', 'node:nothing']), ['2', null]);
     assert.deepEqual({ ...(await client.configGet('appendonly')) }, { appendonly: 'yes' });
     assert.equal(await client.clientGetName(), 'tester');
-    const all = await Promise.all(numbered('node', 150).map((key) => client.set(key, key)));
+    const all = await Promise.all(numberedKeys('node', 150).map((key) => client.set(key, key)));
     assert.ok(all.every((answer) => answer === 'OK'));
     const found = new Set<string>();
     for await (const page of client.scanIterator({ MATCH: 'node:*', COUNT: 100 })) {
@@ -230,7 +230,7 @@ describe('three nodes, asked by Redis clients', () => {
     assert.equal(await redis.expire('both/typed', 100), 1);
     assert.equal((await fetch(url)).headers.get('content-type'), 'application/json');
     assert.equal(await redis.pexpire('both/typed', 10), 1);
-    assert.ok(await waitUntil(async () => (await fetch(url)).status === 404, { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(async () => (await fetch(url)).status === 404, { timeoutMs: waitTimeoutMs }));
     assert.equal(await redis.get('both/typed'), null);
     assert.equal(await redis.del('both/1'), 1);
     assert.ok(hasStatus(await http.get('both/1'), 404));
@@ -247,14 +247,14 @@ describe('three nodes, asked by Redis clients', () => {
     assert.match(await tool('redis-cli', port, ['info']), /redis_version:7/);
     assert.match(await tool('redis-cli', port, ['setnx', 'cli:a', 'b']), /^0$/m);
     assert.equal(await tool('redis-cli', port, ['-c', 'append', 'cli:a', '3']), '4\n');
-    const lines = numbered('cli', 500).map((key) => `SET "${key}" x\r\n`);
+    const lines = numberedKeys('cli', 500).map((key) => `SET "${key}" x\r\n`);
     assert.match(await tool('redis-cli', port, ['--pipe'], lines.join('')), /errors: 0, replies: 500/);
     const complete = await waitUntil(
       async () => {
         const listed = new Set((await tool('redis-cli', port, ['--scan', '--pattern', 'cli*'])).split('\n'));
-        return numbered('cli', 500).every((key) => listed.has(key));
+        return numberedKeys('cli', 500).every((key) => listed.has(key));
       },
-      { timeoutMs: boundMs },
+      { timeoutMs: waitTimeoutMs },
     );
     assert.ok(complete, 'redis-cli --scan lacks a key');
     assert.match(await tool('redis-cli', port, ['client', 'list']), /addr=127\.0\.0\.1/);
@@ -275,7 +275,7 @@ describe('three nodes, asked by Redis clients', () => {
 
   for (const client of clusterClients) {
     test(`${client.name} in cluster mode keeps counting when ${client.victim} is killed`, () =>
-      countThroughDeath(cluster, client));
+      incrementAcrossCrash(cluster, client));
   }
 
   test('a dead majority makes writes unknown and reads unanswered, never wrong', async (context) => {
@@ -289,7 +289,7 @@ describe('three nodes, asked by Redis clients', () => {
     await cluster.start('n2', 'n3');
     const answered = await waitUntil(
       async () => ['before', 'after'].includes((await client.get('majority').catch(() => '')) ?? ''),
-      { timeoutMs: boundMs },
+      { timeoutMs: waitTimeoutMs },
     );
     assert.ok(answered, 'the key cannot be read although all nodes are up again');
   });
@@ -316,7 +316,7 @@ function hasTool(context: TestContext, name: string): boolean {
 
 /** The output of a program of redis-tools; throws when it fails. */
 async function tool(name: string, port: number, options: readonly string[], input = ''): Promise<string> {
-  const child = spawn(name, ['-h', host, '-p', String(port), ...options], { timeout: boundMs });
+  const child = spawn(name, ['-h', host, '-p', String(port), ...options], { timeout: waitTimeoutMs });
   let output = '';
   let errors = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));

@@ -23,7 +23,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
 const skip = withoutLinux || withoutProgram('openssl');
@@ -74,7 +74,7 @@ class Shop {
       Promise.resolve(
         isLogged() || this.#nodes.some(({ exitCode, signalCode }) => (exitCode ?? signalCode) !== null),
       );
-    await waitUntil(isOver, { timeoutMs: boundMs });
+    await waitUntil(isOver, { timeoutMs: waitTimeoutMs });
     assert.ok(isLogged(), `${event} in:\n${this.read(`${id}/log`)}`);
   }
 }
@@ -147,7 +147,7 @@ test(
         output = stdout + stderr;
         return /^a +ok\nb +ok$/m.test(output);
       };
-      assert.ok(await waitUntil(seesBoth, { timeoutMs: boundMs }), output);
+      assert.ok(await waitUntil(seesBoth, { timeoutMs: waitTimeoutMs }), output);
     }
   },
 );

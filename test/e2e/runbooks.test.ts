@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test, type TestContext } from 'node:test';
 
-import { formerPackage } from '../support/releases/former-package.ts';
-import { withoutRelease } from '../support/releases/former-release.ts';
+import { buildPreviousPackage } from '../support/releases/previous-package.ts';
+import { withoutRelease } from '../support/releases/previous-release.ts';
 import { supportedReleases } from '../support/releases/release-list.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
-import { ownNetworkProblem } from './faults/own-network.ts';
-import { boundMs } from './wait-bound.ts';
+import { checkNamespaceSupport } from './faults/network-namespace.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
 
 const skip =
@@ -38,20 +38,20 @@ describe('the manual', { skip, concurrency: true }, () => {
 describe('the runbooks for an upgrade and its rollback', { skip, concurrency: true }, () => {
   for (const release of supportedReleases) {
     test(`work from the package of ${release.commit}`, { skip: withoutRelease(release) }, async (context) =>
-      play(context, 'upgrade', await formerPackage(release)),
+      play(context, 'upgrade', await buildPreviousPackage(release)),
     );
   }
 });
 
 async function play(context: TestContext, where: string, ...others: readonly string[]): Promise<void> {
-  const problem = ownNetworkProblem();
+  const problem = checkNamespaceSupport();
   if (problem !== undefined) return context.skip(unsupported(problem));
   const build = ['scripts/package.mjs', folder, '--noCheck'];
   packageName ??= execFileSync(process.execPath, build, { cwd: repositoryRoot, encoding: 'utf8' }).trim();
   const main = join(import.meta.dirname, 'runbooks.ts');
   const { result } = startCommand([where, join(folder, packageName), ...others], {
     main,
-    boundMs: 8 * boundMs,
+    boundMs: 8 * waitTimeoutMs,
   });
   const { code, stdout, stderr } = await result;
   assert.equal(code, 0, stdout + stderr);

@@ -6,18 +6,18 @@
  */
 
 import { errorMessageOf } from '../../src/core/errors.ts';
-import { endWithOutside, isInsideOwnNetwork, runInOwnNetwork } from './faults/own-network.ts';
+import { exitWithParent, isInNetworkNamespace, runInNetworkNamespace } from './faults/network-namespace.ts';
 
-if (!isInsideOwnNetwork()) process.exit(await runInOwnNetwork(process.argv.slice(1)));
+if (!isInNetworkNamespace()) process.exit(await runInNetworkNamespace(process.argv.slice(1)));
 
-endWithOutside();
+exitWithParent();
 process.umask(0o022);
 const [where, present = '', former = ''] = process.argv.slice(2);
 const { machines, stages } =
-  (where === 'pods' && new (await import('./runbooks/in-pods.ts')).InPods(present)) ||
+  (where === 'pods' && new (await import('./runbooks/in-pods.ts')).PodRunbook(present)) ||
   (where === 'upgrade' &&
-    new (await import('./runbooks/from-release.ts')).FromRelease({ present, former })) ||
-  new (await import('./runbooks/on-machines.ts')).OnMachines(present);
+    new (await import('./runbooks/from-release.ts')).ReleaseRunbook({ present, former })) ||
+  new (await import('./runbooks/on-machines.ts')).MachineRunbook(present);
 for (const [name, run] of Object.entries(stages)) {
   const startMs = performance.now();
   try {

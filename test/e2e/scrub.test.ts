@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { damageValue } from './damage-value.ts';
+import { corruptValue } from './corrupt-value.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
 let cluster: TemporaryCluster;
@@ -35,7 +35,7 @@ test('a scrub finds a changed byte on the disk of one node, and the other replic
     await succeeds('scrub', 'n3'),
     /^n3: 20 records, .* read; 0 corrupt, 0 partition hashes wrong$/m,
   );
-  assert.equal(await damageValue(cluster.dataDirectory('n3'), 'the value 7.'), 1);
+  assert.equal(await corruptValue(cluster.dataDirectory('n3'), 'the value 7.'), 1);
   const output = await succeeds('scrub');
   assert.match(output, /^n3: 20 records, .* read; 1 corrupt, /m);
   assert.match(output, /^n3: repaired; fetched 1 record from other replicas$/m);

@@ -16,7 +16,7 @@ import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { withoutPosix } from '../support/skips.ts';
 import { repositoryRoot, runCommand, startCommand, type RunningCommand } from './run-command.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const launcher = join(repositoryRoot, 'bin', 'mini-dynamo.mjs');
 const probe = new URL('heap-probe.ts', import.meta.url).href;
@@ -46,7 +46,7 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
   /** Checks that the node in this folder has the heap limit that V8 reports for semi-spaces of that size. Returns its pid. */
   async function assertSemiSpace(dataDirectory: string, mebibytes: number): Promise<number> {
     await waitUntil(async () => (await findRunningProcess(dataDirectory)) !== undefined, {
-      timeoutMs: boundMs,
+      timeoutMs: waitTimeoutMs,
     });
     const running = await findRunningProcess(dataDirectory);
     assert.ok(running !== undefined, `no node runs in ${dataDirectory}`);

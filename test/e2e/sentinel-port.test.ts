@@ -15,12 +15,15 @@ import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(() => Promise.resolve(condition()), { timeoutMs: boundMs }), String(condition));
+  assert.ok(
+    await waitUntil(() => Promise.resolve(condition()), { timeoutMs: waitTimeoutMs }),
+    String(condition),
+  );
 }
 
 test(

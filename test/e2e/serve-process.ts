@@ -3,7 +3,7 @@
 import { findRunningProcess } from '../../src/server/pid-file.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand, type CommandResult } from './run-command.ts';
 import type { ChildProcess } from 'node:child_process';
 
@@ -37,7 +37,7 @@ export async function serveNode(
         (await cluster.client(id).get('any')).kind === 'answered'
       );
     },
-    { timeoutMs: boundMs },
+    { timeoutMs: waitTimeoutMs },
   );
   if (!answers || child.exitCode !== null || child.signalCode !== null) {
     child.kill('SIGKILL');

@@ -10,12 +10,12 @@ import { Cluster, Redis } from 'ioredis';
 import { slotOf } from '../../src/core/ring/partitioner.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { numbered } from './load.ts';
+import { numberedKeys } from './load.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
-const keys = [...numbered('counter', 40), ...numbered('{shop}:item', 5)];
-const largeHash = Object.fromEntries(numbered('field', 2_000).map((field) => [field, field]));
+const keys = [...numberedKeys('counter', 40), ...numberedKeys('{shop}:item', 5)];
+const largeHash = Object.fromEntries(numberedKeys('field', 2_000).map((field) => [field, field]));
 
 let slots: TemporaryCluster;
 let plain: TemporaryCluster;
@@ -49,7 +49,7 @@ function assertData(cluster: TemporaryCluster): Promise<void> {
   return withRedis(cluster, async (redis) => {
     // Restored nodes answer once they have compared their data.
     const readAll = (): Promise<unknown> => Promise.all([redis.mget(keys), redis.hgetall('large')]);
-    assert.ok(await waitUntil(() => readAll().then(Boolean, () => false), { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(() => readAll().then(Boolean, () => false), { timeoutMs: waitTimeoutMs }));
     assert.deepEqual(await readAll(), [keys.map(() => '1'), largeHash]);
   });
 }

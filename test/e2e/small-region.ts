@@ -7,22 +7,22 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { runCommand } from './run-command.ts';
 
-export async function regionOf(id: string): Promise<TemporaryCluster> {
+export async function startRegion(id: string): Promise<TemporaryCluster> {
   const [port] = await findFreePorts(1);
   const settings = { nodes: [{ id, addr: `127.0.0.1:${port}` }], n: 1, r: 1, w: 1 };
   return TemporaryCluster.create({ nodes: 1, settings });
 }
 
 /** Runs a CLI command against a region and returns its output, or its exit code and standard error if it fails. */
-export async function asks(region: TemporaryCluster, ...words: readonly string[]): Promise<string> {
+export async function runCli(region: TemporaryCluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand([...words, '--config', region.local.configPath]);
   return code === 0 ? stdout : `exit code ${code}: ${stderr}`;
 }
 
 /** Adds `us` as a region that replicates from `eu`. */
-export async function meet(eu: TemporaryCluster, us: TemporaryCluster): Promise<void> {
+export async function linkRegions(eu: TemporaryCluster, us: TemporaryCluster): Promise<void> {
   const [node] = us.nodes;
   assert.ok(node !== undefined);
-  const added = await asks(eu, 'regions', 'add', 'us', formatAddress(node.address), '--here', 'eu');
+  const added = await runCli(eu, 'regions', 'add', 'us', formatAddress(node.address), '--here', 'eu');
   assert.match(added, /^us \(.*\) follows eu/);
 }

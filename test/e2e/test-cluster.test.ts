@@ -13,7 +13,7 @@ import { withoutPosix } from '../support/skips.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot } from './run-command.ts';
 
 let cluster: TestCluster;
@@ -196,5 +196,5 @@ test('nothing is left of a cluster whose test run was killed', async () => {
     const answers = await Promise.allSettled(urls.map((url) => fetch(`${url}/health`)));
     return answers.every(({ status }) => status === 'rejected') && !existsSync(folder);
   };
-  assert.ok(await waitUntil(isGone, { timeoutMs: boundMs }), `${folder} or its nodes are still there`);
+  assert.ok(await waitUntil(isGone, { timeoutMs: waitTimeoutMs }), `${folder} or its nodes are still there`);
 });

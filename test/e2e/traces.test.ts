@@ -10,8 +10,8 @@ import { formatAddress } from '../../src/program/address.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
-import { hasRisen } from './copies-on-owners.ts';
-import { boundMs } from './wait-bound.ts';
+import { isAtLatestLevel } from './placement-check.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 interface Attribute {
   readonly key: string;
@@ -62,7 +62,7 @@ before(async () => {
   cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
   await cluster.waitForPeers();
-  assert.ok(await waitUntil(() => hasRisen(cluster.client('n1')), { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(() => isAtLatestLevel(cluster.client('n1')), { timeoutMs: waitTimeoutMs }));
   redis = new RawRedisClient(cluster.node('n1').address.port);
 });
 
@@ -83,7 +83,7 @@ function attributeOf(
 async function traceOf({ traceId }: Pick<CollectedSpan, 'traceId'>, count: number): Promise<CollectedSpan[]> {
   const ofTrace = (): CollectedSpan[] =>
     spans.filter((span) => span.traceId === traceId && !span.name.startsWith('claim'));
-  await waitUntil(() => Promise.resolve(ofTrace().length >= count), { timeoutMs: boundMs });
+  await waitUntil(() => Promise.resolve(ofTrace().length >= count), { timeoutMs: waitTimeoutMs });
   return ofTrace();
 }
 
@@ -113,7 +113,7 @@ async function spanOfRedis(...commands: readonly (readonly string[])[]): Promise
 }
 
 async function spanWhere(isIt: (span: CollectedSpan) => boolean): Promise<CollectedSpan> {
-  await waitUntil(() => Promise.resolve(spans.some(isIt)), { timeoutMs: boundMs });
+  await waitUntil(() => Promise.resolve(spans.some(isIt)), { timeoutMs: waitTimeoutMs });
   const span = spans.find(isIt);
   assert.ok(span !== undefined);
   return span;
@@ -193,7 +193,7 @@ test('Redis commands that come together have a trace each', async () => {
     const words = [name, 'requests'];
     await spanOfRedis(words, words);
     const roots = (): CollectedSpan[] => spans.filter((span) => span.name === name);
-    assert.ok(await waitUntil(() => Promise.resolve(roots().length === 2), { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(() => Promise.resolve(roots().length === 2), { timeoutMs: waitTimeoutMs }));
     // At least one round to two peers. The messages of batched updates appear in the trace of one of them.
     const asking = name === 'GET' ? roots() : roots().slice(0, 1);
     for (const root of asking) assert.ok((await traceOf(root, 3)).length >= 3);

@@ -12,12 +12,12 @@ import { hasStatus, formatStatus } from '../../src/program/api-client/key-client
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstLevel, levelFor } from '../../src/core/ring/cluster-level.ts';
-import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
+import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases, type Release } from '../support/releases/release-list.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
-import { clusterPage, hasRisen } from './copies-on-owners.ts';
-import { contentOf } from './folder-content.ts';
-import { boundMs } from './wait-bound.ts';
+import { clusterPage, isAtLatestLevel } from './placement-check.ts';
+import { listFolderContent } from './folder-content.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
 for (const release of releases) {
@@ -29,7 +29,7 @@ for (const release of releases) {
 }
 
 async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
-  const { main: former, folder } = await formerProgram(release);
+  const { main: former, folder } = await extractPreviousProgram(release);
   t.after(() => rm(folder, { recursive: true, force: true }));
   const hasTransactions = release.level >= levelFor.transactions;
   // Under sloppy quorums a read may miss a write whose hint is in flight.
@@ -50,7 +50,8 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const node = cluster.client('n2');
   const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
   // A release of compatibility level 1 does not report its level.
-  if (release.level > firstLevel) assert.ok(await waitUntil(isAt(release.level), { timeoutMs: boundMs }));
+  if (release.level > firstLevel)
+    assert.ok(await waitUntil(isAt(release.level), { timeoutMs: waitTimeoutMs }));
   const ports = cluster.nodes.map(({ address }) => address.port);
   const clients = await BusyClients.start(ports, { hasTransactions });
   t.after(() => clients.close());
@@ -66,7 +67,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
     const { changing, members } = await clusterPage(node);
     return !changing && members.every(({ owns }) => owns > 0);
   };
-  assert.ok(await waitUntil(hasJoined, { timeoutMs: boundMs }), 'n4 owns nothing');
+  assert.ok(await waitUntil(hasJoined, { timeoutMs: waitTimeoutMs }), 'n4 owns nothing');
   await cluster.reloadMembers();
 
   await run(mainPath, 'restart', 'n2', '--rolling');
@@ -83,7 +84,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   }
   await run(mainPath, 'restart', 'n1', 'n3', '--rolling');
   assert.ok(
-    await waitUntil(() => hasRisen(node), { timeoutMs: boundMs }),
+    await waitUntil(() => isAtLatestLevel(node), { timeoutMs: waitTimeoutMs }),
     'all nodes are upgraded, and the level does not rise',
   );
   await run(mainPath, ...change);
@@ -92,10 +93,10 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
 
   assert.equal(await cluster.stop('n1'), 'ended');
   const data = cluster.dataDirectory('n1');
-  const before = await contentOf(data);
+  const before = await listFolderContent(data);
   const again = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', data];
   const { code, stderr } = await runCommand(again, { main: former });
   assert.notEqual(code, 0);
   assert.match(stderr, /newer version has written .*nothing was changed|format \d+.*start a newer one/);
-  assert.deepEqual(await contentOf(data), before);
+  assert.deepEqual(await listFolderContent(data), before);
 }

@@ -17,7 +17,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
 const host = '127.0.0.1';
@@ -52,7 +52,7 @@ describe('a cluster that gets users while it runs', () => {
 
   async function allKnow(isKnown: (id: string) => Promise<boolean>): Promise<void> {
     const know = async (): Promise<boolean> => (await Promise.all(cluster.ids.map(isKnown))).every(Boolean);
-    assert.ok(await waitUntil(know, { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(know, { timeoutMs: waitTimeoutMs }));
   }
 
   const isOpen = async (id: string): Promise<boolean> =>
@@ -91,7 +91,7 @@ describe('a cluster that gets users while it runs', () => {
     const first = new Redis({ host, port: portOf('n1'), ...login });
     const many = new Redis.Cluster([{ host, port: portOf('n1') }], {
       redisOptions: login,
-      slotsRefreshTimeout: boundMs,
+      slotsRefreshTimeout: waitTimeoutMs,
     });
     const second = await createClient({ url: `redis://alice:secret@${host}:${portOf('n3')}` }).connect();
     context.after(() => [first.disconnect(), many.disconnect(), second.destroy()]);
@@ -160,7 +160,7 @@ describe('a cluster that gets users while it runs', () => {
       await page.locator('#key').fill('cart/1');
       await page.locator('#key').press('Enter');
       await waitUntil(async () => (await page.locator('#value').inputValue()) === 'apples', {
-        timeoutMs: boundMs,
+        timeoutMs: waitTimeoutMs,
       });
       assert.equal(await page.locator('#value').inputValue(), 'apples');
 

@@ -11,7 +11,7 @@ import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
 import { runCommand } from './run-command.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 let cluster: TemporaryCluster;
 /** The own port of the first node's first worker. */
@@ -84,7 +84,7 @@ async function checkForwarded(check: (names: readonly string[]) => Promise<unkno
     await check(Array.from({ length: 24 }, (_, at) => `shop:${round}:${at}`));
     return (await countForwarded()) > earlier;
   };
-  assert.ok(await waitUntil(wasForwarded, { timeoutMs: boundMs }), 'no update was forwarded');
+  assert.ok(await waitUntil(wasForwarded, { timeoutMs: waitTimeoutMs }), 'no update was forwarded');
 }
 
 test('a pipeline of commands, scripts and pushes keeps its order, and runs each once', async () => {

@@ -15,7 +15,7 @@ import { build } from 'esbuild';
 
 import { startCommandHarness } from '../support/frontends/command-harness.ts';
 import { unsupported } from '../support/skips.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const platforms = ['linux x64', 'linux arm64', 'darwin x64', 'darwin arm64', 'win32 x64'];
 const skip =
@@ -42,7 +42,7 @@ let shared;
 export default {
   async fetch(request) {
     const { nodes, call, key, isShared } = await request.json();
-    const own = connect(nodes, { timeoutMs: ${boundMs} });
+    const own = connect(nodes, { timeoutMs: ${waitTimeoutMs} });
     const db = isShared ? (shared ??= own) : own;
     return Response.json(await calls[call](db, key).catch((error) => error.outcome ?? String(error)));
   },

@@ -9,11 +9,11 @@ import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster
 import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
+import { numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand } from './run-command.ts';
 
-const keys = numbered('spread', 40);
+const keys = numberedKeys('spread', 40);
 
 test('a node of a cluster gets a worker, and copies stay on different machines', async () => {
   const [addr1 = 0, addr2 = 0] = await findFreePorts(2);
@@ -40,7 +40,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
         assert.ok(!replies.some((reply) => hasStatus(reply, 404)), 'a key was denied');
         return replies.every((reply) => hasStatus(reply, 200));
       },
-      { timeoutMs: boundMs },
+      { timeoutMs: waitTimeoutMs },
     );
   try {
     await onCluster('up');

@@ -14,8 +14,8 @@ import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client
 import { findRunningProcess, isStillRunning, type RunningProcess } from '../../src/server/pid-file.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
-import { numbered } from './load.ts';
-import { boundMs } from './wait-bound.ts';
+import { numberedKeys } from './load.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand, type RunningCommand } from './run-command.ts';
 
 let folder = '';
@@ -34,7 +34,7 @@ after(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-const keys = numbered('worked-on', 40);
+const keys = numberedKeys('worked-on', 40);
 
 const started: RunningCommand[] = [];
 
@@ -83,7 +83,7 @@ async function bothServe(): Promise<void> {
       }
       return true;
     },
-    { timeoutMs: boundMs },
+    { timeoutMs: waitTimeoutMs },
   );
   assert.ok(ready, 'the workers did not become ready');
 }
@@ -113,9 +113,9 @@ test(
 
     const victim = await workerProcess(2);
     process.kill(victim.pid, 'SIGKILL');
-    assert.ok(await waitUntil(async () => !(await isStillRunning(victim)), { timeoutMs: boundMs }));
+    assert.ok(await waitUntil(async () => !(await isStillRunning(victim)), { timeoutMs: waitTimeoutMs }));
     let written = 0;
-    const again = numbered('after-the-crash', 20);
+    const again = numberedKeys('after-the-crash', 20);
     for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;
     assert.equal(written, again.length, 'every write is taken, by the worker that is left or as a hint');
     await bothServe();
@@ -123,7 +123,7 @@ test(
     await readAll();
     for (const key of again) {
       const found = await waitUntil(async () => hasStatus(await client().get(key), 200), {
-        timeoutMs: boundMs,
+        timeoutMs: waitTimeoutMs,
       });
       assert.ok(found, `${key} was not handed over`);
     }
@@ -154,7 +154,7 @@ test(
     const gone = await waitUntil(
       async () => !(await Promise.all(workers.map(isStillRunning))).includes(true),
       {
-        timeoutMs: boundMs,
+        timeoutMs: waitTimeoutMs,
       },
     );
     assert.ok(gone, 'a worker outlived the process that started it');
@@ -202,7 +202,9 @@ test("no worker creates data when one worker's port is taken", { skip: withoutPo
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
   const { child, result } = serve('2', 'no-port', '--peer-listen', `127.0.0.1:${peerPort}`);
-  const hasExited = await waitUntil(() => Promise.resolve(child.exitCode !== null), { timeoutMs: boundMs });
+  const hasExited = await waitUntil(() => Promise.resolve(child.exitCode !== null), {
+    timeoutMs: waitTimeoutMs,
+  });
   taken.close();
   assert.ok(hasExited, 'it waits for ever');
   const { code, stderr } = await result;
@@ -215,7 +217,7 @@ test('a port that another program uses is not shared', { skip: withoutPosix }, a
   const { child, result } = serve('2');
   await bothServe();
   const other = serve('2', 'other');
-  await waitUntil(() => Promise.resolve(other.child.exitCode !== null), { timeoutMs: boundMs });
+  await waitUntil(() => Promise.resolve(other.child.exitCode !== null), { timeoutMs: waitTimeoutMs });
   other.child.kill('SIGTERM');
   const { code, stderr } = await other.result;
   assert.equal(code, 1, stderr);

@@ -42,7 +42,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { computeRedisLimits } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
 import { openChat } from './chat-server.ts';
-import { boundMs } from './wait-bound.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 const page = new URL('../../docs/guides/compatible-packages.md', import.meta.url);
@@ -139,7 +139,7 @@ const jobs: readonly Job[] = [
     does: 'Next.js cache: revalidating a tag on one server invalidates its pages on all servers.',
     run: async (nodes) => {
       const [first, second] = (await nodeRedis(nodes)).map((client) =>
-        createNextHandler({ client, keyPrefix: 'next:', timeoutMs: boundMs }),
+        createNextHandler({ client, keyPrefix: 'next:', timeoutMs: waitTimeoutMs }),
       );
       const expireAt = Math.floor(Date.now() / 1_000) + 60;
       for (const [key, tag] of [
@@ -256,7 +256,7 @@ const jobs: readonly Job[] = [
       const locks = ioredis(nodes).map(
         (client) => new Redlock([client as never], { retryCount: -1, retryDelay: 20 }),
       );
-      await atBoth(locks, 4, (lock) => lock.using(['redlock'], boundMs, () => room.visit()));
+      await atBoth(locks, 4, (lock) => lock.using(['redlock'], waitTimeoutMs, () => room.visit()));
       assert.deepEqual([room.visits, room.mostAtOnce], [8, 1]);
     },
   },
@@ -265,7 +265,7 @@ const jobs: readonly Job[] = [
     does: 'Mutex and semaphore: the limit on concurrent holders is never exceeded.',
     run: async (nodes) => {
       const clients = ioredis(nodes);
-      const bounds = { acquireTimeout: boundMs, lockTimeout: boundMs };
+      const bounds = { acquireTimeout: waitTimeoutMs, lockTimeout: waitTimeoutMs };
       for (const [limit, lockOf] of [
         [1, (client: Redis) => new Mutex(client, 'one', bounds)],
         [3, (client: Redis) => new Semaphore(client, 'three', 3, bounds)],
@@ -290,11 +290,11 @@ const jobs: readonly Job[] = [
       const [first, second] = chats;
       // The adapter subscribes without waiting.
       const areJoined = async (): Promise<boolean> => (await second?.server.fetchSockets())?.length === 2;
-      assert.ok(await waitUntil(areJoined, { timeoutMs: boundMs }));
+      assert.ok(await waitUntil(areJoined, { timeoutMs: waitTimeoutMs }));
       first?.server.emit('news', 'to all');
       assert.ok(
         await waitUntil(() => Promise.resolve(chats.every(({ heard }) => heard.length === 1)), {
-          timeoutMs: boundMs,
+          timeoutMs: waitTimeoutMs,
         }),
       );
     },
@@ -312,7 +312,7 @@ const jobs: readonly Job[] = [
       const heard: unknown[] = [];
       await there.subscribe('news', (news) => heard.push(news));
       await here.publish('news', { text: 'to all' });
-      assert.ok(await waitUntil(() => Promise.resolve(heard.length > 0), { timeoutMs: boundMs }));
+      assert.ok(await waitUntil(() => Promise.resolve(heard.length > 0), { timeoutMs: waitTimeoutMs }));
       assert.deepEqual(heard, [{ text: 'to all' }]);
     },
   },
@@ -406,7 +406,7 @@ async function untilGrouped(port: number): Promise<void> {
   const client = new Redis({ host, port });
   const isTogether = (): Promise<boolean> =>
     client.rpoplpush('{a}1', '{a}2').then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(isTogether, { timeoutMs: boundMs }));
+  assert.ok(await waitUntil(isTogether, { timeoutMs: waitTimeoutMs }));
   client.disconnect();
 }
 
@@ -423,7 +423,9 @@ class Done {
     const mails = Array.from({ length: 10 }, (_, index) => index + 1);
     for (const mail of mails) await add(mail);
     assert.ok(
-      await waitUntil(() => Promise.resolve(this.#mails.length >= mails.length), { timeoutMs: boundMs }),
+      await waitUntil(() => Promise.resolve(this.#mails.length >= mails.length), {
+        timeoutMs: waitTimeoutMs,
+      }),
     );
     assert.deepEqual(
       this.#mails.toSorted((one, other) => one - other),

@@ -27,8 +27,8 @@ if (without === undefined) {
     if (counterExample !== undefined) process.exitCode = 1;
   }
 } else {
-  const chosen = removals.filter(({ fault }) => fault.startsWith(without));
-  if (chosen.length === 0) throw new Error(`docs/internals/consensus.md has no rule ${without}`);
-  for (const removal of chosen)
+  const selected = removals.filter(({ fault }) => fault.startsWith(without));
+  if (selected.length === 0) throw new Error(`docs/internals/consensus.md has no rule ${without}`);
+  for (const removal of selected)
     console.log(`${removal.fault}\n${searchWithout(removal).counterExample ?? 'No guarantee fails.'}\n`);
 }

@@ -67,12 +67,12 @@ const flags = ['crashes', 'evicts', 'sharesHintSlot', 'forgetsHistory'] as const
 
 /** Parses a register configuration. Throws if the text is invalid. */
 export function parseRegister(text: string): Configuration {
-  const [replicas = '', first, ...words] = text.split(' ');
+  const [replicas = '', first, ...args] = text.split(' ');
   const initial = initials.find((each) => each === first);
   if (!/^[1-9]$/.test(replicas) || initial === undefined)
     throw new Error(`"${text}" must begin with 1 to 9 replicas and one of ${initials.join(', ')}`);
-  const set = flags.filter((flag) => words.includes(flag));
-  const clients = words.filter((word) => !set.some((flag) => flag === word)).map(parseClient);
+  const set = flags.filter((flag) => args.includes(flag));
+  const clients = args.filter((arg) => !set.some((flag) => flag === arg)).map(parseClient);
   if (clients.length + clients.filter(({ holderRounds }) => holderRounds !== undefined).length > actorsMax)
     throw new Error(`a configuration has at most ${actorsMax} clients and hints`);
   // The model does not cover reads while replicas have different eviction cutoffs.
@@ -86,23 +86,23 @@ export function parseRegister(text: string): Configuration {
   };
 }
 
-function parseClient(word: string): Client {
-  const [command, ...options] = word.split('+');
+function parseClient(arg: string): Client {
+  const [command, ...options] = arg.split('+');
   const count = (option: string): number => options.filter((each) => each === option).length;
-  const isValid = /^((SET|DEL)(\+round|\+hint)*|(INCR|EXPIRE|REWRITE)(\+round|\+fast)+|GET)$/.test(word);
+  const isValid = /^((SET|DEL)(\+round|\+hint)*|(INCR|EXPIRE|REWRITE)(\+round|\+fast)+|GET)$/.test(arg);
   if (!isValid || count('round') > roundsMax || count('hint') > roundsMax)
-    throw new Error(`"${word}" is no client`);
+    throw new Error(`"${arg}" is no client`);
   const client = { command: command as Command, rounds: count('round'), isFast: count('fast') > 0 };
   return count('hint') === 0 ? client : { ...client, holderRounds: count('hint') };
 }
 
 /** Parses a transaction configuration. Throws if the text is invalid. */
 export function parseTransactions(text: string): readonly TransactionClient[] {
-  const keysIn = (names: string): TransactionClient['reads'] =>
+  const parseKeys = (names: string): TransactionClient['reads'] =>
     ([0, 1] as const).filter((key) => names.includes('xy'.charAt(key)));
-  return text.split(' ').map((word) => {
-    if (!/^(x:x?|y:y?|xy:x?y?)$/.test(word)) throw new Error(`"${word}" is no transaction`);
-    const [reads = '', writes = ''] = word.split(':');
-    return { reads: keysIn(reads), writes: keysIn(writes) };
+  return text.split(' ').map((arg) => {
+    if (!/^(x:x?|y:y?|xy:x?y?)$/.test(arg)) throw new Error(`"${arg}" is no transaction`);
+    const [reads = '', writes = ''] = arg.split(':');
+    return { reads: parseKeys(reads), writes: parseKeys(writes) };
   });
 }

@@ -7,7 +7,7 @@ export interface Operation {
   /** Whether the client received a reply. An operation without a reply takes effect at most once. */
   readonly isAnswered: boolean;
   /** The writes that supersede this operation under last-write-wins. If any of them takes effect, this operation may be omitted. */
-  readonly yieldsTo?: number;
+  readonly supersededBy?: number;
   /** Returns the value after the operation, or undefined if the operation's reply is inconsistent with the input `value`. */
   readonly apply: (value: string) => string | undefined;
 }
@@ -21,19 +21,19 @@ export function isLinearizable(
 ): boolean {
   const isComplete = (placed: number): boolean =>
     operations.every(
-      (each, at) => each?.isAnswered !== true || (placed & ((1 << at) | (each.yieldsTo ?? 0))) !== 0,
+      (each, at) => each?.isAnswered !== true || (placed & ((1 << at) | (each.supersededBy ?? 0))) !== 0,
     );
-  const extend = (value: string, placed: number, passed: number): boolean =>
+  const extend = (value: string, placed: number, excluded: number): boolean =>
     (value === last && isComplete(placed)) ||
     operations.some((operation, at) => {
-      if (operation === undefined || (passed & (1 << at)) !== 0) return false;
+      if (operation === undefined || (excluded & (1 << at)) !== 0) return false;
       const next = operation.apply(value);
-      return next !== undefined && extend(next, placed | (1 << at), passed | (1 << at) | operation.after);
+      return next !== undefined && extend(next, placed | (1 << at), excluded | (1 << at) | operation.after);
     });
   return extend(first, 0, 0);
 }
 
-/** Returns a bit mask of the indexes of the items that satisfy `isIn`. */
-export function maskOf<Item>(items: readonly Item[], isIn: (item: Item) => boolean): number {
-  return items.reduce((mask, item, at) => (isIn(item) ? mask | (1 << at) : mask), 0);
+/** Returns a bit mask of the indexes of the items that satisfy `predicate`. */
+export function toMask<Item>(items: readonly Item[], predicate: (item: Item) => boolean): number {
+  return items.reduce((mask, item, at) => (predicate(item) ? mask | (1 << at) : mask), 0);
 }

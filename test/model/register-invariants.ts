@@ -5,14 +5,14 @@
  * return the highest version in that quorum. So that version must be consistent with all replies so far.
  */
 
-import { isLinearizable, maskOf, type Operation } from './linearizable.ts';
+import { isLinearizable, toMask, type Operation } from './linearizable.ts';
 import type { Rules } from './register-rules.ts';
 import type { Actor, Configuration, Replica, State } from './register-state.ts';
 import type { Version } from './versions.ts';
 
-type Found = Pick<Version, 'value' | 'changedAt' | 'valueChangedAt'>;
+type ReadResult = Pick<Version, 'value' | 'changedAt' | 'valueChangedAt'>;
 
-export function invariantsOf(
+export function createInvariantChecker(
   configuration: Configuration,
   rules: Rules,
 ): (state: State) => string | undefined {
@@ -21,33 +21,33 @@ export function invariantsOf(
   return (state) => {
     const checked: (Version | undefined)[] = [];
     for (const quorum of quorums) {
-      const base = baseAt(
+      const base = findBase(
         state.replicas.filter((_, at) => quorum.includes(at)),
         rules,
       );
       if (checked.includes(base)) continue;
       checked.push(base);
       // An absent key is treated as having superseded every write up to the eviction cutoff.
-      const found = base?.value
+      const result = base?.value
         ? base
         : { value: '', changedAt: Math.max(base?.changedAt ?? 0, state.cutoffMs), valueChangedAt: 0 };
       const problem =
-        lostWrite(state, found, configuration) ??
-        undoneWrite(state, found) ??
-        wrongOrder(state, { first, last: found.value });
+        findLostWrite(state, result, configuration) ??
+        findUndoneWrite(state, result) ??
+        checkLinearizability(state, { first, last: result.value });
       if (problem !== undefined)
-        return `a round at ${quorum.map((at) => `R${at + 1}`).join(' and ')} would read "${found.value}". ${problem}`;
+        return `a round at ${quorum.map((at) => `R${at + 1}`).join(' and ')} would read "${result.value}". ${problem}`;
     }
     return undefined;
   };
 }
 
-function baseAt(quorum: readonly Replica[], rules: Rules): Version | undefined {
+function findBase(quorum: readonly Replica[], rules: Rules): Version | undefined {
   let base: Version | undefined;
   let cutoffMs = 0;
-  for (const { stored, cutoffMs: own } of quorum) {
+  for (const { stored, cutoffMs: replicaCutoffMs } of quorum) {
     if (stored !== undefined && (base === undefined || rules.isHigher(stored, base))) base = stored;
-    cutoffMs = Math.max(cutoffMs, own);
+    cutoffMs = Math.max(cutoffMs, replicaCutoffMs);
   }
   return base !== undefined && rules.isEvicted(base, cutoffMs) ? undefined : base;
 }
@@ -56,26 +56,26 @@ function baseAt(quorum: readonly Replica[], rules: Rules): Version | undefined {
  * Checks G1: linearizability. A write that was acknowledged only because of its hint is treated as having no reply. Once an eviction cutoff
  * is set, an eviction may occur at any point in the order.
  */
-function wrongOrder(
+function checkLinearizability(
   { actors, cutoffMs }: State,
   values: { first: string; last: string },
 ): string | undefined {
-  const operations = actors.map((actor) => operationOf(actor, actors));
+  const operations = actors.map((actor) => toOperation(actor, actors));
   if (cutoffMs > 0) operations.push({ after: 0, isAnswered: false, apply: () => '' });
   return isLinearizable(operations, values)
     ? undefined
     : 'No order of the commands explains that and their answers (G1).';
 }
 
-function operationOf(
+function toOperation(
   { name, command, after, answer, write }: Actor,
   actors: readonly Actor[],
 ): Operation | undefined {
   if (after === undefined) return undefined;
   const isAnswered = answer !== undefined;
   if (write !== undefined) {
-    const yieldsTo = maskOf(actors, (other) => (other.write?.wallMs ?? 0) > write.wallMs);
-    return { after, isAnswered, yieldsTo, apply: () => write.value };
+    const supersededBy = toMask(actors, (other) => (other.write?.wallMs ?? 0) > write.wallMs);
+    return { after, isAnswered, supersededBy, apply: () => write.value };
   }
   const apply = (value: string): string | undefined =>
     isAnswered && answer !== value ? undefined : valueAfter({ name, command }, value);
@@ -93,9 +93,9 @@ export function valueAfter({ name, command }: Pick<Actor, 'name' | 'command'>, v
  * Checks G2 and G3: an acknowledged write is not lost. They apply only once the write's hint has been deleted, along with any later hint
  * that replaced it.
  */
-function lostWrite(
+function findLostWrite(
   { actors }: State,
-  found: Found,
+  result: ReadResult,
   { sharesHintSlot = false }: Configuration,
 ): string | undefined {
   for (const { name, command, write, isAcknowledged } of actors) {
@@ -104,19 +104,19 @@ function lostWrite(
       (other) => other.write === write || (sharesHintSlot && (other.write?.wallMs ?? 0) > write.wallMs),
     );
     if (later.some(({ holdsHint }) => holdsHint)) continue;
-    if (found.changedAt < write.wallMs)
+    if (result.changedAt < write.wallMs)
       return `The acknowledged ${command} of ${name} is lost to an earlier write (G2).`;
     // If a later SET has replaced the DEL's hint, G3 does not apply, because that SET may itself lose to an EXPIRE.
     const isReplaced = later.some((other) => other.write !== write && other.command === 'SET');
-    if (command === 'DEL' && !isReplaced && found.value !== '' && found.valueChangedAt < write.wallMs)
+    if (command === 'DEL' && !isReplaced && result.value !== '' && result.valueChangedAt < write.wallMs)
       return `The acknowledged DEL of ${name} is lost to an EXPIRE (G3).`;
   }
   return undefined;
 }
 
 /** Checks G4: once a client has seen a write, no write with an earlier timestamp replaces it. */
-function undoneWrite({ shownAt }: State, found: Found): string | undefined {
-  return found.changedAt < shownAt
+function findUndoneWrite({ observedAt }: State, result: ReadResult): string | undefined {
+  return result.changedAt < observedAt
     ? 'An earlier write has replaced one that a client has seen (G4).'
     : undefined;
 }

@@ -77,7 +77,7 @@ export interface Attempt {
 export interface Actor extends Client {
   readonly name: string;
   /** For a hint's holder, the index of the actor that issued the write. */
-  readonly holdsFor: number | undefined;
+  readonly writerIndex: number | undefined;
   readonly phase: 'idle' | 'plain' | 'read' | 'prepare' | 'accept' | 'fast' | 'done';
   /** The actor's latest timestamp. */
   readonly ballot: Dot | undefined;
@@ -111,15 +111,15 @@ export interface State {
   /** The cache's eviction cutoff, which replicas learn one by one; 0 until it is set. */
   readonly cutoffMs: number;
   /** The highest `changedAt` of any version returned to a client so far. */
-  readonly shownAt: number;
+  readonly observedAt: number;
 }
 
 const phaseNumbers = { idle: 0, plain: 1, read: 2, prepare: 3, accept: 4, fast: 5, done: 6 } as const;
 
 /** Hashes a state. Omits the parts that can no longer have an effect: versions that no replica would store, and unreferenced timestamps. */
-export function fingerprint({ replicas, actors, messages, times, shownAt }: State): number {
-  const hash = new Fingerprint().add(nameOf(shownAt));
-  let inUse = (1 << nameOf(shownAt)) | (1 << nameOf(firstTime)) | (1 << cutoffName);
+export function fingerprint({ replicas, actors, messages, times, observedAt }: State): number {
+  const hash = new Fingerprint().add(nameOf(observedAt));
+  let inUse = (1 << nameOf(observedAt)) | (1 << nameOf(firstTime)) | (1 << cutoffName);
   let lowestMs = endOfTime;
   // Add up the replicas' hashes, so that the result does not depend on replica order.
   let low = 0;
@@ -138,12 +138,12 @@ export function fingerprint({ replicas, actors, messages, times, shownAt }: Stat
     const promise = nameOf(promised?.wallMs);
     const onDisk = nameOf(promisedOnDisk?.wallMs);
     const lost = nameOf(lostPromisesMs);
-    const own = new Fingerprint()
+    const replicaHash = new Fingerprint()
       .add(stored?.hash ?? 0)
       .add(promise | (onDisk << 5) | (lost << 10) | (nameOf(cutoffMs) << 15));
-    own.add(granted | (took << 8) | (evicted << 16) | (hosts << 24)).add(0);
-    low = (low + own.low) | 0;
-    high = (high + own.high) | 0;
+    replicaHash.add(granted | (took << 8) | (evicted << 16) | (hosts << 24)).add(0);
+    low = (low + replicaHash.low) | 0;
+    high = (high + replicaHash.high) | 0;
     inUse |= (stored?.timeNames ?? 0) | (1 << promise) | (1 << onDisk) | (1 << lost);
     lowestMs = Math.min(lowestMs, Math.max(stored?.wallMs ?? 0, cutoffMs));
   }

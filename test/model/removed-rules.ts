@@ -20,7 +20,7 @@ import { withHistory, type Version } from './versions.ts';
 
 /** One removed rule, and the configuration (`in`) that exposes the resulting bug. `fault` begins with the rule's id. */
 export type Removal =
-  | { readonly fault: string; readonly in: RegisterName; readonly replaced: Partial<Rules> }
+  | { readonly fault: string; readonly in: RegisterName; readonly overrides: Partial<Rules> }
   | { readonly fault: string; readonly in: TransactionName; readonly removed: TransactionRule };
 
 const unpromised = { promised: undefined } as const;
@@ -30,12 +30,12 @@ const neverCrashed = { lostPromisesMs: 0 } as const;
 type Judge = Extract<keyof Rules, `judge${string}`> | 'mayProposeFast';
 type AcceptorState = Parameters<Rules[Judge]>[0];
 
-function hiding(judge: Judge, hidden: Partial<AcceptorState>): Partial<Rules> {
+function withHiddenState(judge: Judge, hidden: Partial<AcceptorState>): Partial<Rules> {
   const original = rules[judge] as (state: AcceptorState, request: unknown) => unknown;
   return { [judge]: (state: AcceptorState, request: unknown) => original({ ...state, ...hidden }, request) };
 }
 
-function smaller(quorum: keyof Quorums): Partial<Rules> {
+function withSmallerQuorum(quorum: keyof Quorums): Partial<Rules> {
   return { quorums: (n) => ({ ...rules.quorums(n), [quorum]: rules.quorums(n)[quorum] - 1 }) };
 }
 
@@ -46,91 +46,115 @@ function writtenAt<Found extends Version | undefined>(version: Found, writtenMs:
 
 /** Model-checks the removal's configuration with the rule removed. */
 export function searchWithout(removal: Removal): SearchResult {
-  return 'replaced' in removal
-    ? search(registerModel(parseRegister(registers[removal.in]), removal.replaced))
+  return 'overrides' in removal
+    ? search(registerModel(parseRegister(registers[removal.in]), removal.overrides))
     : search(transactionModel(parseTransactions(transactions[removal.in]), removal.removed));
 }
 
 export const removals: readonly Removal[] = [
-  { fault: 'A1: a prepare lowers a promise', in: 'retry', replaced: hiding('judgePrepare', unpromised) },
+  {
+    fault: 'A1: a prepare lowers a promise',
+    in: 'retry',
+    overrides: withHiddenState('judgePrepare', unpromised),
+  },
   {
     fault: 'A1: a prepare below the held version is granted',
     in: 'retry',
-    replaced: hiding('judgePrepare', empty),
+    overrides: withHiddenState('judgePrepare', empty),
   },
-  { fault: 'A2: an accept ignores promises', in: 'retry', replaced: hiding('judgeAccept', unpromised) },
+  {
+    fault: 'A2: an accept ignores promises',
+    in: 'retry',
+    overrides: withHiddenState('judgeAccept', unpromised),
+  },
   {
     fault: 'A2: an accept below the held version counts',
     in: 'retry',
-    replaced: hiding('judgeAccept', empty),
+    overrides: withHiddenState('judgeAccept', empty),
   },
   {
     fault: 'A3: a plain write ignores promises',
     in: 'read',
-    replaced: hiding('judgePlainWrite', unpromised),
+    overrides: withHiddenState('judgePlainWrite', unpromised),
   },
   {
     fault: 'A3: a plain write ignores consensus versions',
     in: 'read',
-    replaced: hiding('judgePlainWrite', empty),
+    overrides: withHiddenState('judgePlainWrite', empty),
   },
-  { fault: 'A4: repair ignores promises', in: 'retry', replaced: hiding('judgeRepair', unpromised) },
+  {
+    fault: 'A4: repair ignores promises',
+    in: 'retry',
+    overrides: withHiddenState('judgeRepair', unpromised),
+  },
   {
     fault: 'A4: repair puts a plain version over a consensus version',
     in: 'first update',
-    replaced: hiding('judgeRepair', empty),
+    overrides: withHiddenState('judgeRepair', empty),
   },
   {
     fault: 'A5: a write-back below the held version counts',
     in: 'read',
-    replaced: { judgeWriteBack: rules.judgeRepair },
+    overrides: { judgeWriteBack: rules.judgeRepair },
   },
-  { fault: 'A5: a write-back ignores promises', in: 'read', replaced: hiding('judgeWriteBack', unpromised) },
+  {
+    fault: 'A5: a write-back ignores promises',
+    in: 'read',
+    overrides: withHiddenState('judgeWriteBack', unpromised),
+  },
 
-  { fault: 'P1: a prepare quorum is one replica smaller', in: 'retry', replaced: smaller('prepare') },
+  {
+    fault: 'P1: a prepare quorum is one replica smaller',
+    in: 'retry',
+    overrides: withSmallerQuorum('prepare'),
+  },
   {
     fault: 'P1: the base is the version that was written last',
     in: 'retry',
-    replaced: {
+    overrides: {
       isHigher: (version, other) =>
         (version.writtenMs - other.writtenMs || version.wallMs - other.wallMs) > 0,
     },
   },
-  { fault: 'P2: an accept quorum is one replica smaller', in: 'retry', replaced: smaller('accept') },
+  {
+    fault: 'P2: an accept quorum is one replica smaller',
+    in: 'retry',
+    overrides: withSmallerQuorum('accept'),
+  },
   {
     fault: 'P3: a failed condition is answered after its prepare',
     in: 'conditions',
-    replaced: { acceptsRewrites: false },
+    overrides: { acceptsRewrites: false },
   },
-  { fault: 'P4: a retry does not look for its attempts', in: 'retry', replaced: { fateOf: () => 'never' } },
+  { fault: 'P4: a retry does not look for its attempts', in: 'retry', overrides: { fateOf: () => 'never' } },
   {
     fault: 'P4: an attempt that is older than the history is applied again',
     in: 'short history',
-    replaced: {
+    overrides: {
       fateOf: (attempt, round) => (rules.fateOf(attempt, round) === 'took-effect' ? 'took-effect' : 'never'),
     },
   },
-  { fault: 'P5: a read does not write back', in: 'read', replaced: { writesBack: false } },
+  { fault: 'P5: a read does not write back', in: 'read', overrides: { writesBack: false } },
 
   {
     fault: 'F1: two of five replicas take the fast path',
     in: 'five, fast',
-    replaced: { mayUseFastPath: () => true },
+    overrides: { mayUseFastPath: () => true },
   },
   {
     fault: 'F2: the proposer makes no promise to itself',
     in: 'crash',
-    replaced: { promisesToItself: false },
+    overrides: { promisesToItself: false },
   },
   {
     fault: 'F2: the proposer ignores its own promises to others',
     in: 'crash',
-    replaced: hiding('mayProposeFast', unpromised),
+    overrides: withHiddenState('mayProposeFast', unpromised),
   },
   {
     fault: 'F3: a fast accept replaces a version that is later than its base',
     in: 'crash',
-    replaced: {
+    overrides: {
       judgeFastAccept: (state, { ballot }) =>
         rules.judgeFastAccept(state, { ballot, base: { ...ballot, actorSum: 0 } }),
     },
@@ -138,76 +162,83 @@ export const removals: readonly Removal[] = [
   {
     fault: 'F3: a fast accept ignores promises',
     in: 'crash',
-    replaced: hiding('judgeFastAccept', unpromised),
+    overrides: withHiddenState('judgeFastAccept', unpromised),
   },
   {
     fault: 'F4: the proposer stores its own copy first',
     in: 'crash',
-    replaced: { storesOwnCopyLast: false },
+    overrides: { storesOwnCopyLast: false },
   },
   {
     fault: 'F5: prepare and accept ignore lost promises',
     in: 'crash',
-    replaced: { ...hiding('judgePrepare', neverCrashed), ...hiding('judgeAccept', neverCrashed) },
+    overrides: {
+      ...withHiddenState('judgePrepare', neverCrashed),
+      ...withHiddenState('judgeAccept', neverCrashed),
+    },
   },
   {
     fault: 'F5: a fast accept ignores lost promises',
     in: 'crash',
-    replaced: hiding('judgeFastAccept', neverCrashed),
+    overrides: withHiddenState('judgeFastAccept', neverCrashed),
   },
-  { fault: 'F5: repair ignores lost promises', in: 'crash', replaced: hiding('judgeRepair', neverCrashed) },
+  {
+    fault: 'F5: repair ignores lost promises',
+    in: 'crash',
+    overrides: withHiddenState('judgeRepair', neverCrashed),
+  },
   {
     fault: 'F6: the promise over a plain version is only in memory',
     in: 'first update',
-    replaced: { promisesOnDisk: () => false },
+    overrides: { promisesOnDisk: () => false },
   },
 
   {
     fault: 'W1: a rewrite counts as written at its ballot',
     in: 'hint and rewrite',
-    replaced: { rewrite: (round) => writtenAt(rules.rewrite(round), round.ballot.wallMs) },
+    overrides: { rewrite: (round) => writtenAt(rules.rewrite(round), round.ballot.wallMs) },
   },
   {
     fault: 'W1: an update keeps the time at which its base was written',
     in: 'hint and update',
-    replaced: {
+    overrides: {
       update: (round, change) => writtenAt(rules.update(round, change), round.base?.writtenMs ?? 0),
     },
   },
   {
     fault: 'W2: w=1 acknowledges without a hint',
     in: 'hint and rewrite',
-    replaced: { hintsBeforeAcknowledging: false },
+    overrides: { hintsBeforeAcknowledging: false },
   },
   {
     fault: 'W3: a hint is deleted once one replica has its write',
     in: 'hint and rewrite',
-    replaced: smaller('plain'),
+    overrides: withSmallerQuorum('plain'),
   },
   {
     fault: 'W3: a hint is deleted after the prepare',
     in: 'hint and rewrite',
-    replaced: { keepsHintUntilAccepted: false },
+    overrides: { keepsHintUntilAccepted: false },
   },
   {
     fault: 'W3: the hint of a consensus version replaces a plain hint',
     in: 'hint and rewrite',
-    replaced: { keepsHintOverConsensusHint: false },
+    overrides: { keepsHintOverConsensusHint: false },
   },
   {
     fault: 'W4: a late write is never adopted',
     in: 'hint and rewrite',
-    replaced: { adopt: ({ base }) => base },
+    overrides: { adopt: ({ base }) => base },
   },
   {
     fault: 'W4: a late write is always adopted',
     in: 'hint and update',
-    replaced: { adopt: (round, late) => rules.adopt({ ...round, base: writtenAt(round.base, 0) }, late) },
+    overrides: { adopt: (round, late) => rules.adopt({ ...round, base: writtenAt(round.base, 0) }, late) },
   },
   {
     fault: 'W4: an adopted write counts as written at the ballot',
     in: 'two hints',
-    replaced: {
+    overrides: {
       adopt: (round, late) => {
         const base = rules.adopt(round, late);
         return base === round.base ? base : writtenAt(base, round.ballot.wallMs);
@@ -217,7 +248,7 @@ export const removals: readonly Removal[] = [
   {
     fault: 'W4: an adopted write is not in the history',
     in: 'hint and finish',
-    replaced: {
+    overrides: {
       adopt: (round, late) => {
         const { base } = round;
         const adopted = rules.adopt(round, late);
@@ -228,17 +259,17 @@ export const removals: readonly Removal[] = [
   {
     fault: 'W4: the ballot is below the timestamp of the late write',
     in: 'hint and update',
-    replaced: { observesHint: false },
+    overrides: { observesHint: false },
   },
   {
     fault: 'W5: a late DEL loses to an EXPIRE',
     in: 'logout',
-    replaced: { update: (round, change) => writtenAt(rules.update(round, change), round.ballot.wallMs) },
+    overrides: { update: (round, change) => writtenAt(rules.update(round, change), round.ballot.wallMs) },
   },
   {
     fault: 'W5: a late SET wins over an EXPIRE',
     in: 'hint and expiry',
-    replaced: {
+    overrides: {
       update: (round, change) => {
         const version = rules.update(round, change);
         return writtenAt(version, version.valueChangedAt);
@@ -248,12 +279,12 @@ export const removals: readonly Removal[] = [
   {
     fault: 'W6: a refused write is finished without a look at the history',
     in: 'finish',
-    replaced: { fateOfPlainWrite: () => 'never' },
+    overrides: { fateOfPlainWrite: () => 'never' },
   },
   {
     fault: 'W6: a refused write yields to a later update',
     in: 'finish',
-    replaced: {
+    overrides: {
       fateOfPlainWrite: (write, round) =>
         (round.base?.writtenMs ?? 0) > write.wallMs ? 'took-effect' : rules.fateOfPlainWrite(write, round),
     },
@@ -262,34 +293,34 @@ export const removals: readonly Removal[] = [
   {
     fault: 'C1: a proposer builds on an evicted version',
     in: 'eviction',
-    replaced: { isEvicted: () => false },
+    overrides: { isEvicted: () => false },
   },
   {
     fault: 'C2: a fast accept builds on an evicted version',
     in: 'eviction',
-    replaced: hiding('judgeFastAccept', { cutoffMs: 0 }),
+    overrides: withHiddenState('judgeFastAccept', { cutoffMs: 0 }),
   },
   {
     fault: 'C3: an absent key adopts a write from before the cutoff',
     in: 'evicted hint',
-    replaced: { adopt: (round, late) => rules.adopt({ ...round, cutoffMs: 0 }, late) },
+    overrides: { adopt: (round, late) => rules.adopt({ ...round, cutoffMs: 0 }, late) },
   },
   {
     fault: 'C3: the rewrite of an absent key forgets the cutoff',
     in: 'evicted hint',
-    replaced: {
+    overrides: {
       rewrite: (round) => (round.base ? rules.rewrite(round) : writtenAt(rules.rewrite(round), 0)),
     },
   },
   {
     fault: 'C3: the fast path rewrites an absent key',
     in: 'absent key',
-    replaced: { mayRewriteFast: () => true },
+    overrides: { mayRewriteFast: () => true },
   },
   {
     fault: 'C4: a replay below the cutoff counts toward the quorum',
     in: 'renewal',
-    replaced: { isStale: () => false },
+    overrides: { isStale: () => false },
   },
 
   { fault: 'T1: a key that is only read gets no intent', in: 'write skew', removed: 'T1' },

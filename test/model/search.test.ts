@@ -50,7 +50,7 @@ describe('linearizability', () => {
   });
 
   it('omits a superseded write only if the later write takes effect', () => {
-    assert.deepEqual(results(append('a', { yieldsTo: 0b10 }), append('b', { isAnswered: false })), [
+    assert.deepEqual(results(append('a', { supersededBy: 0b10 }), append('b', { isAnswered: false })), [
       'a',
       'b',
       'ab',

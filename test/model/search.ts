@@ -40,7 +40,7 @@ export function search<State>(model: Model<State>): SearchResult {
   seen.add(model.fingerprint(model.initial));
   let frontier: { readonly state: State; readonly path?: Path }[] = [{ state: model.initial }];
   while (frontier.length > 0) {
-    const deeper: typeof frontier = [];
+    const nextFrontier: typeof frontier = [];
     for (const { state, path: before } of frontier) {
       let position = -1;
       for (const { next } of model.steps(state)) {
@@ -49,10 +49,10 @@ export function search<State>(model: Model<State>): SearchResult {
         const path = { position, before };
         if (model.violation(next) !== undefined)
           return { states: seen.size, counterExample: describePath(model, path) };
-        deeper.push({ state: next, path });
+        nextFrontier.push({ state: next, path });
       }
     }
-    frontier = deeper;
+    frontier = nextFrontier;
   }
   return { states: seen.size, counterExample: undefined };
 }

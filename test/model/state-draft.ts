@@ -1,7 +1,7 @@
 /** Builds the next state of the register model, and the line that describes the transition in a counter-example. */
 
 import type { Dot } from '../../src/core/record/dot.ts';
-import { maskOf } from './linearizable.ts';
+import { toMask } from './linearizable.ts';
 import type { Actor, Mark, Message, Replica, State } from './register-state.ts';
 import type { Step } from './search.ts';
 import type { Version } from './versions.ts';
@@ -13,8 +13,8 @@ export class Draft implements State {
   messages: readonly Message[];
   times: readonly number[];
   cutoffMs: number;
-  shownAt: number;
-  #phrases: ((show: Show) => string)[] = [];
+  observedAt: number;
+  #phrases: ((format: Formatter) => string)[] = [];
 
   constructor(state: State) {
     this.replicas = state.replicas;
@@ -22,10 +22,10 @@ export class Draft implements State {
     this.messages = state.messages;
     this.times = state.times;
     this.cutoffMs = state.cutoffMs;
-    this.shownAt = state.shownAt;
+    this.observedAt = state.observedAt;
   }
 
-  say(phrase: (show: Show) => string): this {
+  describe(phrase: (format: Formatter) => string): this {
     this.#phrases.push(phrase);
     return this;
   }
@@ -35,8 +35,8 @@ export class Draft implements State {
     return this;
   }
 
-  setActor(who: number, changes: Partial<Actor>): this {
-    this.actors = this.actors.with(who, { ...at(this.actors, who), ...changes });
+  setActor(actorIndex: number, changes: Partial<Actor>): this {
+    this.actors = this.actors.with(actorIndex, { ...at(this.actors, actorIndex), ...changes });
     return this;
   }
 
@@ -45,28 +45,29 @@ export class Draft implements State {
     return this;
   }
 
-  count(mark: Mark, who: number): number {
+  count(mark: Mark, actorIndex: number): number {
     let count = 0;
-    for (const replica of this.replicas) if (has(replica[mark], who)) count++;
+    for (const replica of this.replicas) if (hasBit(replica[mark], actorIndex)) count++;
     return count;
   }
 
-  mark(mark: Mark, who: number, to: number): this {
-    return this.setReplica(to, { [mark]: at(this.replicas, to)[mark] | (1 << who) });
+  mark(mark: Mark, actorIndex: number, to: number): this {
+    return this.setReplica(to, { [mark]: at(this.replicas, to)[mark] | (1 << actorIndex) });
   }
 
-  forget(mark: Mark, who: number): this {
+  clearMark(mark: Mark, actorIndex: number): this {
     this.replicas.forEach((replica, to) => {
-      if (has(replica[mark], who)) this.setReplica(to, { [mark]: replica[mark] & ~(1 << who) });
+      if (hasBit(replica[mark], actorIndex))
+        this.setReplica(to, { [mark]: replica[mark] & ~(1 << actorIndex) });
     });
     return this;
   }
 
-  begin(who: number): this {
-    const { after, holdsFor, name, command } = at(this.actors, who);
-    if (after !== undefined || holdsFor !== undefined) return this;
-    this.setActor(who, { after: maskOf(this.actors, ({ answer }) => answer !== undefined) });
-    return this.say(() => `${name} begins ${command}`);
+  begin(actorIndex: number): this {
+    const { after, writerIndex, name, command } = at(this.actors, actorIndex);
+    if (after !== undefined || writerIndex !== undefined) return this;
+    this.setActor(actorIndex, { after: toMask(this.actors, ({ answer }) => answer !== undefined) });
+    return this.describe(() => `${name} begins ${command}`);
   }
 
   send(path: Message['path'], version: Version, sender: number): this {
@@ -75,7 +76,7 @@ export class Draft implements State {
     this.messages = [...this.messages, message].sort(
       (left, right) => left.version.wallMs - right.version.wallMs,
     );
-    return this.say((show) => `${name} sends ${show.version(version)}`);
+    return this.describe((format) => `${name} sends ${format.version(version)}`);
   }
 
   /**
@@ -84,45 +85,47 @@ export class Draft implements State {
   store(to: number, version: Version): this {
     const { stored, promised, promisedOnDisk, cutoffMs } = at(this.replicas, to);
     if (version.wallMs <= Math.max(stored?.wallMs ?? 0, cutoffMs)) return this;
-    const standing = (promise: Dot | undefined): Dot | undefined =>
+    const outstanding = (promise: Dot | undefined): Dot | undefined =>
       promise && promise.wallMs > version.wallMs ? promise : undefined;
     this.messages = this.messages.map((each) =>
       each.version === version && !each.wasStored ? { ...each, wasStored: true } : each,
     );
     return this.setReplica(to, {
       stored: version,
-      promised: standing(promised),
-      promisedOnDisk: standing(promisedOnDisk),
+      promised: outstanding(promised),
+      promisedOnDisk: outstanding(promisedOnDisk),
     });
   }
 
-  end(who: number): this {
-    return this.setActor(who, { phase: 'done' }).forget('granted', who);
+  end(actorIndex: number): this {
+    return this.setActor(actorIndex, { phase: 'done' }).clearMark('granted', actorIndex);
   }
 
   /** Replies to a client. If `answer` is undefined, the reply is `unknown`. */
-  answer(who: number, answer: string | undefined, version: Version | undefined): void {
-    const { name, write } = at(this.actors, who);
-    this.end(who).setActor(who, { answer });
-    if (answer === undefined) return void this.say(() => `${name} is answered "unknown"`);
-    if (write !== undefined) this.setActor(who, { isAcknowledged: true });
-    this.shownAt = Math.max(this.shownAt, version?.changedAt ?? 0);
-    this.say(() =>
+  answer(actorIndex: number, answer: string | undefined, version: Version | undefined): void {
+    const { name, write } = at(this.actors, actorIndex);
+    this.end(actorIndex).setActor(actorIndex, { answer });
+    if (answer === undefined) return void this.describe(() => `${name} is answered "unknown"`);
+    if (write !== undefined) this.setActor(actorIndex, { isAcknowledged: true });
+    this.observedAt = Math.max(this.observedAt, version?.changedAt ?? 0);
+    this.describe(() =>
       write === undefined ? `${name} is answered, having seen "${answer}"` : `${name} is acknowledged`,
     );
   }
 
-  deleteHint(who: number): this {
-    const { holdsHint, name } = at(this.actors, who);
-    return holdsHint ? this.setActor(who, { holdsHint: false }).say(() => `${name} deletes the hint`) : this;
+  deleteHint(actorIndex: number): this {
+    const { holdsHint, name } = at(this.actors, actorIndex);
+    return holdsHint
+      ? this.setActor(actorIndex, { holdsHint: false }).describe(() => `${name} deletes the hint`)
+      : this;
   }
 
   keepLatestHint(): void {
     const latestMs = Math.max(
       ...this.actors.map(({ holdsHint, write }) => (holdsHint ? (write?.wallMs ?? 0) : 0)),
     );
-    for (const [who, { write }] of this.actors.entries())
-      if (write !== undefined && write.wallMs < latestMs) this.deleteHint(who);
+    for (const [actorIndex, { write }] of this.actors.entries())
+      if (write !== undefined && write.wallMs < latestMs) this.deleteHint(actorIndex);
   }
 
   /** Returns the transition built so far, but with the reply lost, so that the actor times out and may retry. The draft remains usable. */
@@ -134,20 +137,20 @@ export class Draft implements State {
 
   step(): Step<State> {
     // Forget which replicas stored a plain write once neither its coordinator nor its hint's holder is waiting for a quorum.
-    this.actors.forEach(({ phase, write, holdsFor }, who) => {
-      if (write === undefined || holdsFor !== undefined || phase === 'plain') return;
-      if (!this.actors.some((other) => other.holdsFor === who && other.holdsHint))
-        this.forget('took', who).forget('evicted', who);
+    this.actors.forEach(({ phase, write, writerIndex }, actorIndex) => {
+      if (write === undefined || writerIndex !== undefined || phase === 'plain') return;
+      if (!this.actors.some((other) => other.writerIndex === actorIndex && other.holdsHint))
+        this.clearMark('took', actorIndex).clearMark('evicted', actorIndex);
     });
-    const { replicas, actors, times, cutoffMs, shownAt } = this;
+    const { replicas, actors, times, cutoffMs, observedAt } = this;
     const phrases = this.#phrases;
-    const next = { replicas, actors, messages: this.messages, times, cutoffMs, shownAt };
-    return { next, describe: (last) => phrases.map((phrase) => phrase(new Show(last))).join('; ') };
+    const next = { replicas, actors, messages: this.messages, times, cutoffMs, observedAt };
+    return { next, describe: (last) => phrases.map((phrase) => phrase(new Formatter(last))).join('; ') };
   }
 }
 
 /** Formats timestamps as t1, t2 and so on, by their rank in the last state of a counter-example. */
-class Show {
+class Formatter {
   readonly #times: readonly number[];
 
   constructor({ times }: State) {
@@ -167,8 +170,8 @@ class Show {
   }
 }
 
-export function has(mask: number, who: number): boolean {
-  return (mask & (1 << who)) !== 0;
+export function hasBit(mask: number, actorIndex: number): boolean {
+  return (mask & (1 << actorIndex)) !== 0;
 }
 
 export function at<Item>(items: readonly Item[], position: number): Item {

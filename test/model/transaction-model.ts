@@ -8,7 +8,7 @@
  * The invariant is strict serializability: some serial order of the transactions must explain every reply and the current values.
  */
 
-import { isLinearizable, maskOf, type Operation } from './linearizable.ts';
+import { isLinearizable, toMask, type Operation } from './linearizable.ts';
 import { Fingerprint, type Model, type Step } from './search.ts';
 
 export type TransactionRule = 'T1' | 'T2' | 'T3' | 'T4' | 'T5' | 'T6 abort' | 'T6 no record' | 'T7';
@@ -24,7 +24,7 @@ export interface TransactionClient {
 }
 
 interface Intent {
-  readonly of: number;
+  readonly clientIndex: number;
   readonly after: string;
 }
 
@@ -121,7 +121,7 @@ class ClientSteps {
     const {
       read,
       rereads,
-      after = maskOf(this.#state.clients, ({ answer }) => answer !== undefined),
+      after = toMask(this.#state.clients, ({ answer }) => answer !== undefined),
     } = this.#client;
     const cell = this.#state.cells[key];
     // T6: if the second read also finds an intent, its before image was the key's value at some time between the two reads.
@@ -132,7 +132,7 @@ class ClientSteps {
 
   /** T3: a proposer aborts an undecided transaction before it builds on the before image. */
   #decideIntent(key: Key, cell: Cell, intent: Intent): void {
-    const owner = ownerOf(this.#state, intent);
+    const owner = findIntentOwner(this.#state, intent);
     const record = owner.record ?? (this.#removed === 'T3' ? undefined : 'aborted');
     const resolved = {
       ...cell,
@@ -140,7 +140,7 @@ class ClientSteps {
       intent: undefined,
     };
     const verb = record === owner.record ? `finds ${record ?? 'no record'} for` : 'aborts';
-    const clients = this.#state.clients.with(intent.of, { ...owner, record });
+    const clients = this.#state.clients.with(intent.clientIndex, { ...owner, record });
     const read = this.#client.read.with(key, resolved);
     this.#add(`${verb} ${owner.name}, and takes ${keyNames[key]} = ${resolved.value}`, { read }, { clients });
   }
@@ -150,7 +150,7 @@ class ClientSteps {
    * removed its record since the key was read, and a slow proposer may even have written an abort record in its place.
    */
   #lookUpIntent(key: Key, cell: Cell, intent: Intent): void {
-    const { name, record } = ownerOf(this.#state, intent);
+    const { name, record } = findIntentOwner(this.#state, intent);
     const { read, rereads } = this.#client;
     const found = `finds ${record ?? 'no record'} for ${name}`;
     if (record === 'committed' || this.#removed === (record === 'aborted' ? 'T6 abort' : 'T6 no record')) {
@@ -186,7 +186,7 @@ class ClientSteps {
         this.#add(`writes ${keyNames[key]} = ${after}, and is answered`, { phase: 'ended', answer }, changed);
         return;
       }
-      const changed = this.#store(key, base.value, { of: this.#at, after });
+      const changed = this.#store(key, base.value, { clientIndex: this.#at, after });
       const text = `writes an intent to ${keyNames[key]}: ${base.value} before, ${after} after`;
       this.#add(text, { phase: 'writing', accepted: accepted | (1 << key) }, changed);
     }
@@ -206,7 +206,7 @@ class ClientSteps {
    */
   #cleanUp(): void {
     const { phase, record } = this.#client;
-    const keys = ([0, 1] as const).filter((key) => this.#state.cells[key].intent?.of === this.#at);
+    const keys = ([0, 1] as const).filter((key) => this.#state.cells[key].intent?.clientIndex === this.#at);
     for (const key of keys) {
       const { value: before, intent } = this.#state.cells[key];
       const value = phase === 'committed' && intent !== undefined ? intent.after : before;
@@ -232,8 +232,8 @@ class ClientSteps {
   }
 }
 
-function ownerOf({ clients }: State, intent: Intent): Client {
-  const owner = clients[intent.of];
+function findIntentOwner({ clients }: State, intent: Intent): Client {
+  const owner = clients[intent.clientIndex];
   if (owner === undefined) throw new Error('an intent names no client');
   return owner;
 }
@@ -245,18 +245,18 @@ function valuesRead({ reads, read }: Client): string {
 function violation(state: State): string | undefined {
   const last = state.cells
     .map(({ value, intent }) =>
-      intent && ownerOf(state, intent).record === 'committed' ? intent.after : value,
+      intent && findIntentOwner(state, intent).record === 'committed' ? intent.after : value,
     )
     .join();
-  if (isLinearizable(state.clients.map(operationOf), { first: '0,0', last })) return undefined;
+  if (isLinearizable(state.clients.map(toOperation), { first: '0,0', last })) return undefined;
   return `no order of the transactions explains their answers and x,y = ${last}`;
 }
 
 /** In this model, a transaction commits and replies in the same step, so a transaction without a reply must have no effect. */
-function operationOf({ name, reads, writes, after, answer }: Client): Operation | undefined {
+function toOperation({ name, reads, writes, after, answer }: Client): Operation | undefined {
   if (after === undefined || answer === undefined) return undefined;
-  const apply = (both: string): string | undefined => {
-    const values = both.split(',');
+  const apply = (state: string): string | undefined => {
+    const values = state.split(',');
     if (reads.map((key) => values[key]).join() !== answer) return undefined;
     return values.map((value, key) => (writes.includes(key as Key) ? value + name : value)).join();
   };
@@ -269,7 +269,7 @@ function fingerprint({ cells, clients }: State): number {
     void hash
       .addText(value)
       .addText(intent?.after ?? '')
-      .add(intent?.of ?? -1);
+      .add(intent?.clientIndex ?? -1);
   cells.forEach(addCell);
   for (const {
     after = -1,

@@ -47,11 +47,11 @@ export interface Round {
 
 const key = new Uint8Array([1]);
 const format = { checksum: crc32, partitioner: murmur3, placement: { level: latestLevel } };
-const madeFromNothing = new Map<string, Version>();
+const rootVersions = new Map<string, Version>();
 
 export function plainVersion(wallMs: number, value: string): Version {
-  return remembered(undefined, `plain ${wallMs} ${value}`, () =>
-    versionOf(recordOf(dotAt(wallMs), value, undefined), { changedAt: wallMs, valueChangedAt: wallMs }),
+  return memoize(undefined, `plain ${wallMs} ${value}`, () =>
+    buildVersion(buildRecord(dotAt(wallMs), value, undefined), { changedAt: wallMs, valueChangedAt: wallMs }),
   );
 }
 
@@ -60,23 +60,23 @@ export function update(
   { value, isExpiryOnly }: { readonly value: string; readonly isExpiryOnly: boolean },
 ): Version {
   const { ballot, base, cutoffMs } = round;
-  return remembered(base, `update ${ballot.wallMs} ${cutoffMs} ${value} ${isExpiryOnly}`, () => {
-    const state = new KeyState(promisedOf(round), 0);
+  return memoize(base, `update ${ballot.wallMs} ${cutoffMs} ${value} ${isExpiryOnly}`, () => {
+    const state = new KeyState(toPromised(round), 0);
     state.apply(
       value === '' ? { kind: 'delete' } : { kind: 'put', value: Buffer.from(value), isExpiryOnly },
       ballot,
     );
     const valueChangedAt = isExpiryOnly && base !== undefined ? base.valueChangedAt : ballot.wallMs;
-    return versionOf(nextRecord(state, ballot), { changedAt: ballot.wallMs, valueChangedAt });
+    return buildVersion(nextRecord(state, ballot), { changedAt: ballot.wallMs, valueChangedAt });
   });
 }
 
 /** Returns a version with the same value as the round's base, under the round's ballot. */
 export function rewrite(round: Round): Version {
   const { ballot, base, cutoffMs } = round;
-  return remembered(base, `rewrite ${ballot.wallMs} ${cutoffMs}`, () =>
-    versionOf(
-      nextRecord(new KeyState(promisedOf(round), 0), ballot),
+  return memoize(base, `rewrite ${ballot.wallMs} ${cutoffMs}`, () =>
+    buildVersion(
+      nextRecord(new KeyState(toPromised(round), 0), ballot),
       base ?? { changedAt: cutoffMs, valueChangedAt: cutoffMs },
     ),
   );
@@ -85,40 +85,40 @@ export function rewrite(round: Round): Version {
 /** Merges the write `late`, replayed from a hint, into the round's base. Returns the version that the hint's holder then rewrites. */
 export function adopt(round: Round, late: Version): Version | undefined {
   const { base } = round;
-  const { newest } = applyLateWrite(promisedOf(round), late.record, crc32);
+  const { newest } = applyLateWrite(toPromised(round), late.record, crc32);
   if (newest === undefined || newest === base?.record) return base;
-  return remembered(base, `adopt ${late.wallMs} ${late.value}`, () => {
+  return memoize(base, `adopt ${late.wallMs} ${late.value}`, () => {
     // An EXPIRE that follows a DEL has no effect, so applying the DEL late does not count as undoing the EXPIRE.
     const isBelowExpiry = late.value === '' && base !== undefined && base.valueChangedAt < late.wallMs;
     const changedAt = Math.max(late.wallMs, isBelowExpiry ? base.changedAt : 0);
-    return versionOf(newest, { changedAt, valueChangedAt: late.wallMs });
+    return buildVersion(newest, { changedAt, valueChangedAt: late.wallMs });
   });
 }
 
 /** Returns a copy of the version with an altered history that production code would not produce. */
 export function withHistory(version: Version, changes: Partial<History>, dot = version.dot): Version {
   const history = { ancestors: [], isComplete: false, isRewrite: false, ...version.history, ...changes };
-  return remembered(version, JSON.stringify([history, dot]), () =>
-    versionOf(recordOf(dot, version.value, history), version),
+  return memoize(version, JSON.stringify([history, dot]), () =>
+    buildVersion(buildRecord(dot, version.value, history), version),
   );
 }
 
-function remembered(base: Version | undefined, name: string, make: () => Version): Version {
-  const known = base?.successors ?? madeFromNothing;
-  let version = known.get(name);
-  if (version === undefined) known.set(name, (version = make()));
+function memoize(base: Version | undefined, name: string, make: () => Version): Version {
+  const cache = base?.successors ?? rootVersions;
+  let version = cache.get(name);
+  if (version === undefined) cache.set(name, (version = make()));
   return version;
 }
 
-function promisedOf({ base, cutoffMs }: Round): PrepareResult {
+function toPromised({ base, cutoffMs }: Round): PrepareResult {
   return { newest: base?.record, floorMs: 0, cutoffMs };
 }
 
 function nextRecord(state: KeyState, ballot: Dot): StoredRecord {
-  return state.encode(recordOf(ballot, '', undefined), ballot, format).encode;
+  return state.encode(buildRecord(ballot, '', undefined), ballot, format).encode;
 }
 
-function recordOf(dot: Dot, value: string, history: History | undefined): StoredRecord {
+function buildRecord(dot: Dot, value: string, history: History | undefined): StoredRecord {
   return encodeRecord(
     { key, dot, history, value: Buffer.from(value), tombstone: value === '' },
     crc32,
@@ -126,7 +126,7 @@ function recordOf(dot: Dot, value: string, history: History | undefined): Stored
   );
 }
 
-function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTimes): Version {
+function buildVersion(record: StoredRecord, { changedAt, valueChangedAt }: TrueTimes): Version {
   const { history, isConsensus, wallMs, counter, actor } = record;
   const value = Buffer.from(record.version.value).toString();
   const writtenMs = lastWriteTime(record).wallMs;

@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const together = 'src/replica/requests/coordinator/coordinator.test.ts';
 
-export const togetherMutations: readonly Mutation[] = [
+export const batchMutations: readonly Mutation[] = [
   {
     name: 'refusal-of-many-names-its-record',
     guarantee: 'the refused record of a batch is named, whichever replica refused it',

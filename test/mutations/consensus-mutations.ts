@@ -5,13 +5,13 @@ import type { Mutation } from './mutation.ts';
 const scenario = 'src/sim/scenarios/atomic-updates.test.ts';
 const contract = 'src/storage/log-store-contract.test.ts';
 const agreement = 'src/replica/consensus/consensus.test.ts';
-const ownersToBe = 'src/replica/consensus/pending-owners.test.ts';
+const ownersToBe = 'src/replica/consensus/pending-replicas.test.ts';
 const rottenKeys = 'src/replica/consensus/corrupt-keys.test.ts';
 const round = 'src/replica/consensus/round.test.ts';
 const runs = 'src/replica/consensus/fast-path.test.ts';
 const reservedBallots = 'src/storage/write/reserved-ballots.test.ts';
 
-export const agreementMutations: readonly Mutation[] = [
+export const consensusMutations: readonly Mutation[] = [
   {
     name: 'direct-write-keeps-order',
     guarantee: 'a write that goes straight to consensus is ordered after earlier plain writes of its key',

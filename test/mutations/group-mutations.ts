@@ -6,7 +6,7 @@ const grouped = 'src/replica/groups/grouped-keys.test.ts';
 const siblings = 'src/replica/groups/groups-and-siblings.test.ts';
 const outside = 'src/replica/groups/key-migration.test.ts';
 const hinted = 'src/replica/groups/hinted-writes.test.ts';
-const begin = 'src/replica/groups/groups-begin.test.ts';
+const begin = 'src/replica/groups/enabling-groups.test.ts';
 
 export const groupMutations: readonly Mutation[] = [
   {
@@ -40,7 +40,7 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/replica/groups/group-writes.ts',
     find: 'const writer = this.#options.isMigrated() ? (write.client ?? write) : this;',
     replace: 'const writer = write.client ?? write;',
-    tests: ['src/replica/groups/groups-begin.test.ts'],
+    tests: ['src/replica/groups/enabling-groups.test.ts'],
   },
   {
     name: 'groups-later-versions',

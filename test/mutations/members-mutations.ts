@@ -67,7 +67,7 @@ export const membersMutations: readonly Mutation[] = [
     file: 'src/replica/members/level-upgrade.ts',
     find: 'const unreachableLevel = hasWaited && this.#isBootstrapping(record) ? latestLevel : 0;',
     replace: 'const unreachableLevel = 0;',
-    tests: ['src/replica/groups/groups-begin.test.ts'],
+    tests: ['src/replica/groups/enabling-groups.test.ts'],
   },
   {
     name: 'changes-at-one-moment',

@@ -1,7 +1,7 @@
 /** All mutations. Each disables a line that enforces a guarantee, and lists the tests or simulator seeds that must then fail. */
 
 import { accessMutations } from './access-mutations.ts';
-import { agreementMutations } from './consensus-mutations.ts';
+import { consensusMutations } from './consensus-mutations.ts';
 import { cacheMutations } from './cache-mutations.ts';
 import { clusterIdMutations } from './cluster-id-mutations.ts';
 import { clockMutations } from './clock-mutations.ts';
@@ -9,7 +9,7 @@ import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
-import { healingMutations } from './repair-mutations.ts';
+import { repairMutations } from './repair-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
@@ -28,12 +28,12 @@ import { spareFileMutations } from './spare-file-mutations.ts';
 import { transactionMutations } from './transaction-mutations.ts';
 import { storageMutations } from './storage-mutations.ts';
 import { streamMutations } from './stream-mutations.ts';
-import { togetherMutations } from './batch-mutations.ts';
+import { batchMutations } from './batch-mutations.ts';
 import { workerMutations } from './worker-mutations.ts';
 
 export const mutations: readonly Mutation[] = [
   ...replicaMutations,
-  ...agreementMutations,
+  ...consensusMutations,
   ...lateWriteMutations,
   ...pageMutations,
   ...groupMutations,
@@ -46,7 +46,7 @@ export const mutations: readonly Mutation[] = [
   ...homeMutations,
   ...interactionMutations,
   ...siblingMutations,
-  ...healingMutations,
+  ...repairMutations,
   ...floorMutations,
   ...namingMutations,
   ...operatorMutations,
@@ -58,7 +58,7 @@ export const mutations: readonly Mutation[] = [
   ...accessMutations,
   ...redisMutations,
   ...streamMutations,
-  ...togetherMutations,
+  ...batchMutations,
   ...workerMutations,
   ...overloadMutations,
 ];

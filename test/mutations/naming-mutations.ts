@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const tests = ['test/simulation/named-node.test.ts'];
+const tests = ['test/simulation/advertised-node.test.ts'];
 
 export const namingMutations: readonly Mutation[] = [
   {

@@ -129,7 +129,7 @@ export const overloadMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (this.session.node.isSaturated) return false;',
     replace: '',
-    tests: ['src/frontends/http/crowded-node.test.ts'],
+    tests: ['src/frontends/http/saturated-node.test.ts'],
   },
   {
     name: 'long-values-take-turns',

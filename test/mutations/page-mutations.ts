@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const contract = 'src/storage/log-store-contract.test.ts';
 const trees = 'src/replica/pages/tree-completeness.test.ts';
-const running = 'src/replica/pages/long-values.test.ts';
+const running = 'src/replica/pages/large-values.test.ts';
 const sweep = 'src/replica/pages/page-sweep.test.ts';
 
 export const pageMutations: readonly Mutation[] = [

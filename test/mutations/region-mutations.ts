@@ -51,7 +51,7 @@ export const regionMutations: readonly Mutation[] = [
     file: 'src/storage/write/appender.ts',
     find: 'const runsConsensus = homes.runsConsensusFor(record) && ',
     replace: 'const runsConsensus = homes.remoteHome !== "" && ',
-    tests: ['src/storage/write/followed-keys.test.ts'],
+    tests: ['src/storage/write/follower-region.test.ts'],
   },
   {
     name: 'region-begins-without-floors',
@@ -107,7 +107,7 @@ export const regionMutations: readonly Mutation[] = [
     file: 'src/storage/write/appender.ts',
     find: 'if (!homes.runsConsensusFor(prepare)) throw notHomeRegionError();',
     replace: '',
-    tests: ['src/storage/write/followed-keys.test.ts'],
+    tests: ['src/storage/write/follower-region.test.ts'],
   },
   {
     name: 'region-steps-ask-for-homes',
@@ -115,7 +115,7 @@ export const regionMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/round.ts',
     find: 'if (problem !== undefined) update.fail(problem);',
     replace: '',
-    tests: ['src/replica/regions/free-keys.test.ts'],
+    tests: ['src/replica/regions/active-active.test.ts'],
   },
   {
     name: 'region-has-it-at-w-owners',
@@ -123,7 +123,7 @@ export const regionMutations: readonly Mutation[] = [
     file: 'src/replica/regions/region-receiver.ts',
     find: 'count >= w ?',
     replace: 'count >= 1 ?',
-    tests: ['src/replica/regions/free-keys.test.ts'],
+    tests: ['src/replica/regions/active-active.test.ts'],
   },
   {
     name: 'region-sending-is-short',

@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-export const healingMutations: readonly Mutation[] = [
+export const repairMutations: readonly Mutation[] = [
   {
     name: 'gained-partitions-are-not-vouched-for',
     guarantee: 'a node reports no authoritative "not found" for partitions that it has just gained',
@@ -198,7 +198,7 @@ export const healingMutations: readonly Mutation[] = [
     file: 'src/replica/replica.ts',
     find: 'if (result.isCorrupt === true && !this.arrivals.isFetched(origin)) throw this.#createCorruptWinnerError();',
     replace: '',
-    tests: ['src/replica/replica-damage.test.ts'],
+    tests: ['src/replica/replica-corruption.test.ts'],
   },
   {
     name: 'catching-up-reaches-new-lows',

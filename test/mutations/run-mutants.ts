@@ -7,7 +7,7 @@
 
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { judgeMutant, judgeUnchanged } from './judge-mutant.ts';
+import { testMutant, testBaseline } from './test-mutant.ts';
 import { MutatedTree } from './mutated-tree.ts';
 import type { Mutation } from './mutation.ts';
 import { mutations } from './mutation-list.ts';
@@ -30,7 +30,7 @@ async function main(): Promise<number> {
     () => new MutatedTree(),
   );
   try {
-    const failure = await judgeUnchanged(
+    const failure = await testBaseline(
       trees.map((tree) => tree.root),
       chosen,
     );
@@ -54,7 +54,7 @@ async function judgeFrom(queue: Iterable<Mutation>, tree: MutatedTree): Promise<
   for (const mutation of queue) {
     const startedMs = performance.now();
     const putBack = tree.apply(mutation);
-    const judgement = await judgeMutant(tree.root, mutation);
+    const judgement = await testMutant(tree.root, mutation);
     putBack();
     const seconds = ((performance.now() - startedMs) / 1000).toFixed(1).padStart(5);
     switch (judgement.kind) {

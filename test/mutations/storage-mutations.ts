@@ -111,7 +111,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/log/segment-scan.ts',
     find: 'return checksum === header.checksum ? header : undefined;',
     replace: 'return header;',
-    tests: ['src/storage/log-damage.test.ts'],
+    tests: ['src/storage/log-corruption.test.ts'],
   },
   {
     name: 'salvaged-entry-checksum',
@@ -119,7 +119,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/log/segment-scan.ts',
     find: 'if (isEntryIntact(bytes, entryAt - start, this.#options.checksum)) {',
     replace: 'if (entry.length > 0) {',
-    tests: ['src/storage/log-damage.test.ts', 'src/storage/log-recovery.test.ts'],
+    tests: ['src/storage/log-corruption.test.ts', 'src/storage/log-recovery.test.ts'],
   },
   {
     name: 'old-batch-is-not-new',
@@ -143,7 +143,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/recovery/recovery.ts',
     find: 'await segment.file.truncate(segment.end);',
     replace: '',
-    tests: ['src/storage/log-damage.test.ts', 'src/storage/log-recovery.test.ts'],
+    tests: ['src/storage/log-corruption.test.ts', 'src/storage/log-recovery.test.ts'],
   },
   {
     name: 'recovery-rewrites-tail',
@@ -199,7 +199,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/recovery/recovery.ts',
     find: "    await quarantine.tryRecordLoss('damaged');\n    return `the end of",
     replace: '    return `the end of',
-    tests: ['src/storage/log-damage.test.ts', 'src/storage/log-recovery.test.ts'],
+    tests: ['src/storage/log-corruption.test.ts', 'src/storage/log-recovery.test.ts'],
   },
   {
     name: 'replay-merges',
@@ -223,7 +223,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/log/entry-reader.ts',
     find: 'if (read === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);',
     replace: 'if (read === length) return this.#decode(bytes, nameLength);',
-    tests: ['src/storage/log-damage.test.ts'],
+    tests: ['src/storage/log-corruption.test.ts'],
   },
   {
     name: 'damaged-copy-healed',
@@ -231,7 +231,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/write/appender.ts',
     find: 'if (order < 0 || (order === 0 && !table.isCorruptAt(slot))) {',
     replace: 'if (order <= 0) {',
-    tests: ['src/storage/log-damage.test.ts'],
+    tests: ['src/storage/log-corruption.test.ts'],
   },
   {
     name: 'section-checksum',
@@ -478,7 +478,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/index/partition-index.ts',
     find: '    this.#removeFromHash(at);\n    this.#words[at + 7] = this.#word(at + 7) | corruptFlag;',
     replace: '    this.#words[at + 7] = this.#word(at + 7) | corruptFlag;',
-    tests: ['src/storage/log-sums.test.ts'],
+    tests: ['src/storage/log-hashes.test.ts'],
   },
   {
     name: 'scrub-keeps-the-bytes',
@@ -486,7 +486,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/maintenance/scrubber.ts',
     find: 'await quarantine.preserve({ file: segment.path, offset, bytes: length, reason }, segment.file);',
     replace: '',
-    tests: ['src/storage/log-sums.test.ts'],
+    tests: ['src/storage/log-hashes.test.ts'],
   },
   {
     name: 'empty-disk-is-fresh',

@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const steps = 'src/replica/transactions/several-records.test.ts';
+const steps = 'src/replica/transactions/multi-record.test.ts';
 const shared = 'src/replica/transactions/shared-rounds.test.ts';
 const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
 const writeIntents = 'src/replica/transactions/write-intents.test.ts';

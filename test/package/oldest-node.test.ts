@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { unsupported } from '../support/skips.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import { bundle } from '../../scripts/bundle-program.mjs';
-import { nodeOfVersion } from '../support/releases/other-node.ts';
+import { downloadNode } from '../support/releases/node-versions.ts';
 
 const program = path.join(import.meta.dirname, '../../src/cli/commands/program.ts');
 
@@ -44,7 +44,7 @@ process.exit();
 `;
 
 test('no command asks for more than the oldest Node has that the package names', async (context) => {
-  const oldest = await nodeOfVersion(`${manifest.engines.node.replace('>=', '')}.0`);
+  const oldest = await downloadNode(`${manifest.engines.node.replace('>=', '')}.0`);
   if (oldest === undefined) return context.skip(unsupported('npm has no Node for this platform'));
   const folder = await mkdtemp(path.join(tmpdir(), 'mini-dynamo-oldest-'));
   context.after(() => rm(folder, { recursive: true, force: true }));

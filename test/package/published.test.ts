@@ -21,8 +21,8 @@ import manifest from '../../package.json' with { type: 'json' };
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { boundMs } from '../e2e/wait-bound.ts';
-import { nodeOfVersion } from '../support/releases/other-node.ts';
+import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
+import { downloadNode } from '../support/releases/node-versions.ts';
 import { run } from './run-program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -57,7 +57,7 @@ before(async () => {
   // Macs with Apple's processors have no such package.
   if (process.platform === 'darwin' && process.arch === 'arm64') return;
   const version = `${manifest.engines.node.replace('>=', '')}.0`;
-  const oldest = await nodeOfVersion(version);
+  const oldest = await downloadNode(version);
   if (oldest === undefined) return;
   node = oldest;
   assert.equal(run(node, ['-p', 'process.versions.node'], folder).trim(), version);
@@ -202,13 +202,13 @@ test('nodes that speak TLS take a restarted peer back without refusing its certi
   };
   const isReady = async (): Promise<boolean> => {
     const address = { host: '127.0.0.1', port: ports[1] ?? 0, tls: { ca: path.join(folder, 'shop/ca.crt') } };
-    const reply = await requestNode(address, { method: 'GET', path: '/ready', timeoutMs: boundMs });
+    const reply = await requestNode(address, { method: 'GET', path: '/ready', timeoutMs: waitTimeoutMs });
     return reply.kind === 'answered' && reply.status === 200;
   };
   serve('n0');
   for (let life = 1; life <= 4; life++) {
     const peer = serve('n1');
-    assert.ok(await waitUntil(isReady, { timeoutMs: boundMs }), log);
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), log);
     peer.kill('SIGKILL');
     await once(peer, 'close');
   }

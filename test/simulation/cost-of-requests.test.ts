@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { playCounted } from '../support/sim/counted-cluster.ts';
+import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 
 const keys = Array.from({ length: 100 }, (_, index) => `key:${index}`);
 
@@ -12,17 +12,17 @@ for (const [nodes, most] of [
   [9, { set: 16, mget: 32, incr: 130 }],
 ] as const) {
   test(`100 requests through one of ${nodes} nodes share one message to each peer`, () =>
-    playCounted({ nodes }, async (counted) => {
+    withCountedCluster({ nodes }, async (counted) => {
       const client = counted.connect();
       const askAll = (command: (key: string) => string, expected: unknown) => async (): Promise<void> =>
         assert.deepEqual(
-          await Promise.all(keys.map((key) => client.ask(command(key)))),
+          await Promise.all(keys.map((key) => client.call(command(key)))),
           keys.map(() => expected),
         );
       const set = await counted.countMessages(askAll((key) => `SET ${key} of-${key}`, 'OK'));
       const mget = await counted.countMessages(async () =>
         assert.deepEqual(
-          await client.ask(`MGET ${keys.join(' ')}`),
+          await client.call(`MGET ${keys.join(' ')}`),
           keys.map((key) => `of-${key}`),
         ),
       );
@@ -35,7 +35,7 @@ for (const [nodes, most] of [
     }));
 
   test(`at a replica among ${nodes} nodes, SET and UNLINK of a key under consensus take one round trip`, () =>
-    playCounted({ nodes, roundTripMs: 20 }, async (counted) => {
+    withCountedCluster({ nodes, roundTripMs: 20 }, async (counted) => {
       const client = counted.connect(counted.replicasOf('session')[0]);
       for (const [command, expected] of [
         ['SET session a EX 600', 'OK'],
@@ -46,47 +46,47 @@ for (const [nodes, most] of [
         ['SET session 1', 'OK'],
         ['INCR session', 2],
       ] as const) {
-        const ask = async (): Promise<void> => assert.equal(await client.ask(command), expected);
+        const ask = async (): Promise<void> => assert.equal(await client.call(command), expected);
         assert.equal(await counted.countRoundTrips(ask), 1, command);
       }
     }));
 }
 
 test('a write that goes straight to consensus is ordered after an earlier plain write of its key', () =>
-  playCounted({ nodes: 5, roundTripMs: 20 }, async (counted) => {
+  withCountedCluster({ nodes: 5, roundTripMs: 20 }, async (counted) => {
     const replicas = counted.replicasOf('key');
     const near = counted.connect(replicas[0]);
     const far = counted.connect(counted.cluster.nodes.find((node) => !replicas.includes(node)));
-    await near.ask('SET key 0');
+    await near.call('SET key 0');
     // The replicas promise after 10 ms and accept after 30, which is between the two writes.
-    const update = far.ask('EXPIRE key 600');
+    const update = far.call('EXPIRE key 600');
     await counted.world.sleep(25_000);
-    const first = near.ask('SET key first');
+    const first = near.call('SET key first');
     await counted.world.sleep(8_000);
-    const second = near.ask('SET key second');
+    const second = near.call('SET key second');
     assert.deepEqual(await Promise.all([update, first, second]), [1, 'OK', 'OK']);
-    assert.equal(await far.ask('GET key'), 'second');
+    assert.equal(await far.call('GET key'), 'second');
   }));
 
 test('an atomic read of too many keys is refused before any message, and a large one is read in parts', () =>
-  playCounted({ nodes: 3 }, async (counted) => {
+  withCountedCluster({ nodes: 3 }, async (counted) => {
     const client = counted.connect();
     const union = (count: number): Promise<unknown> =>
-      client.ask(`SUNION ${Array.from({ length: count }, (_, index) => `set:${index}`).join(' ')}`);
+      client.call(`SUNION ${Array.from({ length: count }, (_, index) => `set:${index}`).join(' ')}`);
     const refused = async (): Promise<void> =>
       assert.match(String(await union(50_001)), /the limit is 50000/);
     assert.equal(await counted.countMessages(refused), 0);
-    await client.ask('SADD set:2400 last');
+    await client.call('SADD set:2400 last');
     assert.deepEqual(await union(2_500), ['last']);
   }));
 
 test('a transaction stops running commands about the node once their replies are too large', () =>
-  playCounted({ nodes: 3 }, async (counted) => {
+  withCountedCluster({ nodes: 3 }, async (counted) => {
     const client = counted.connect();
     const long = 'x'.repeat(1 << 20);
-    await client.ask('MULTI');
-    for (let count = 0; count < 80; count++) await client.ask(`ECHO ${long}`);
-    const replies = await client.ask('EXEC');
+    await client.call('MULTI');
+    for (let count = 0; count < 80; count++) await client.call(`ECHO ${long}`);
+    const replies = await client.call('EXEC');
     assert.ok(Array.isArray(replies) && replies[0] === long);
     assert.match(String(replies.at(-1)).slice(0, 100), /earlier replies in the transaction exceed/);
   }));

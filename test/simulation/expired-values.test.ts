@@ -19,7 +19,7 @@ import { mergeBackup, takeBackup } from '../../src/sim/sim-backup.ts';
 import type { SharedConfig, SimCluster } from '../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { lost, SimulatedRedis } from '../support/redis/simulated-redis.ts';
-import { areInSync, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
+import { areInSync, bytes, kill, second } from '../support/replica/sim-harness.ts';
 
 const timing = { ...defaultTiming, requestTimeoutMs: 1_000, floorMs: 1_000, floorLagMs: 6_000 };
 const value = 'v'.repeat(4_000);
@@ -60,7 +60,7 @@ function playOutage(
     assert.ok(first !== undefined && next !== undefined && absent !== undefined);
     const wait = (seconds: number): Promise<void> => world.sleep(seconds * second);
     const ask: Outage['ask'] = async (request, node = first) =>
-      await (redis.connect(node)?.ask(request) ?? lost);
+      await (redis.connect(node)?.call(request) ?? lost);
     const stores = () => cluster.nodes.flatMap((node) => node.store ?? []);
     assert.ok(await cluster.startAll(10 * second));
     await wait(5);

@@ -6,22 +6,22 @@ import { defaultTiming } from '../../src/core/config.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import type { SimCluster } from '../../src/sim/sim-cluster.ts';
-import { apiOf, second } from '../support/replica/stage-harness-contract.ts';
-import { playCounted } from '../support/sim/counted-cluster.ts';
-import { playInRegions } from '../support/sim/two-regions.ts';
+import { apiOf, second } from '../support/replica/sim-harness.ts';
+import { withCountedCluster } from '../support/sim/counted-cluster.ts';
+import { withTwoRegions } from '../support/sim/two-regions.ts';
 
 for (const nodes of [3, 9, 30]) {
   test(`${nodes} idle nodes with a cache and a tracking client send few messages, and all know of a silent one within two seconds`, () =>
-    playCounted({ nodes, isWatched: true }, async (counted) => {
+    withCountedCluster({ nodes, hasTracking: true }, async (counted) => {
       const perSecond = await counted.countIdleMessages(5 * second);
       assert.ok(perSecond <= (nodes === 3 ? 14 : 33), `${perSecond} messages per node and second`);
-      const detectedMs = await counted.timeUntilAllMiss(counted.cluster.nodes[1] ?? assert.fail());
+      const detectedMs = await counted.measureFailureDetection(counted.cluster.nodes[1] ?? assert.fail());
       assert.ok(detectedMs <= (nodes === 3 ? defaultTiming.peerDownAfterMs : 2_200), `${detectedMs} ms`);
     }));
 }
 
 test('among 20 nodes, rumours trigger probes and decide nothing', () =>
-  playCounted({ nodes: 20 }, async ({ cluster, world }) => {
+  withCountedCluster({ nodes: 20 }, async ({ cluster, world }) => {
     const [first, other, ...rest] = cluster.nodes;
     assert.ok(first !== undefined && other !== undefined);
     const downAt = (node: typeof first): readonly string[] =>
@@ -54,7 +54,7 @@ function upBeyond({ nodes }: SimCluster): readonly number[] {
 }
 
 test('a node probes six nodes of another region per heartbeat, and all know of a silent node or region within 2.5 s', () =>
-  playInRegions({ nodes: 19 }, async (regions) => {
+  withTwoRegions({ nodes: 19 }, async (regions) => {
     const { eu, us, world, until } = regions;
     await regions.join();
     await world.sleep(5 * second);
@@ -75,8 +75,8 @@ test('a node probes six nodes of another region per heartbeat, and all know of a
       us.nodes[victim]?.crash({ kind: 'powerLost', unsynced: 'lose' });
       await until(() => String(upBeyond(eu)) === String(18 - number), 2.3);
     }
-    regions.cut();
+    regions.partition();
     await until(() => String([upBeyond(eu), upBeyond(us)]) === '0,0', 2.5);
-    regions.mend();
+    regions.heal();
     await until(() => String([upBeyond(eu), upBeyond(us)]) === '16,19', 10);
   }));

@@ -12,8 +12,8 @@ import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
 import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
 import { withOverrides } from '../../src/sim/with-overrides.ts';
 import type { Store } from '../../src/storage/store.ts';
-import { pushedTo, SimulatedRedis } from '../support/redis/simulated-redis.ts';
-import { playOnStage, second, someValue } from '../support/replica/stage-harness-contract.ts';
+import { collectPushes, SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { withSimCluster, second, someValue } from '../support/replica/sim-harness.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -27,7 +27,7 @@ async function write(node: NodeApi, keys: readonly string[]): Promise<void> {
 }
 
 test('each of nine nodes names all branches, also those of keys in groups', () =>
-  playOnStage({ nodes: 9, groups: ['{}', 'bull:'] }, async ({ node, machine, world }) => {
+  withSimCluster({ nodes: 9, groups: ['{}', 'bull:'] }, async ({ node, machine, world }) => {
     const grouped = [
       ...named(40, (number) => `bull:mails:${number}`),
       'order/{1}',
@@ -81,9 +81,9 @@ function countScanned(): { readonly aroundStore: (store: Store) => Store; readon
 
 for (const nodes of [3, 9]) {
   test(`on ${nodes} nodes, expiry events read only keys with a TTL, and after a gap only recently written ones`, () => {
-    const { aroundStore, take } = countScanned();
+    const { aroundStore: wrapStore, take } = countScanned();
     const timing = { floorMs: 2_000, floorLagMs: 6_000 };
-    return playOnStage({ nodes, groups: ['{}', 'bull:'], timing, aroundStore }, async (stage) => {
+    return withSimCluster({ nodes, groups: ['{}', 'bull:'], timing, wrapStore }, async (stage) => {
       const { node, machine, world, cluster } = stage;
       const expire = (number: number, keys: readonly string[], afterMs: number): Promise<unknown> => {
         const expiresAtMs = Math.round(node(number).wallNow() + afterMs);
@@ -100,9 +100,9 @@ for (const nodes of [3, 9]) {
       await world.sleep(15 * second);
       const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail();
       take();
-      await client.ask('CONFIG SET notify-keyspace-events Ex');
-      await client.ask('SUBSCRIBE __keyevent@0__:expired');
-      const heard = pushedTo(client);
+      await client.call('CONFIG SET notify-keyspace-events Ex');
+      await client.call('SUBSCRIBE __keyevent@0__:expired');
+      const heard = collectPushes(client);
       await world.sleep(3 * second);
       const atFirst = take();
       assert.ok(atFirst >= 300 && atFirst <= 310, `${atFirst} records`);
@@ -122,8 +122,8 @@ for (const nodes of [3, 9]) {
 }
 
 test('a new group reads only the keys under its prefix, in any database', () => {
-  const { aroundStore, take } = countScanned();
-  return playOnStage({ nodes: 5, groups: ['{}'], aroundStore }, async ({ node, world, cluster }) => {
+  const { aroundStore: wrapStore, take } = countScanned();
+  return withSimCluster({ nodes: 5, groups: ['{}'], wrapStore }, async ({ node, world, cluster }) => {
     const grouped = ['bull:1', 'bull:mail:2', '@db15/bull:3'];
     await write(node(1), [
       ...named(500, (number) => `${['user:', '@db15/user:', ''][number % 3]}${number}`),
@@ -140,8 +140,8 @@ test('a new group reads only the keys under its prefix, in any database', () => 
 });
 
 test('KEYS and SCAN with a literal first segment read only its keys, in any database', () => {
-  const { aroundStore, take } = countScanned();
-  return playOnStage({ aroundStore }, async ({ node, machine, world }) => {
+  const { aroundStore: wrapStore, take } = countScanned();
+  return withSimCluster({ wrapStore }, async ({ node, machine, world }) => {
     await write(node(1), [
       ...named(200, (number) => `session:${number}`),
       'cart:1',
@@ -151,16 +151,16 @@ test('KEYS and SCAN with a literal first segment read only its keys, in any data
     const client = new SimulatedRedis(world).connect(machine(2));
     await world.sleep(second);
     take();
-    assert.deepEqual(await client?.ask('KEYS cart:*'), ['cart:1']);
-    assert.deepEqual(await client?.ask('SCAN 0 MATCH cart:?'), ['0', ['cart:1']]);
-    await client?.ask('SELECT 1');
-    assert.deepEqual(await client?.ask('KEYS cart:*'), ['cart:2']);
+    assert.deepEqual(await client?.call('KEYS cart:*'), ['cart:1']);
+    assert.deepEqual(await client?.call('SCAN 0 MATCH cart:?'), ['0', ['cart:1']]);
+    await client?.call('SELECT 1');
+    assert.deepEqual(await client?.call('KEYS cart:*'), ['cart:2']);
     assert.equal(take(), 3);
   });
 });
 
 test('writes of one client that wait too long for their group are refused, and counted', () =>
-  playOnStage({ groups: ['{}'], valueBytesMax: 1_024 }, async (stage) => {
+  withSimCluster({ groups: ['{}'], valueBytesMax: 1_024 }, async (stage) => {
     for (const number of [2, 3]) stage.slowDown(number, 400);
     const client = { isDisconnected: false };
     const put = (key: string) => stage.node(1).put({ key: bytes(key), value: someValue, client });

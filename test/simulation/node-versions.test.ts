@@ -12,7 +12,7 @@ import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 
 import { missing, unsupported } from '../support/skips.ts';
-import { nodeOfVersion } from '../support/releases/other-node.ts';
+import { downloadNode } from '../support/releases/node-versions.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 const oldestVersion = '24.21.0';
@@ -39,7 +39,7 @@ async function digestUnder(executable: string, jobs: number): Promise<string> {
 /** The oldest supported Node; undefined, with the reason told, where there is none. */
 async function oldestNode(context: TestContext): Promise<string | undefined> {
   try {
-    const found = await nodeOfVersion(oldestVersion);
+    const found = await downloadNode(oldestVersion);
     if (found === undefined) context.skip(unsupported('npm has no Node for this platform'));
     return found;
   } catch (error) {

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pushedTo } from '../support/redis/simulated-redis.ts';
-import { second } from '../support/replica/stage-harness-contract.ts';
-import { playCounted, type CountedCluster } from '../support/sim/counted-cluster.ts';
+import { collectPushes } from '../support/redis/simulated-redis.ts';
+import { second } from '../support/replica/sim-harness.ts';
+import { withCountedCluster, type CountedCluster } from '../support/sim/counted-cluster.ts';
 
 /** Plays a story once the first node knows that no other has a subscriber. */
 function play(nodes: number, story: (counted: CountedCluster) => Promise<void>): Promise<void> {
-  return playCounted({ nodes, roundTripMs: 20 }, async (counted) => {
-    assert.equal(await counted.connect().ask('PUBLISH news first'), 0);
+  return withCountedCluster({ nodes, roundTripMs: 20 }, async (counted) => {
+    assert.equal(await counted.connect().call('PUBLISH news first'), 0);
     await counted.world.sleep(second / 10);
     await story(counted);
   });
@@ -20,15 +20,15 @@ for (const nodes of [3, 9]) {
     play(nodes, async (counted) => {
       const [publisher, subscriber] = [counted.connect(), counted.connect(counted.cluster.nodes[2])];
       const messagesOf = (command: string, deliveries: number): Promise<number> =>
-        counted.countMessages(async () => assert.equal(await publisher.ask(command), deliveries));
+        counted.countMessages(async () => assert.equal(await publisher.call(command), deliveries));
       assert.equal(await messagesOf('PUBLISH news a', 0), 0);
-      await subscriber.ask('SUBSCRIBE news');
+      await subscriber.call('SUBSCRIBE news');
       assert.deepEqual(
         [await messagesOf('PUBLISH news b', 1), await messagesOf('PUBLISH sport c', 0)],
         [2, 0],
       );
-      await subscriber.ask('UNSUBSCRIBE news');
-      await publisher.ask('PUBLISH news d');
+      await subscriber.call('UNSUBSCRIBE news');
+      await publisher.call('PUBLISH news d');
       assert.equal(await messagesOf('PUBLISH news e', 0), 0);
     }));
 }
@@ -42,17 +42,17 @@ for (const [subscribe, publish] of [
     play(5, async (counted) => {
       const { network, nodes } = counted.cluster;
       const [publisher, subscriber] = [counted.connect(), counted.connect(nodes[3])];
-      const pushed = pushedTo(subscriber);
+      const pushed = collectPushes(subscriber);
       const { conditions } = network;
       for (let number = 0; number < 20; number++) {
         network.conditions = { ...conditions, lossPerMillion: number % 2 === 0 ? 0 : 200_000 };
-        await subscriber.ask(`${subscribe} room${number}`);
+        await subscriber.call(`${subscribe} room${number}`);
         network.conditions = conditions;
-        await publisher.ask(`${publish} room${number} hello`);
+        await publisher.call(`${publish} room${number} hello`);
         await counted.world.sleep(second);
         assert.equal(pushed.splice(0).length, 1, `room${number}`);
-        await subscriber.ask(subscribe?.replace('SUB', 'UNSUB') ?? '');
-        await publisher.ask(`${publish} room${number} nobody`);
+        await subscriber.call(subscribe?.replace('SUB', 'UNSUB') ?? '');
+        await publisher.call(`${publish} room${number} nobody`);
         await counted.world.sleep(second / 10);
       }
     }));
@@ -62,11 +62,11 @@ test('a subscription does not wait long for a paused publisher, which then sends
   play(5, async (counted) => {
     const [paused, other] = counted.cluster.nodes;
     const [publisher, subscriber] = [counted.connect(paused), counted.connect(other)];
-    const pushed = pushedTo(subscriber);
+    const pushed = collectPushes(subscriber);
     paused?.scope?.pause();
-    const published = publisher.ask('PUBLISH news late');
+    const published = publisher.call('PUBLISH news late');
     const beganAtMicros = counted.world.scheduler.nowMicros;
-    await subscriber.ask('SUBSCRIBE news');
+    await subscriber.call('SUBSCRIBE news');
     assert.ok(counted.world.scheduler.nowMicros - beganAtMicros < 2 * second);
     paused?.scope?.resume();
     await published;
@@ -81,6 +81,6 @@ test('a node that has restarted gets messages for its new subscribers', () =>
     await restarted.stop();
     cluster.start(restarted);
     await world.sleep(5 * second);
-    await counted.connect(restarted).ask('SUBSCRIBE news');
-    assert.equal(await counted.connect().ask('PUBLISH news again'), 1);
+    await counted.connect(restarted).call('SUBSCRIBE news');
+    assert.equal(await counted.connect().call('PUBLISH news again'), 1);
   }));

@@ -9,9 +9,9 @@ import { toRoutingKey } from '../../src/client/ring.ts';
 import { NamedGroups } from '../../src/core/groups/named-groups.ts';
 import { keyBytes } from '../../src/core/record/key-bytes.ts';
 import { buildClientRing } from '../../src/frontends/http/admin/ring-route.ts';
-import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
-import { playCounted, type CountedCluster } from '../support/sim/counted-cluster.ts';
-import { answer, lostConnection } from '../support/sim/simulated-fetch.ts';
+import { apiOf, bytes, kill, second } from '../support/replica/sim-harness.ts';
+import { withCountedCluster, type CountedCluster } from '../support/sim/counted-cluster.ts';
+import { createResponse, lostConnection } from '../support/sim/simulated-fetch.ts';
 
 /** The network as clients see it. Node `n1` is at `http://n1`, and `http://proxy` passes requests on to it. */
 class Clients {
@@ -41,9 +41,9 @@ class Clients {
     if (pathname === '/commands') this.hosts.push(hostname);
     if (node?.isServing !== true || !this.isReachable(hostname)) throw lostConnection('not-sent');
     const json = (value: unknown): Response =>
-      answer(200, { 'Content-Type': 'application/json' }, JSON.stringify(value));
+      createResponse(200, { 'Content-Type': 'application/json' }, JSON.stringify(value));
     if (pathname === '/ready')
-      return answer(apiOf(node).master.unhealthyReason() === undefined ? 200 : 503, {}, '');
+      return createResponse(apiOf(node).master.unhealthyReason() === undefined ? 200 : 503, {}, '');
     if (pathname === '/ring') {
       const { record, settings } = apiOf(node).members;
       const { partitioner } = apiOf(node);
@@ -53,7 +53,7 @@ class Clients {
       );
     }
     const { commands } = JSON.parse(body) as { commands: string[][] };
-    const reply = await this.#counted.connect(node).ask(commands.flat().join(' '));
+    const reply = await this.#counted.connect(node).call(commands.flat().join(' '));
     return json({
       replies: [typeof reply === 'string' && reply.startsWith('-') ? { error: reply.slice(1) } : reply],
     });
@@ -71,7 +71,7 @@ for (const [nodes, partitioner] of [
   [30, 'murmur3'],
 ] as const) {
   test(`on ${nodes} nodes with ${partitioner}, at least 95 of 100 INCRs take one round trip`, () =>
-    playCounted({ nodes, config: { partitioner }, roundTripMs: 4 }, async (counted) => {
+    withCountedCluster({ nodes, config: { partitioner }, roundTripMs: 4 }, async (counted) => {
       const client = new Clients(counted).connect('n1');
       let quick = 0;
       for (let index = 0; index < 100; index++) {
@@ -83,7 +83,7 @@ for (const [nodes, partitioner] of [
 }
 
 test('18 clients of nine nodes 2 ms apart update one counter 4,000 times a second', () =>
-  playCounted({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
+  withCountedCluster({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
     const network = new Clients(counted);
     const clients = [...counted.cluster.nodes, ...counted.cluster.nodes].map(({ id }) => network.connect(id));
     for (const client of clients) await warmUp(client, counted);
@@ -93,12 +93,12 @@ test('18 clients of nine nodes 2 ms apart update one counter 4,000 times a secon
       while (scheduler.nowMicros < untilMicros) await client.command('INCR', 'hot');
     };
     await Promise.all(clients.map(count));
-    const perSecond = 2 * Number(await counted.connect().ask('GET hot'));
+    const perSecond = 2 * Number(await counted.connect().call('GET hot'));
     assert.ok(perSecond >= 4_000, `${perSecond} a second`);
   }));
 
 test('a client fails over to the next replica, and returns to the first once that is back', () =>
-  playCounted({ nodes: 9 }, async (counted) => {
+  withCountedCluster({ nodes: 9 }, async (counted) => {
     const [first, next] = counted.replicasOf('key');
     assert.ok(first !== undefined && next !== undefined);
     const network = new Clients(counted);
@@ -122,7 +122,7 @@ test('a client fails over to the next replica, and returns to the first once tha
   }));
 
 test('a client does not return to a replica that is cut off from its peers until that can serve again', () =>
-  playCounted({ nodes: 5 }, async (counted) => {
+  withCountedCluster({ nodes: 5 }, async (counted) => {
     const { cluster, world } = counted;
     const [first] = counted.replicasOf('key');
     assert.ok(first !== undefined);
@@ -150,7 +150,7 @@ for (const [given, where] of [
   ['n1', 'where the other members can not be reached'],
 ] as const) {
   test(`${where}, a client keeps to the address that it was given`, () =>
-    playCounted({ nodes: 5 }, async (counted) => {
+    withCountedCluster({ nodes: 5 }, async (counted) => {
       const network = new Clients(counted);
       if (given === 'n1') network.isReachable = (host) => host === given;
       const client = network.connect(given);

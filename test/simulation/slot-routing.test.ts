@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { slotCount, slotOf } from '../../src/core/ring/partitioner.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
-import { apply, playJoined } from '../support/replica/members-stage.ts';
-import { second } from '../support/replica/stage-harness-contract.ts';
-import { playCounted } from '../support/sim/counted-cluster.ts';
+import { apply, withJoinedNode } from '../support/replica/membership-helpers.ts';
+import { second } from '../support/replica/sim-harness.ts';
+import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 
 const config = { partitioner: 'redis-slots', groups: ['{}'] } as const;
 
 /** Fetches `CLUSTER SLOTS`, checks that it has no gaps, and returns a function that finds a key's node in it. */
 async function fetchTopology(client: SimulatedRedisClient): Promise<(key: string) => string> {
-  const ranges = (await client.ask('CLUSTER SLOTS')) as [number, number, [string]][];
+  const ranges = (await client.call('CLUSTER SLOTS')) as [number, number, [string]][];
   const nodes = ranges.flatMap(([from, to, [host]], index) => {
     assert.equal(from, (ranges[index - 1]?.[1] ?? -1) + 1);
     return Array.from({ length: to - from + 1 }, () => host);
@@ -26,7 +26,7 @@ for (const [load, keyFor] of [
   ['key groups', (number: number): string => `{tag${number % 50}}:${number}`],
 ] as const) {
   test(`on nine nodes, an INCR of ${load} arrives at a replica, and costs at most four messages`, () =>
-    playCounted({ nodes: 9, config, roundTripMs: 0.4, syncMs: 1 }, async (counted) => {
+    withCountedCluster({ nodes: 9, config, roundTripMs: 0.4, syncMs: 1 }, async (counted) => {
       const clients = new Map<string, SimulatedRedisClient>(
         counted.cluster.nodes.map((node) => [node.id, counted.connect(node)]),
       );
@@ -38,7 +38,7 @@ for (const [load, keyFor] of [
         while (sent < updates) {
           const key = keyFor(sent++);
           assert.equal(nodeFor(key), counted.replicasOf(key)[0]?.id);
-          assert.equal(typeof (await clients.get(nodeFor(key))?.ask(`INCR ${key}`)), 'number');
+          assert.equal(typeof (await clients.get(nodeFor(key))?.call(`INCR ${key}`)), 'number');
         }
       };
       const runLoad = (): Promise<unknown> => {
@@ -53,7 +53,7 @@ for (const [load, keyFor] of [
 }
 
 test('the slots of a node that is down go to the next replica, and to any live node if no replica is left', () =>
-  playCounted({ nodes: 9, config }, async (counted) => {
+  withCountedCluster({ nodes: 9, config }, async (counted) => {
     const keys = Array.from({ length: 300 }, (_, index) => `key:${index}`);
     const replicas = new Map(keys.map((key) => [key, counted.replicasOf(key)]));
     const victims = counted.replicasOf('key:0');
@@ -71,7 +71,7 @@ test('the slots of a node that is down go to the next replica, and to any live n
   }));
 
 test('a client that keeps its topology across a rebalance still lists every key once', () =>
-  playJoined(config, async (stage) => {
+  withJoinedNode(config, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const connect = (node: number): SimulatedRedisClient => {
       const client = redis.connect(stage.machine(node)) ?? assert.fail('the node serves');
@@ -79,7 +79,7 @@ test('a client that keeps its topology across a rebalance still lists every key 
       return client;
     };
     const listKeys = async (clients: readonly SimulatedRedisClient[]): Promise<string[]> => {
-      const lists = await Promise.all(clients.map((client) => client.ask('KEYS *')));
+      const lists = await Promise.all(clients.map((client) => client.call('KEYS *')));
       return lists.flat().map(String).toSorted();
     };
     // A simulated node starts its Redis frontend at the first connection.

@@ -9,9 +9,9 @@ import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import { limitMemory } from '../../src/sim/clients/scarce-memory.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
-import { pushedTo, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
+import { collectPushes, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
-import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
+import { apiOf, bytes, kill, second } from '../support/replica/sim-harness.ts';
 
 interface Pair extends Workers {
   /** The worker that is a replica of the key. */
@@ -37,7 +37,7 @@ test('commands, scripts and transactions on one key group are forwarded, and rea
     const sha = createHash('sha1').update(script).digest('hex');
     const expect = async (request: string, reply: unknown, forwarded: number): Promise<void> => {
       const before = count('workers.forwarded');
-      assert.deepEqual(await client.ask(request), reply, request);
+      assert.deepEqual(await client.call(request), reply, request);
       assert.equal(count('workers.forwarded') - before, forwarded, request);
     };
     await expect('SET {q}a 1', 'OK', 1);
@@ -50,8 +50,8 @@ test('commands, scripts and transactions on one key group are forwarded, and rea
     await expect('GET {q}n', '5', 0);
     for (const isDisturbed of [false, true]) {
       await expect('WATCH {q}n', 'OK', 0);
-      if (isDisturbed) await connect(replica).ask('INCR {q}n');
-      for (const request of ['MULTI', 'INCR {q}n', 'GET {q}n']) await client.ask(request);
+      if (isDisturbed) await connect(replica).call('INCR {q}n');
+      for (const request of ['MULTI', 'INCR {q}n', 'GET {q}n']) await client.call(request);
       await expect('EXEC', isDisturbed ? null : [6, '6'], 1);
     }
     assert.equal(count('workers.declined'), 0);
@@ -59,33 +59,33 @@ test('commands, scripts and transactions on one key group are forwarded, and rea
 
 test('nothing is forwarded by a replica, by a tracking client, or for keys in several records', () =>
   withPair('k', async ({ client, connect, replica, count }) => {
-    assert.equal(await connect(replica).ask('INCR k'), 1);
-    assert.equal(await client.ask('RENAME k other'), 'OK');
-    await client.ask('HELLO 3');
-    const pushed = pushedTo(client);
-    assert.equal(await client.ask('CLIENT TRACKING ON BCAST NOLOOP'), 'OK');
-    assert.equal(await client.ask('INCR k'), 1);
+    assert.equal(await connect(replica).call('INCR k'), 1);
+    assert.equal(await client.call('RENAME k other'), 'OK');
+    await client.call('HELLO 3');
+    const pushed = collectPushes(client);
+    assert.equal(await client.call('CLIENT TRACKING ON BCAST NOLOOP'), 'OK');
+    assert.equal(await client.call('INCR k'), 1);
     assert.deepEqual([count('workers.served'), pushed], [0, []]);
   }));
 
 test('a forwarded update counts for WAIT, and runs in the selected database', () =>
   withPair('k', async ({ client, count }) => {
-    await client.ask('INCR k');
+    await client.call('INCR k');
     assert.ok((client.session.takeMinAckCount() ?? 0) >= 2);
-    await client.ask('SELECT 3');
-    for (let at = 0; at < 10; at++) assert.equal(await client.ask(`INCR k${at}`), 1);
+    await client.call('SELECT 3');
+    for (let at = 0; at < 10; at++) assert.equal(await client.call(`INCR k${at}`), 1);
     assert.ok(count('workers.forwarded') > 1);
-    assert.equal(await client.ask('DBSIZE'), 10);
+    assert.equal(await client.call('DBSIZE'), 10);
   }));
 
 test('a keyspace event is raised even right after the events were enabled', () =>
   withPair('k', async ({ client, connect, other, world }) => {
     const listener = connect(other);
-    const pushed = pushedTo(listener);
-    await listener.ask('SUBSCRIBE __keyevent@0__:incrby');
-    await client.ask('CONFIG SET notify-keyspace-events EA');
+    const pushed = collectPushes(listener);
+    await listener.call('SUBSCRIBE __keyevent@0__:incrby');
+    await client.call('CONFIG SET notify-keyspace-events EA');
     for (let round = 0; round < 2; round++) {
-      await client.ask('INCR k');
+      await client.call('INCR k');
       await world.sleep(second);
     }
     assert.equal(pushed.filter(([kind]) => kind === 'message').length, 2);
@@ -93,7 +93,7 @@ test('a keyspace event is raised even right after the events were enabled', () =
 
 test('the updates of one tick share a message, and later ones keep their order on a network that reorders', () =>
   withPair('k', async ({ client, cluster, count, world }) => {
-    const first = await Promise.all(Array.from({ length: 50 }, () => client.ask('INCR k')));
+    const first = await Promise.all(Array.from({ length: 50 }, () => client.call('INCR k')));
     assert.deepEqual([count('workers.served'), count('workers.forwarded')], [1, 50]);
     cluster.network.conditions = {
       ...cluster.network.conditions,
@@ -103,23 +103,23 @@ test('the updates of one tick share a message, and later ones keep their order o
     };
     const later: Promise<unknown>[] = [];
     while (later.length < 100) {
-      later.push(client.ask('INCR k'));
+      later.push(client.call('INCR k'));
       await world.sleep(100);
     }
     assert.deepEqual(
       [...first, ...(await Promise.all(later))],
       Array.from({ length: 150 }, (_, at) => at + 1),
     );
-    assert.equal(await client.ask('GET k'), '150');
+    assert.equal(await client.call('GET k'), '150');
   }));
 
 test('an update that must run locally waits for the forwarded updates of its key, and the reverse', () =>
   withPair('k', async ({ client, slowDown, nodes, replica, count }) => {
-    await client.ask('SADD k 0');
+    await client.call('SADD k 0');
     slowDown(nodes.indexOf(replica) + 1, 20);
     const tooMany = Array.from({ length: 11_000 }, () => '1').join(' ');
     const replies = await Promise.all(
-      ['SADD k 1', `SREM k ${tooMany}`, 'SADD k 1'].map((request) => client.ask(request)),
+      ['SADD k 1', `SREM k ${tooMany}`, 'SADD k 1'].map((request) => client.call(request)),
     );
     assert.deepEqual([replies, count('workers.forwarded')], [[1, 1, 1], 3]);
   }));
@@ -129,7 +129,7 @@ test('a script that also uses a key outside its group waits for the forwarded sc
     slowDown(nodes.indexOf(replica) + 1, 20);
     const push = 'EVAL return(redis.call([[rpush]],KEYS[1],0))';
     const requests = [`${push} 1 {q}list`, `${push} 2 {q}list outside`, `${push} 1 {q}list`];
-    assert.deepEqual(await Promise.all(requests.map((request) => client.ask(request))), [1, 2, 3]);
+    assert.deepEqual(await Promise.all(requests.map((request) => client.call(request))), [1, 2, 3]);
   }));
 
 test('an early script that pushes changes nothing until the earlier writes of its connection have finished', () =>
@@ -139,9 +139,9 @@ test('an early script that pushes changes nothing until the earlier writes of it
     limitMemory(client.session, world, world.random.fork('memory'));
     const earlierWrites = { isPending: () => areRunning, wait: () => finished.promise };
     Object.assign(client.session.request ?? assert.fail(), { earlierWrites });
-    const reply = client.ask('EVAL return(redis.call([[rpush]],KEYS[1],0)) 1 k');
+    const reply = client.call('EVAL return(redis.call([[rpush]],KEYS[1],0)) 1 k');
     await world.sleep(second);
-    assert.equal(await connect(other).ask('LLEN k'), 0);
+    assert.equal(await connect(other).call('LLEN k'), 0);
     areRunning = false;
     finished.resolve();
     assert.equal(await reply, 1);
@@ -150,7 +150,7 @@ test('an early script that pushes changes nothing until the earlier writes of it
 test('an update with a large reply changes nothing on the replica, and runs locally before the later ones', () =>
   withPair('k', async ({ client, cluster }) => {
     const element = 'x'.repeat(20_000);
-    for (let at = 0; at < 30; at++) await client.ask(`RPUSH k ${element}`);
+    for (let at = 0; at < 30; at++) await client.call(`RPUSH k ${element}`);
     let frameBytesMax = 0;
     cluster.network.beforeSend = (_, frame) => {
       const message = decodeMessage(frame, murmur3);
@@ -158,47 +158,47 @@ test('an update with a large reply changes nothing on the replica, and runs loca
         frameBytesMax = Math.max(frameBytesMax, frame.length);
     };
     const replies = await Promise.all(
-      ['RPUSH k a', 'LPOP k 20', 'RPUSH k b'].map((request) => client.ask(request)),
+      ['RPUSH k a', 'LPOP k 20', 'RPUSH k b'].map((request) => client.call(request)),
     );
     assert.deepEqual(replies, [31, Array.from({ length: 20 }, () => element), 12]);
-    assert.equal(await client.ask('LLEN k'), 12);
+    assert.equal(await client.call('LLEN k'), 12);
     assert.ok(frameBytesMax > 0 && frameBytesMax < 1_000, `a response of ${frameBytesMax} bytes`);
   }));
 
 test('an update is never resent if its worker dies, and the next one runs locally', () =>
   withPair('k', async ({ client, cluster, replica, world, count }) => {
-    assert.equal(await client.ask('INCR k'), 1);
+    assert.equal(await client.call('INCR k'), 1);
     cluster.network.beforeSend = (from, frame) => {
       const message = decodeMessage(frame, murmur3);
       if (from !== replica.id || message.type !== 'request' || message.request.kind !== 'put') return;
       cluster.network.beforeSend = undefined;
       world.scheduler.after(1, () => kill(replica));
     };
-    assert.match(String(await client.ask('INCR k')), /UNKNOWN outcome unknown/);
+    assert.match(String(await client.call('INCR k')), /UNKNOWN outcome unknown/);
     assert.equal(count('workers.unknown'), 1);
-    assert.match(String(await client.ask('INCR k')), /^[23]$/);
+    assert.match(String(await client.call('INCR k')), /^[23]$/);
     assert.equal(count('workers.forwarded'), 1);
   }));
 
 test('a frozen worker is given up, and does not run the update when it resumes', () =>
   withPair('k', async (stage) => {
     const { client, replica, world } = stage;
-    assert.equal(await client.ask('INCR k'), 1);
+    assert.equal(await client.call('INCR k'), 1);
     replica.scope?.pause();
     const tookMs = await stage.timeMs(async () =>
-      assert.match(String(await client.ask('INCR k')), /UNKNOWN /),
+      assert.match(String(await client.call('INCR k')), /UNKNOWN /),
     );
     assert.ok(tookMs < 5_000, `${tookMs} ms`);
-    assert.equal(await client.ask('SET k 100'), 'OK');
+    assert.equal(await client.call('SET k 100'), 'OK');
     replica.scope?.resume();
     await world.sleep(5 * second);
-    assert.equal(await client.ask('GET k'), '100');
+    assert.equal(await client.call('GET k'), '100');
   }));
 
 test('an update that has waited for a stalled worker is declined, and runs once', () =>
   withPair('k', async ({ client, replica, world, count }) => {
     replica.scope?.pause();
-    const reply = client.ask('INCR k');
+    const reply = client.call('INCR k');
     await world.sleep(0.4 * second);
     replica.scope?.resume();
     assert.deepEqual([await reply, count('workers.declined')], [1, 1]);
@@ -209,12 +209,12 @@ test('a worker that has stalled does not forward the update of a client that has
     const staying = connect(other);
     other.scope?.pause();
     await world.sleep(0.4 * second);
-    const replies = [client.ask('INCRBY k 100'), staying.ask('INCR k')];
+    const replies = [client.call('INCRBY k 100'), staying.call('INCR k')];
     other.scope?.resume();
     await world.sleep(1_000);
     client.close();
     await Promise.all(replies);
-    assert.deepEqual([await staying.ask('GET k'), count('workers.forwarded')], ['1', 1]);
+    assert.deepEqual([await staying.call('GET k'), count('workers.forwarded')], ['1', 1]);
   }));
 
 test('a suspected worker gets no updates', () =>
@@ -225,14 +225,14 @@ test('a suspected worker gets no updates', () =>
         .peers()
         .some(({ id, up, suspect }) => id === replica.id && up && suspect);
     assert.ok(await cluster.waitUntil(isSuspect, 60 * second));
-    assert.deepEqual([await client.ask('INCR k'), count('workers.served')], [1, 0]);
+    assert.deepEqual([await client.call('INCR k'), count('workers.served')], [1, 0]);
   }));
 
 test('a worker that is stopped finishes the updates that it has begun', () =>
   withPair('k', async ({ client, cluster, replica, count }) => {
     replica.latency = { operationMicrosMax: 1, syncMicrosMin: 100_000, syncMicrosMax: 100_001 };
-    const reply = client.ask('INCR k');
+    const reply = client.call('INCR k');
     assert.ok(await cluster.waitUntil(() => count('workers.served') === 1, second));
     await replica.stop();
-    assert.deepEqual([await reply, await client.ask('INCR k')], [1, 2]);
+    assert.deepEqual([await reply, await client.call('INCR k')], [1, 2]);
   }));

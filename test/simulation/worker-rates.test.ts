@@ -20,7 +20,7 @@ async function increment(
   const run = async (number: number): Promise<void> => {
     const client = connect(workers[number % workers.length] ?? assert.fail());
     await world.sleep(1 + world.random.below(1_000));
-    while (sent < total) assert.equal(typeof (await client.ask(`INCR ${keyOf(sent++)}`)), 'number');
+    while (sent < total) assert.equal(typeof (await client.call(`INCR ${keyOf(sent++)}`)), 'number');
   };
   const tookMs = await stage.timeMs(() =>
     Promise.all(Array.from({ length: 64 }, (_, number) => run(number))),
@@ -36,7 +36,7 @@ test('with 8 workers, few updates need a prepare phase, and a hot counter keeps 
       const { prepares } = await increment(stage, total, (at) => `count:${(at * 7) % 1_000}`);
       assert.ok(prepares <= 0.05 * total, `${prepares} prepare phases`);
       const { perSecond } = await increment(stage, total, () => 'hot');
-      assert.equal(await stage.connect(stage.machine(1)).ask('GET hot'), String(total));
+      assert.equal(await stage.connect(stage.machine(1)).call('GET hot'), String(total));
       t.diagnostic(
         `${workers} workers: ${prepares} prepare phases in ${total} updates; hot counter ${Math.round(perSecond)}/s`,
       );

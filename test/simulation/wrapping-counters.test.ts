@@ -7,9 +7,13 @@ import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld } from '../../src/sim/kernel/simulation.ts';
 import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
-import { pushedTo, SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
-import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
-import { playInRegions } from '../support/sim/two-regions.ts';
+import {
+  collectPushes,
+  SimulatedRedis,
+  type SimulatedRedisClient,
+} from '../support/redis/simulated-redis.ts';
+import { apiOf, bytes, kill, second } from '../support/replica/sim-harness.ts';
+import { withTwoRegions } from '../support/sim/two-regions.ts';
 
 test('messages, new subscriptions and invalidations keep flowing when message and connection numbers wrap', () =>
   inMacrotask(() => {
@@ -21,40 +25,40 @@ test('messages, new subscriptions and invalidations keep flowing when message an
       const redis = new SimulatedRedis(world);
       const connect = (node: SimNode): SimulatedRedisClient => redis.connect(node) ?? assert.fail('is down');
       const [publisher, subscriber, cache] = [connect(from), connect(to), connect(to)];
-      const [messages, invalidations] = [pushedTo(subscriber), pushedTo(cache)];
-      await cache.ask('HELLO 3');
+      const [messages, invalidations] = [collectPushes(subscriber), collectPushes(cache)];
+      await cache.call('HELLO 3');
       // An unwanted message makes the other node send its first channel filter, before its message numbers wrap.
       await world.sleep(2 * second);
-      await publisher.ask('PUBLISH unwanted x');
+      await publisher.call('PUBLISH unwanted x');
       for (let connection = 0; connection < 7; connection++) {
         await world.sleep(4 * second);
         // Each subscription sends a new channel filter, whose number must count as later than that of the previous filter.
         for (let round = 0; round < 5; round++) {
           const channel = `news${connection}.${round}`;
-          await subscriber.ask(`SUBSCRIBE ${channel}`);
+          await subscriber.call(`SUBSCRIBE ${channel}`);
           messages.length = 0;
           // Small messages overtake the large one, so the receiver has to reorder them across the wrap.
           const sent = ['a', 'b'.repeat(300_000), 'c', 'd'];
-          await Promise.all(sent.map((content) => publisher.ask(`PUBLISH ${channel} ${content}`)));
+          await Promise.all(sent.map((content) => publisher.call(`PUBLISH ${channel} ${content}`)));
           assert.deepEqual(
             messages.map((message) => String(message[2]).charAt(0)),
             ['a', 'b', 'c', 'd'],
           );
         }
-        await cache.ask('CLIENT TRACKING ON');
-        await cache.ask('GET price');
+        await cache.call('CLIENT TRACKING ON');
+        await cache.call('GET price');
         invalidations.length = 0;
-        assert.equal(await publisher.ask(`SET price ${connection}`), 'OK');
+        assert.equal(await publisher.call(`SET price ${connection}`), 'OK');
         await world.sleep(second / 10);
         assert.deepEqual(invalidations, [['invalidate', ['price']]]);
-        await cache.ask('CLIENT TRACKING OFF');
+        await cache.call('CLIENT TRACKING OFF');
         cluster.network.reset(from.id, to.id);
       }
     });
   }));
 
 test('requests are forwarded to the home region, once each, when their numbers wrap and when the home restarts', () =>
-  playInRegions({ isAged: true }, async ({ world, eu, us, join }) => {
+  withTwoRegions({ startsNearWraparound: true }, async ({ world, eu, us, join }) => {
     await join();
     let served = 0;
     const serve = (): void => {

@@ -10,7 +10,7 @@ import { barY, dot, line, plot, ruleX } from '@observablehq/plot';
 import { parseHTML } from 'linkedom';
 
 import type { Spread } from '../spread.ts';
-import { escaped, numberText, shortText } from './number-text.ts';
+import { escapeHtml, formatNumber, formatCompact } from './number-text.ts';
 
 export interface Series {
   /** The index that selects the colour and marker shape of the series. */
@@ -73,7 +73,7 @@ export function chartHtml({ title, xTitle, xKind, xText, yKind, mark, series }: 
       grid: true,
       label: null,
       ticks: 5,
-      tickFormat: shortText,
+      tickFormat: formatCompact,
     },
     color: { type: 'identity' },
     symbol: { type: 'identity' },
@@ -83,11 +83,11 @@ export function chartHtml({ title, xTitle, xKind, xText, yKind, mark, series }: 
       bar: [barY(rows, { ...at, fill: 'paint' }), whiskers],
     }[mark],
   }) as { readonly outerHTML: string };
-  return `<figure><figcaption>${escaped(title)}</figcaption>${chart.outerHTML}</figure>`;
+  return `<figure><figcaption>${escapeHtml(title)}</figcaption>${chart.outerHTML}</figure>`;
 }
 
 /** Formats a spread as `12,300 (11,900 to 12,800)`, or as a single number if all runs gave the same result. */
 function spreadText({ min, median, max }: Spread): string {
-  if (min === max) return numberText(median);
-  return `${numberText(median)} (${numberText(min)} to ${numberText(max)})`;
+  if (min === max) return formatNumber(median);
+  return `${formatNumber(median)} (${formatNumber(min)} to ${formatNumber(max)})`;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Point } from '../results.ts';
-import { spreadOf, type Spread } from '../spread.ts';
+import { computeSpread, type Spread } from '../spread.ts';
 
 /**
  * The pairs of servers to compare. Each mini-dynamo protocol is compared with a server that gives similar guarantees, and with one that
@@ -19,9 +19,9 @@ export const comparisons: readonly { readonly ours: string; readonly theirs: str
 ];
 
 /** Our throughput divided by theirs, computed per round; undefined if either server was not measured. */
-export function ratioOf(ours: Point | undefined, theirs: Point | undefined): Spread | undefined {
+export function computeRatio(ours: Point | undefined, theirs: Point | undefined): Spread | undefined {
   if (ours === undefined || theirs === undefined) return undefined;
-  return spreadOf(
+  return computeSpread(
     ours.runs.map((run) => {
       const other = theirs.runs.find(({ round }) => round === run.round);
       return other === undefined || other.operationsPerSecond === 0

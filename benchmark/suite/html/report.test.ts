@@ -3,12 +3,12 @@ import { test } from 'node:test';
 
 import { sampleResults } from '../sample-results.ts';
 import { chartHtml } from './chart.ts';
-import { outsideReferences, reportHtml } from './write-report.ts';
+import { findExternalReferences, reportHtml } from './write-report.ts';
 
 const html = reportHtml(sampleResults);
 
 test('the report refers to nothing outside of itself', () => {
-  assert.deepEqual(outsideReferences(html), []);
+  assert.deepEqual(findExternalReferences(html), []);
 });
 
 for (const planted of [
@@ -20,7 +20,7 @@ for (const planted of [
   '<p style="background: url(x.png)">',
 ]) {
   test(`${planted} in a report would be noticed`, () => {
-    assert.equal(outsideReferences(html.replace('</body>', `${planted}</body>`)).length, 1);
+    assert.equal(findExternalReferences(html.replace('</body>', `${planted}</body>`)).length, 1);
   });
 }
 

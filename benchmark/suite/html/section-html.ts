@@ -1,10 +1,10 @@
 /** Renders one section of the report: text, charts, ratios, and a table of all measurements. */
 
 import type { Point, Section, SectionName } from '../results.ts';
-import { spreadOf, type Spread } from '../spread.ts';
+import { computeSpread, type Spread } from '../spread.ts';
 import { chartHtml, type Series } from './chart.ts';
-import { cellHtml, escaped, numberText, shortText } from './number-text.ts';
-import { comparisons, ratioOf } from './ratios.ts';
+import { cellHtml, escapeHtml, formatNumber, formatCompact } from './number-text.ts';
+import { comparisons, computeRatio } from './ratios.ts';
 import { views, workloadLetters, type ChartView, type Column, type SectionView } from './views.ts';
 
 export interface Legend {
@@ -17,8 +17,8 @@ export function sectionHtml(name: SectionName, section: Section, legend: Legend)
   const settings = Object.entries(section.settings).map(([key, value]) => `${key}: ${value}`);
   const about = `${section.measuredAt.slice(0, 16).replace('T', ' ')} UTC, commit ${section.commit}, profile ${section.profile}; ${settings.join('; ')}; ${disturbanceText(section)}`;
   return [
-    `<section id="${name}"><h2>${escaped(view.title)}</h2>`,
-    `<p>${view.text}</p><p class="about">${escaped(about)}</p>`,
+    `<section id="${name}"><h2>${escapeHtml(view.title)}</h2>`,
+    `<p>${view.text}</p><p class="about">${escapeHtml(about)}</p>`,
     legendHtml(section, legend),
     `<div class="charts">${view.charts.map((chart) => chartOf(chart, view, section, legend)).join('')}</div>`,
     ratioTable(view, section, legend),
@@ -29,15 +29,17 @@ export function sectionHtml(name: SectionName, section: Section, legend: Legend)
 
 /** Describes how much CPU other programs used. Such load affects absolute numbers most, and ratios and CPU time per operation least. */
 function disturbanceText({ points }: Section): string {
-  const spread = spreadOf(points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)));
+  const spread = computeSpread(
+    points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)),
+  );
   if (spread === undefined) return 'nobody knows what else the machine did';
-  return `other programs used ${numberText(spread.median)} cores meanwhile (median; at most ${numberText(spread.max)})`;
+  return `other programs used ${formatNumber(spread.median)} cores meanwhile (median; at most ${formatNumber(spread.max)})`;
 }
 
 function legendHtml(section: Section, { names }: Legend): string {
   const measured = new Set(section.points.map(({ server }) => server));
   const items = Array.from(names, ([id, name], colour) =>
-    measured.has(id) ? `<li class="c${colour}"><i></i>${escaped(name)}</li>` : '',
+    measured.has(id) ? `<li class="c${colour}"><i></i>${escapeHtml(name)}</li>` : '',
   );
   return `<ul class="legend">${items.join('')}</ul>`;
 }
@@ -50,7 +52,7 @@ function chartOf(chart: ChartView, view: SectionView, section: Section, { names 
       colour,
       name,
       points: points.flatMap((point) => {
-        const spread = spreadOf(point.runs.map((run) => chart.y(run, point)));
+        const spread = computeSpread(point.runs.map((run) => chart.y(run, point)));
         return spread === undefined ? [] : [{ x: x(point), y: spread }];
       }),
     };
@@ -65,7 +67,7 @@ function chartOf(chart: ChartView, view: SectionView, section: Section, { names 
       ? (value) => workloadLetters[value] ?? ''
       : chart.x === undefined
         ? view.axis.text
-        : shortText,
+        : formatCompact,
     yKind: chart.yKind,
     mark: chart.mark,
     series,
@@ -84,7 +86,7 @@ function ratioTable(view: SectionView, section: Section, { names }: Legend): str
   if (shown.length === 0) return '';
   const heads = shown.map(
     ({ ours, theirs }) =>
-      `<th>${escaped(names.get(ours) ?? ours)} ÷ ${escaped(names.get(theirs) ?? theirs)}</th>`,
+      `<th>${escapeHtml(names.get(ours) ?? ours)} ÷ ${escapeHtml(names.get(theirs) ?? theirs)}</th>`,
   );
   const rows = Array.from(rowsByKey, ([key, point]) => {
     const cells = shown.map(({ ours, theirs }) => {
@@ -92,9 +94,9 @@ function ratioTable(view: SectionView, section: Section, { names }: Legend): str
         closed.find((each) => each.server === server && keyOf(each) === key);
       // YCSB workload E (scans) is comparable only with Redis, because scans on the other servers do different work.
       const isComparable = point.operation !== 'E' || theirs.startsWith('redis');
-      return `<td>${isComparable ? cellHtml(ratioOf(of(ours), of(theirs))) : 'not the same work'}</td>`;
+      return `<td>${isComparable ? cellHtml(computeRatio(of(ours), of(theirs))) : 'not the same work'}</td>`;
     });
-    return `<tr><th>${escaped(rowTitle(view, point))}</th>${cells.join('')}</tr>`;
+    return `<tr><th>${escapeHtml(rowTitle(view, point))}</th>${cells.join('')}</tr>`;
   });
   return `<h3>Operations a second, as ratios of runs of the same round</h3><div class="wide"><table><thead><tr><th></th>${heads.join('')}</tr></thead><tbody>${rows.join('')}</tbody></table></div>`;
 }
@@ -103,15 +105,15 @@ function valueTable(name: SectionName, view: SectionView, section: Section, { na
   const columns = view.columns.filter((column) =>
     section.points.some((point) => point.runs.some((run) => column.figure(run, point) !== null)),
   );
-  const heads = columns.map(({ title }) => `<th>${escaped(title)}</th>`).join('');
+  const heads = columns.map(({ title }) => `<th>${escapeHtml(title)}</th>`).join('');
   const slopes = name === 'keys' ? slopesOf(section) : undefined;
   const rows = section.points.map((point) => {
     const cells = columns.map((column) => `<td>${cellHtml(spreadOfColumn(column, point))}</td>`);
     if (slopes !== undefined) cells.push(`<td>${slopes.get(point) ?? ''}</td>`);
     const problems = problemsOf(point);
     const colour = [...names.keys()].indexOf(point.server);
-    const server = `<td class="server c${colour}"><i></i>${escaped(names.get(point.server) ?? point.server)}</td>`;
-    return `<tr><th>${escaped(rowTitle(view, point))}</th>${server}${cells.join('')}<td>${escaped(problems)}</td></tr>`;
+    const server = `<td class="server c${colour}"><i></i>${escapeHtml(names.get(point.server) ?? point.server)}</td>`;
+    return `<tr><th>${escapeHtml(rowTitle(view, point))}</th>${server}${cells.join('')}<td>${escapeHtml(problems)}</td></tr>`;
   });
   const slope = slopes === undefined ? '' : '<th>bytes of memory for one more key</th>';
   return `<div class="wide"><table><thead><tr><th></th><th>server</th>${heads}${slope}<th>problems</th></tr></thead><tbody>${rows.join('')}</tbody></table></div>`;
@@ -127,7 +129,7 @@ function slopesOf(section: Section): ReadonlyMap<Point, string> {
     const last = before.get(point.server);
     const lastBytes = last?.footprint?.residentBytes ?? null;
     if (last !== undefined && lastBytes !== null && point.at > last.at) {
-      slopes.set(point, numberText((bytes - lastBytes) / (point.at - last.at)));
+      slopes.set(point, formatNumber((bytes - lastBytes) / (point.at - last.at)));
     }
     before.set(point.server, point);
   }
@@ -135,7 +137,7 @@ function slopesOf(section: Section): ReadonlyMap<Point, string> {
 }
 
 function spreadOfColumn(column: Column, point: Point): Spread | undefined {
-  return spreadOf(point.runs.map((run) => column.figure(run, point)));
+  return computeSpread(point.runs.map((run) => column.figure(run, point)));
 }
 
 function rowTitle(view: SectionView, { operation, at, runs }: Point): string {

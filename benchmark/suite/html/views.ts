@@ -2,15 +2,15 @@
 
 import type { Point, Run, SectionName } from '../results.ts';
 import { workloadTitles, type WorkloadName } from '../mix.ts';
-import { bytesText, numberText, shortText } from './number-text.ts';
+import { formatBytes, formatNumber, formatCompact } from './number-text.ts';
 
 /** Extracts one metric from a run; null if it is unknown. */
-export type Figure = (run: Run, point: Point) => number | null;
+export type MetricSelector = (run: Run, point: Point) => number | null;
 
 export interface ChartView {
   readonly title: string;
   readonly shows: (point: Point) => boolean;
-  readonly y: Figure;
+  readonly y: MetricSelector;
   readonly yKind: 'linear' | 'log';
   readonly mark: 'line' | 'dot' | 'bar';
   /** Overrides the section's x axis. */
@@ -19,7 +19,7 @@ export interface ChartView {
 
 export interface Column {
   readonly title: string;
-  readonly figure: Figure;
+  readonly figure: MetricSelector;
 }
 
 export interface SectionView {
@@ -31,11 +31,11 @@ export interface SectionView {
   readonly columns: readonly Column[];
 }
 
-const perSecond: Figure = (run) => run.operationsPerSecond;
-const p50: Figure = (run) => run.latencyMs.p50;
-const p99: Figure = (run) => run.latencyMs.p99;
-const mebibytes: Figure = (run, point) => (run.operationsPerSecond * point.at) / 1024 ** 2;
-const serverCpu: Figure = (run) => run.serverCpuMsPer1000;
+const perSecond: MetricSelector = (run) => run.operationsPerSecond;
+const p50: MetricSelector = (run) => run.latencyMs.p50;
+const p99: MetricSelector = (run) => run.latencyMs.p99;
+const mebibytes: MetricSelector = (run, point) => (run.operationsPerSecond * point.at) / 1024 ** 2;
+const serverCpu: MetricSelector = (run) => run.serverCpuMsPer1000;
 const isClosed = (point: Point): boolean => point.runs[0]?.offeredPerSecond === undefined;
 const isOpen = (point: Point): boolean => !isClosed(point);
 const does = (operation: string) => (point: Point) => point.operation === operation;
@@ -78,11 +78,11 @@ const rateAxis = {
   of: (point: Point) => point.runs[0]?.offeredPerSecond ?? 0,
 };
 
-const residentPerKey: Figure = (_, { footprint, at }) =>
+const residentPerKey: MetricSelector = (_, { footprint, at }) =>
   footprint === undefined || footprint.residentBytes === null || footprint.baseResidentBytes === null
     ? null
     : (footprint.residentBytes - footprint.baseResidentBytes) / at;
-const diskPerKey: Figure = (_, { footprint, at }) =>
+const diskPerKey: MetricSelector = (_, { footprint, at }) =>
   footprint?.diskBytes === undefined || footprint.diskBytes === null ? null : footprint.diskBytes / at;
 
 function putAndGet(
@@ -105,7 +105,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
       'Redis keep no order and give a page of <code>SCAN</code>, keys alone, from a random place; over HTTP this store offers no scan, nor does a bucket of NATS. In <b>F</b> the store orders its write after ' +
       'the version read (<code>X-Causal-Context</code>, HTTP), etcd and NATS refuse it when somebody else has written (they compare the revision; refusals are counted as ' +
       'conflicts), and over the Redis protocol it is a plain <code>GET</code> and <code>SET</code>, as in YCSB.',
-    axis: { title: 'share of capacity', text: numberText },
+    axis: { title: 'share of capacity', text: formatNumber },
     charts: [
       { ...bars, title: 'Operations a second (closed loop)', shows: isClosed, y: perSecond, x: workloadAxis },
       { ...dots, title: 'p99 in ms (open loop at 70 %)', shows: isOpen, y: p99, x: workloadAxis },
@@ -131,7 +131,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text:
       'Half reads, half updates, begun at random times at a fixed rate whatever the server does. A line that goes up steeply has come to what its server can do. ' +
       'Share 0 is the closed loop that the shares are of. The last column says how late the load generator itself was: less than that is not told apart.',
-    axis: { title: 'share of capacity', text: numberText },
+    axis: { title: 'share of capacity', text: formatNumber },
     charts: [
       { ...lines, title: 'p50 in ms, by operations per second', shows: isOpen, y: p50, x: rateAxis },
       { ...lines, title: 'p99 in ms, by operations per second', shows: isOpen, y: p99, x: rateAxis },
@@ -148,7 +148,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
   concurrency: {
     title: 'Growth with concurrency',
     text: 'Writes alone and reads alone, one request at a time on each connection. Latencies are those of a closed loop.',
-    axis: { title: 'connections', text: shortText },
+    axis: { title: 'connections', text: formatCompact },
     charts: [
       ...putAndGet('operations per second', { y: perSecond, ...lines }),
       ...putAndGet('p99 in ms (closed loop)', { y: p99, ...lines }),
@@ -166,7 +166,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
   sizes: {
     title: 'Growth with the length of values',
     text: 'Sixteen connections. Bytes to disk count whole pages, as the disk does. Where a value takes longer than a run, all requests that were begun count.',
-    axis: { title: 'bytes of a value', text: bytesText },
+    axis: { title: 'bytes of a value', text: formatBytes },
     charts: [
       ...putAndGet('operations per second', { y: perSecond, ...lines }),
       ...putAndGet('MiB a second', { y: mebibytes, ...lines }),
@@ -176,7 +176,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
   pipelining: {
     title: 'Pipelined requests',
     text: 'The Redis protocol with several requests under way on each connection.',
-    axis: { title: 'requests under way on each connection', text: shortText },
+    axis: { title: 'requests under way on each connection', text: formatCompact },
     charts: putAndGet('operations per second', { y: perSecond, ...lines }),
     columns: [throughput, ...closedTail, ...costs, neighbours],
   },
@@ -185,7 +185,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text:
       'One process each, values of 100 bytes. Memory is what the process has grown by since it was warm and empty, divided by its keys: with few keys that is mostly what the ' +
       'runtime needs for other things. What one more key costs is told by the difference between two points of a line (the last column).',
-    axis: { title: 'keys', text: shortText },
+    axis: { title: 'keys', text: formatCompact },
     charts: [
       {
         ...lines,
@@ -211,7 +211,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text:
       'All nodes share this machine, and from three on each write goes to three of them: this shows what a larger cluster costs, not what more machines bring. One node ' +
       'is a store without replicas.',
-    axis: { title: 'nodes', text: shortText },
+    axis: { title: 'nodes', text: formatCompact },
     charts: [
       ...putAndGet('operations per second', { y: perSecond, yKind: 'linear', mark: 'line' }),
       ...putAndGet('CPU ms of all nodes per 1,000', { y: serverCpu, yKind: 'linear', mark: 'line' }),
@@ -223,7 +223,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text:
       '<code>INCR</code> depends on what is there, so the owners of a key agree on each change. <code>SET</code> does not. The Redis protocol, with all connections at ' +
       'all nodes.',
-    axis: { title: 'keys', text: shortText },
+    axis: { title: 'keys', text: formatCompact },
     charts: ['SET', 'INCR'].map((command) => ({
       ...bars,
       title: `${command}: operations per second`,
@@ -238,7 +238,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
       'BullMQ adds jobs and does them at the same time, with a queue and a worker at each node; a job is nothing to do. Latency is that from adding a job until a worker ' +
       'begins it. All is one process, which is the limit of a quick server. BullMQ sends no <code>WAIT</code>, so a Redis with replicas acknowledges a job ' +
       'that is on the disk of the primary alone.',
-    axis: { title: 'jobs at once', text: shortText },
+    axis: { title: 'jobs at once', text: formatCompact },
     charts: [
       { title: 'Jobs a second', shows: does('job'), y: perSecond, ...bars },
       { ...dots, title: 'CPU ms of all server processes per 1,000 jobs', shows: does('job'), y: serverCpu },

@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs';
 
 import { sectionNames, type Results } from '../results.ts';
-import { bytesText, escaped } from './number-text.ts';
+import { formatBytes, escapeHtml } from './number-text.ts';
 import { sectionHtml, type Legend } from './section-html.ts';
 import { summaryHtml } from './summary-html.ts';
 import { views } from './views.ts';
@@ -16,7 +16,7 @@ export function writeReport(path: string, results: Results): void {
 }
 
 /** Returns the lines of a report that would run a script or fetch an external resource. A valid report has none. */
-export function outsideReferences(html: string): readonly string[] {
+export function findExternalReferences(html: string): readonly string[] {
   const outside =
     /<(?:script|iframe|link|img|object|embed)\b|\b(?:src|srcset)=|\bhref="(?!#)|\burl\(|@import\b/gi;
   const lines = html.split('\n').filter((line) => line.search(outside) >= 0);
@@ -26,7 +26,7 @@ export function outsideReferences(html: string): readonly string[] {
 export function reportHtml(results: Results): string {
   const legend: Legend = { names: new Map(results.servers.map(({ id, name }) => [id, name])) };
   const measured = sectionNames.filter((name) => results.sections[name] !== undefined);
-  const links = measured.map((name) => `<a href="#${name}">${escaped(views[name].title)}</a>`);
+  const links = measured.map((name) => `<a href="#${name}">${escapeHtml(views[name].title)}</a>`);
   const sections = measured.map((name) => {
     const section = results.sections[name];
     return section === undefined ? '' : sectionHtml(name, section, legend);
@@ -57,7 +57,7 @@ function headHtml({ machine, servers, skipped, sections }: Results): string {
   const { syncUs } = machine;
   const about = [
     `${machine.cores} cores of ${machine.cpu}`,
-    bytesText(machine.memoryBytes),
+    formatBytes(machine.memoryBytes),
     machine.system,
     `Node ${machine.node}`,
     `a page written and synced in ${syncUs.p50} µs (p99 ${syncUs.p99} µs)`,
@@ -67,12 +67,12 @@ function headHtml({ machine, servers, skipped, sections }: Results): string {
     : '';
   const rows = servers.map(({ id, name, version, about: text }, colour) => {
     const kind = id.startsWith('store') ? '' : ` ${version}`;
-    return `<dt class="c${colour} server"><i></i>${escaped(name)}${escaped(kind)}</dt><dd>${escaped(text)}</dd>`;
+    return `<dt class="c${colour} server"><i></i>${escapeHtml(name)}${escapeHtml(kind)}</dt><dd>${escapeHtml(text)}</dd>`;
   });
   const left = skipped.map(
-    ({ name, reason }) => `<dt>${escaped(name)}</dt><dd><b>not measured:</b> ${escaped(reason)}</dd>`,
+    ({ name, reason }) => `<dt>${escapeHtml(name)}</dt><dd><b>not measured:</b> ${escapeHtml(reason)}</dd>`,
   );
-  return `<p>Measured on ${escaped(days.join(', '))}, on one machine: ${escaped(about.join('; '))}. Servers and load generators share it, so what a server does a second is this machine’s
+  return `<p>Measured on ${escapeHtml(days.join(', '))}, on one machine: ${escapeHtml(about.join('; '))}. Servers and load generators share it, so what a server does a second is this machine’s
 cores divided by the CPU that the server and its load need for it. Servers took turns within each round.</p>
 ${quick}<dl>${rows.join('')}${left.join('')}</dl>`;
 }

@@ -1,14 +1,14 @@
 /** The sections of the benchmark suite, keyed by their names in the results file. */
 
 import {
-  allStarted,
-  capacityOf,
+  awaitAllStarts,
+  medianThroughput,
   fillAll,
   fillKeys,
   halfReads,
   measureAlternately,
-  shortValueBytes,
-  usualLoad,
+  smallValueBytes,
+  defaultLoad,
   warmUp,
   type Bench,
   type PointPlan,
@@ -70,7 +70,7 @@ async function measureWorkloads(bench: Bench): Measured {
     const plans = bench.contestants
       .filter(({ scans }) => name !== 'E' || scans !== 'none')
       .map((contestant): PointPlan => {
-        const spec = { ...usualLoad(bench), valueBytes: recordBytes, mix: workloads[name] };
+        const spec = { ...defaultLoad(bench), valueBytes: recordBytes, mix: workloads[name] };
         return { contestant, operation: name, at: 0, spec };
       });
     const closed = await measureAlternately(bench, plans, profile.rounds);
@@ -84,15 +84,15 @@ async function measureWorkloads(bench: Bench): Measured {
 /** Measures latency at several open-loop rates, with half reads and half updates. */
 async function measureLatency(bench: Bench): Measured {
   const { keys, rounds, capacityShares } = bench.profile;
-  await fillAll(bench, { to: keys, valueBytes: shortValueBytes });
+  await fillAll(bench, { to: keys, valueBytes: smallValueBytes });
   const plans = bench.contestants.map((contestant): PointPlan => {
-    return { contestant, operation: 'mix', at: 0, spec: { ...usualLoad(bench), mix: halfReads } };
+    return { contestant, operation: 'mix', at: 0, spec: { ...defaultLoad(bench), mix: halfReads } };
   });
   const closed = await measureAlternately(bench, plans, rounds);
   const points: Point[] = [...closed];
   const steady = plans.map((plan, index): PointPlan => {
     const pace = { kind: 'open', perSecond: commonPerSecond } as const;
-    const capacity = Math.max(commonPerSecond, ...closed.slice(index, index + 1).map(capacityOf));
+    const capacity = Math.max(commonPerSecond, ...closed.slice(index, index + 1).map(medianThroughput));
     const spec = { ...plan.spec, durationMs: 2 * bench.profile.openRunMs, pace };
     return { ...plan, operation: 'common rate', at: commonPerSecond / capacity, spec };
   });
@@ -104,20 +104,20 @@ async function measureLatency(bench: Bench): Measured {
 /** Measures write-only and read-only loads at several connection counts. */
 async function measureConcurrency(bench: Bench): Measured {
   const { keys, connections: counts } = bench.profile;
-  await fillAll(bench, { to: keys, valueBytes: shortValueBytes });
+  await fillAll(bench, { to: keys, valueBytes: smallValueBytes });
   const points: Point[] = [];
   for (const connections of counts) {
-    const spec = { ...usualLoad(bench), connections };
+    const spec = { ...defaultLoad(bench), connections };
     const loads = bench.contestants.map((contestant) => ({ contestant, at: connections, spec }));
     points.push(...(await measurePutsThenGets(bench, loads)));
   }
-  return { points, settings: { keys: String(keys), 'value bytes': String(shortValueBytes) } };
+  return { points, settings: { keys: String(keys), 'value bytes': String(smallValueBytes) } };
 }
 
 /** Compares a uniform key distribution with a Zipfian one, which has hot keys. */
 async function measureDistribution(bench: Bench): Measured {
-  await fillAll(bench, { to: bench.profile.keys, valueBytes: shortValueBytes });
-  const spec = usualLoad(bench);
+  await fillAll(bench, { to: bench.profile.keys, valueBytes: smallValueBytes });
+  const spec = defaultLoad(bench);
   const loads = [
     ...bench.contestants.map((contestant) => ({ contestant, at: 0, spec })),
     ...bench.contestants.map((contestant) => {
@@ -133,7 +133,7 @@ async function measureSizes(bench: Bench): Measured {
   for (const valueBytes of bench.profile.valueBytes) {
     const keys = Math.min(bench.profile.keys, Math.floor(sizesBytesMax / valueBytes));
     await fillAll(bench, { to: keys, valueBytes });
-    const spec = { ...usualLoad(bench), connections: sizesConnections, keys, valueBytes };
+    const spec = { ...defaultLoad(bench), connections: sizesConnections, keys, valueBytes };
     const loads = bench.contestants.map((contestant) => ({ contestant, at: valueBytes, spec }));
     points.push(...(await measurePutsThenGets(bench, loads)));
   }
@@ -144,10 +144,10 @@ async function measureSizes(bench: Bench): Measured {
 /** Measures pipelining, in which clients send several requests before reading a reply. Only Redis-protocol servers take part. */
 async function measurePipelining(bench: Bench): Measured {
   const redis = bench.contestants.filter(({ dialog }) => dialog.kind === 'redis');
-  await fillAll({ ...bench, contestants: redis }, { to: bench.profile.keys, valueBytes: shortValueBytes });
+  await fillAll({ ...bench, contestants: redis }, { to: bench.profile.keys, valueBytes: smallValueBytes });
   const points: Point[] = [];
   for (const pipeline of bench.profile.pipelines) {
-    const spec = { ...usualLoad(bench), pipeline };
+    const spec = { ...defaultLoad(bench), pipeline };
     const loads = redis.map((contestant) => ({ contestant, at: pipeline, spec }));
     points.push(...(await measurePutsThenGets(bench, loads)));
   }
@@ -160,16 +160,16 @@ async function measurePipelining(bench: Bench): Measured {
  */
 async function measureNodes(bench: Bench): Measured {
   const { keys, nodes: sizes } = bench.profile;
-  const clusters = await allStarted(
+  const clusters = await awaitAllStarts(
     (bench.canRun(storeHttp) ? sizes : []).map(async (nodes) => {
       const server = await bench.start(() => startStore(nodes));
-      return { at: nodes, contestant: { ...storeHttp, server }, spec: usualLoad(bench) };
+      return { at: nodes, contestant: { ...storeHttp, server }, spec: defaultLoad(bench) };
     }),
   );
   try {
     for (const { contestant } of clusters) {
       await warmUp(bench, contestant);
-      await fillKeys(bench, contestant, { to: keys, valueBytes: shortValueBytes });
+      await fillKeys(bench, contestant, { to: keys, valueBytes: smallValueBytes });
     }
     return { points: await measurePutsThenGets(bench, clusters), settings: usualSettings(bench) };
   } finally {
@@ -183,7 +183,7 @@ async function measureCounters(bench: Bench): Measured {
   const points: Point[] = [];
   for (const keys of [bench.profile.keys, 1]) {
     for (const [operation, mix] of [['SET', puts] as const, ['INCR', counts] as const]) {
-      const spec = { ...usualLoad(bench), keys, mix };
+      const spec = { ...defaultLoad(bench), keys, mix };
       const plans = redis.map((contestant) => ({ contestant, operation, at: keys, spec }));
       // Earlier sections have already created the keys for `SET` and warmed up its code. This unmeasured run does the same for `INCR`.
       const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 30 * spec.durationMs } }));
@@ -223,7 +223,7 @@ async function measureOpen(
   const { openRunMs, openRounds } = bench.profile;
   const open = plans.map((plan, index): PointPlan => {
     const point = closed[index];
-    const perSecond = Math.max(1, share * (point === undefined ? 0 : capacityOf(point)));
+    const perSecond = Math.max(1, share * (point === undefined ? 0 : medianThroughput(point)));
     const spec = { ...plan.spec, durationMs: openRunMs, pace: { kind: 'open', perSecond } } as const;
     return { ...plan, at: share, spec };
   });
@@ -233,7 +233,7 @@ async function measureOpen(
 function usualSettings({ profile }: Bench): Record<string, string> {
   return {
     keys: String(profile.keys),
-    'value bytes': String(shortValueBytes),
+    'value bytes': String(smallValueBytes),
     connections: String(profile.usualConnections),
   };
 }

@@ -10,11 +10,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { startEtcd } from '../../etcd-process.ts';
 import { startRedis } from '../../redis-process.ts';
 import {
-  allStarted,
+  awaitAllStarts,
   fillKeys,
   measureAlternately,
-  shortValueBytes,
-  usualLoad,
+  smallValueBytes,
+  defaultLoad,
   warmUp,
   type Bench,
   type PointPlan,
@@ -28,7 +28,7 @@ import {
 } from '../contestants.ts';
 import { gets, puts } from '../mix.ts';
 import { startStore } from '../store-cluster.ts';
-import { bytesInFolder, residentBytesOf } from '../process-stats.ts';
+import { bytesInFolder, readResidentBytes } from '../process-stats.ts';
 import type { Footprint, Point, Section } from '../results.ts';
 import { round } from '../spread.ts';
 
@@ -59,7 +59,7 @@ export async function measureKeys(bench: Bench): Promise<Pick<Section, 'settings
     { contestant: plainRedis, start: startRedis },
     { contestant: singleEtcd, start: () => startEtcd(1) },
   ].filter(({ contestant }) => bench.canRun(contestant));
-  const started = await allStarted(
+  const started = await awaitAllStarts(
     servers.map(async ({ contestant, start }) => ({ ...contestant, server: await bench.start(start) })),
   );
   try {
@@ -75,7 +75,7 @@ export async function measureKeys(bench: Bench): Promise<Pick<Section, 'settings
   }
   return {
     points,
-    settings: { 'value bytes': String(shortValueBytes), connections: String(bench.profile.usualConnections) },
+    settings: { 'value bytes': String(smallValueBytes), connections: String(bench.profile.usualConnections) },
   };
 }
 
@@ -84,7 +84,7 @@ async function beforeGrowth(bench: Bench, contestant: RunningContestant): Promis
   await sleep(bench.profile.settleMs);
   return {
     contestant,
-    baseResidentBytes: residentBytesOf(contestant.server.pids),
+    baseResidentBytes: readResidentBytes(contestant.server.pids),
     keysMax: contestant.dialog.kind === 'etcd' ? bench.profile.etcdKeysMax : Infinity,
   };
 }
@@ -99,12 +99,12 @@ async function measureStep(
   const footprints: Footprint[] = [];
   for (const { contestant, baseResidentBytes } of grown) {
     const startedMs = performance.now();
-    await fillKeys(bench, contestant, { from: before, to: keys, valueBytes: shortValueBytes });
+    await fillKeys(bench, contestant, { from: before, to: keys, valueBytes: smallValueBytes });
     const fillSeconds = round((performance.now() - startedMs) / 1_000, 2);
     await sleep(settleMs);
     const { server } = contestant;
     footprints.push({
-      residentBytes: residentBytesOf(server.pids) ?? null,
+      residentBytes: readResidentBytes(server.pids) ?? null,
       baseResidentBytes: baseResidentBytes ?? null,
       // A server without persistence has an empty folder.
       diskBytes: server.folder === undefined ? null : await bytesInFolder(server.folder),
@@ -114,7 +114,7 @@ async function measureStep(
   const points: Point[] = [];
   for (const [operation, mix] of [['GET', gets] as const, ['PUT', puts] as const]) {
     const plans = grown.map(({ contestant }): PointPlan => {
-      return { contestant, operation, at: keys, spec: { ...usualLoad(bench), keys, mix } };
+      return { contestant, operation, at: keys, spec: { ...defaultLoad(bench), keys, mix } };
     });
     const measured = await measureAlternately(bench, plans, rounds);
     points.push(

@@ -10,10 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker, type Job } from 'bullmq';
 
 import { createDeferred } from '../../../src/core/async/deferred.ts';
-import { countMs, latencies, percentilesOf } from '../../latencies.ts';
-import { alternately, type Bench } from '../bench.ts';
+import { recordLatency, createLatencyHistogram, computePercentiles } from '../../latencies.ts';
+import { runInterleaved, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
-import { cpuSecondsOf, machineCpuSeconds } from '../process-stats.ts';
+import { readCpuSeconds, machineCpuSeconds } from '../process-stats.ts';
 import type { Point, Run, Section } from '../results.ts';
 import { round as rounded } from '../spread.ts';
 
@@ -34,7 +34,7 @@ export async function measureQueues(bench: Bench): Promise<Pick<Section, 'settin
   // Warm up the JIT compiler. These runs are not measured.
   for (const { contestant } of plans)
     for (let count = 0; count < 2 * rounds; count++) await measureJobs(contestant, { jobs, round: 0 });
-  const points: Point[] = await alternately(bench, plans, {
+  const points: Point[] = await runInterleaved(bench, plans, {
     rounds,
     run: ({ contestant }, round) => measureJobs(contestant, { jobs, round }),
   });
@@ -55,11 +55,11 @@ export async function measureJobs(
   await (await added(adding[0], -1))?.remove();
   const addedAtMs: number[] = [];
   const begun = new Set<number>();
-  const waited = latencies();
+  const waited = createLatencyHistogram();
   const done = createDeferred<void>();
   // A job can run twice if its worker misses the reply that confirms its completion.
   const work = ({ data }: Job<number>): Promise<void> => {
-    if (!begun.has(data)) countMs(waited, performance.now() - (addedAtMs[data] ?? 0));
+    if (!begun.has(data)) recordLatency(waited, performance.now() - (addedAtMs[data] ?? 0));
     begun.add(data);
     if (begun.size === jobs) done.resolve();
     return Promise.resolve();
@@ -71,7 +71,7 @@ export async function measureJobs(
   const readingOf = () => ({
     atMs: performance.now(),
     machine: machineCpuSeconds(),
-    server: cpuSecondsOf(server.pids) ?? 0,
+    server: readCpuSeconds(server.pids) ?? 0,
     loader: process.cpuUsage().user / 1e6 + process.cpuUsage().system / 1e6,
   });
   const before = readingOf();
@@ -93,7 +93,7 @@ export async function measureJobs(
     durationMs: Math.round(durationMs),
     operations: jobs,
     operationsPerSecond: rounded((jobs * 1_000) / durationMs, 1),
-    latencyMs: percentilesOf(waited),
+    latencyMs: computePercentiles(waited),
     problems: {},
     serverCpuMsPer1000: rounded((serverCpu * 1e6) / jobs, 2),
     loaderCpuMsPer1000: rounded((loaderCpu * 1e6) / jobs, 2),

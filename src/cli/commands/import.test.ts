@@ -10,13 +10,13 @@ import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { computeCrc64 } from '../../frontends/redis/keys/crc64.ts';
 
-interface Importing {
+interface ImportFixture {
   readonly redis: RedisHarness;
   readonly folder: string;
   readonly run: (path: string) => Promise<CommandResult>;
 }
 
-async function importing(t: TestContext): Promise<Importing> {
+async function setUpImport(t: TestContext): Promise<ImportFixture> {
   const redis = await startRedisHarness(t);
   const http = await startHarness(t, { node: redis.node });
   http.acceptRedis = (socket) => redis.frontend.accept(socket);
@@ -35,7 +35,7 @@ function snapshot(keys: readonly string[], expiresAtMs: number): Buffer {
 }
 
 test('a folder of append-only files is one file, whose commands may prolong the keys of its base', async (t) => {
-  const { redis, folder, run } = await importing(t);
+  const { redis, folder, run } = await setUpImport(t);
   const [past, future] = [redis.node.wallMs - 1_000, redis.node.wallMs + 60_000];
   const files = {
     'a.aof.manifest': [
@@ -51,14 +51,14 @@ test('a folder of append-only files is one file, whose commands may prolong the 
   for (const [name, bytes] of Object.entries(files)) await writeFile(join(folder, name), bytes);
   const { code, stderr } = await run(folder);
   assert.equal(code, 0, stderr);
-  assert.equal(await redis.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
-  assert.equal(await redis.ask('EXISTS', 'b'), ':0\r\n');
+  assert.equal(await redis.call('PEXPIRETIME', 'a'), `:${future}\r\n`);
+  assert.equal(await redis.call('EXISTS', 'b'), ':0\r\n');
   await rm(join(folder, 'a.aof.9.incr.aof'));
   assert.match((await run(folder)).stderr, /does not contain a\.aof\.9\.incr\.aof, which is listed/);
 });
 
 test('the export of an empty store is imported with a remark, and a compressed input that is cut off fails', async (t) => {
-  const { folder, run } = await importing(t);
+  const { folder, run } = await setUpImport(t);
   const path = join(folder, 'input');
   for (const [bytes, message, expected] of [
     ['', /^The input is empty\.\n$/, 0],

@@ -8,7 +8,7 @@ import { formatScenario, parseScenario } from './scenario-file.ts';
 
 const plan = derivePlan(7);
 
-function refusalOf(change: (plan: SwarmPlan) => unknown): string {
+function parseErrorOf(change: (plan: SwarmPlan) => unknown): string {
   const text = JSON.stringify({ seed: 7, plan: change(plan) });
   try {
     parseScenario(text, 'plan.json');
@@ -36,19 +36,19 @@ describe('a scenario file', () => {
 
   test('a problem names the file, the field, its value and the allowed values', () => {
     assert.equal(
-      refusalOf((plan) => ({ ...plan, nodes: 0 })),
+      parseErrorOf((plan) => ({ ...plan, nodes: 0 })),
       'plan.json: plan.nodes is 0, but must be an integer from 1 to 20',
     );
     assert.match(
-      refusalOf((plan) => ({ ...plan, faults: { kils: true } })),
+      parseErrorOf((plan) => ({ ...plan, faults: { kils: true } })),
       /^plan\.json: plan\.faults\.kils is not a known setting; the allowed settings are kills, powerLosses, /,
     );
     assert.match(
-      refusalOf((plan) => ({ ...plan, workload: undefined })),
+      parseErrorOf((plan) => ({ ...plan, workload: undefined })),
       /^plan\.json: plan\.workload is missing; it must be an object with clients, /,
     );
     assert.match(
-      refusalOf((plan) => ({ ...plan, partitions: 3 })),
+      parseErrorOf((plan) => ({ ...plan, partitions: 3 })),
       /partitions is 3, but must be a power of two/,
     );
     assert.throws(() => parseScenario('{', 'plan.json'), /^StoreError: plan\.json is not valid JSON/);
@@ -58,7 +58,7 @@ describe('a scenario file', () => {
 
   test('fields that contradict each other are refused', () => {
     const withQuorum = (n: number, r: number, w: number): string =>
-      refusalOf((plan) => ({ ...plan, nodes: 3, quorum: { n, r, w } }));
+      parseErrorOf((plan) => ({ ...plan, nodes: 3, quorum: { n, r, w } }));
     assert.equal(withQuorum(3, 2, 2), '');
     assert.match(withQuorum(4, 4, 4), /n is 4, but there are 3 nodes/);
     assert.match(withQuorum(3, 1, 2), /r \+ w is 3, but must be above n, which is 3/);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { textOfName, StoredPages } from '../../../test/support/pages/stored-pages.ts';
+import { formatPageName, StoredPages } from '../../../test/support/pages/stored-pages.ts';
 import { compareBytes } from '../bytes/bytes.ts';
 import type { PageLimits } from './page-split.ts';
 import type { PageId } from './page-id.ts';
@@ -100,7 +100,7 @@ test('a tree ordered by key finds, ranks and lists like a sorted map', () => {
       };
       assert.deepEqual(expired, keys.filter(isExpired));
       const committed = stored.commit(tree).tree;
-      assert.equal(committed.pages, stored.below(committed.root).length);
+      assert.equal(committed.pages, stored.descendants(committed.root).length);
     }),
     { numRuns: 150 },
   );
@@ -173,7 +173,7 @@ test('an edit leaves earlier trees unchanged', () => {
 });
 
 /** Pages that are available only after they are fetched. */
-class DistantPages implements PageSource {
+class RemotePages implements PageSource {
   readonly #stored: StoredPages;
   readonly #fetched = new Set<string>();
   fetches = 0;
@@ -183,7 +183,7 @@ class DistantPages implements PageSource {
   }
 
   page(name: PageId): Page | undefined {
-    return this.#fetched.has(textOfName(name)) ? this.#stored.page(name) : undefined;
+    return this.#fetched.has(formatPageName(name)) ? this.#stored.page(name) : undefined;
   }
 
   /** Retries an operation until all pages that it needs are loaded. */
@@ -195,8 +195,8 @@ class DistantPages implements PageSource {
         if (!(error instanceof MissingPagesError)) throw error;
         assert.ok(error.ids.length > 0);
         for (const name of error.ids) {
-          assert.ok(!this.#fetched.has(textOfName(name)), 'a page that is at hand is not missing');
-          this.#fetched.add(textOfName(name));
+          assert.ok(!this.#fetched.has(formatPageName(name)), 'a page that is at hand is not missing');
+          this.#fetched.add(formatPageName(name));
         }
         this.fetches++;
       }
@@ -210,12 +210,12 @@ test('a read reports the missing pages of a level all at once', () => {
     entryOf(String(number + 1_000), `a long value ${number}`),
   );
   const { root } = stored.commit(BTree.of(entries, stored, smallPages)).tree;
-  const distant = new DistantPages(stored);
+  const distant = new RemotePages(stored);
   const tree = new BTree(root, distant, smallPages);
   const values = distant.run(() => tree.valuesOf(tree.slice(0, 500)));
   assert.equal(decoder.decode(values[499]), 'a long value 499');
   assert.ok(distant.fetches <= 8, `${distant.fetches} times`);
-  const others = new DistantPages(stored);
+  const others = new RemotePages(stored);
   const keys = entries.filter((_, number) => number % 50 === 0).map(({ key }) => key);
   const found = others.run(() => new BTree(root, others, smallPages).findMany(keys));
   assert.deepEqual(
@@ -229,7 +229,7 @@ test('a range is removed without loading the pages inside it', () => {
   const stored = new StoredPages(smallPages);
   const entries = Array.from({ length: 2_000 }, (_, number) => entryOf(String(number + 1_000), ''));
   const { root } = stored.commit(BTree.of(entries, stored, smallPages)).tree;
-  const distant = new DistantPages(stored);
+  const distant = new RemotePages(stored);
   const left = distant.run(() => new BTree(root, distant, smallPages).removeRange(10, 1_990));
   assert.equal(left.length, 20);
   assert.ok(distant.fetches <= 14, `${distant.fetches} times`);
@@ -263,7 +263,7 @@ test('a queue keeps its pages full, and has no pages when it is empty', () => {
   let tree = BTree.of([], stored);
   for (let number = 0; number < 5_000; number++) tree = tree.insertAt(0, [entryOf('', `job ${number}`)]);
   tree = stored.commit(tree).tree;
-  const lengths = stored.below(tree.root).map((bytes) => bytes.length);
+  const lengths = stored.descendants(tree.root).map((bytes) => bytes.length);
   const mean = lengths.reduce((sum, length) => sum + length, 0) / lengths.length;
   assert.ok(mean > 0.9 * pageLimits.pageBytesMax, `pages of ${mean} bytes`);
   while (tree.length > 0) tree = tree.removeRange(tree.length - 1, tree.length);
@@ -315,7 +315,7 @@ test('an entry may have trees of its own, which keep their pages when it moves',
   let tree = BTree.of([entryOf('a', 'short'), entryOf('b', 'also short')], stored, smallPages);
   tree = tree.put({ key: encoder.encode('list'), value: listOf(items(200), 'first'), expiresAtMs: 0 });
   tree = stored.commit(tree).tree;
-  assert.equal(tree.pages, stored.below(tree.root).length);
+  assert.equal(tree.pages, stored.descendants(tree.root).length);
   const inTree = (of: BTree, key: string): ReturnType<BTree['contentOf']> => {
     const entry = of.find(encoder.encode(key));
     assert.ok(entry !== undefined);
@@ -331,7 +331,7 @@ test('an entry may have trees of its own, which keep their pages when it moves',
     .put({ key: encoder.encode('other'), value: listOf(list, 'second'), expiresAtMs: 0 });
   const { tree: after, written } = stored.commit(moved);
   assert.ok(written.length <= 4, `${written.length} pages for a list that only moved`);
-  assert.equal(after.pages, stored.below(after.root).length);
+  assert.equal(after.pages, stored.descendants(after.root).length);
   const content = inTree(after, 'other');
   assert.ok(!(content instanceof Uint8Array));
   const values = content.trees[0]
@@ -349,11 +349,11 @@ test('a small tree is a single page, even with large values, until it grows', ()
   let tree = BTree.of([], stored, limits);
   for (let number = 0; number < 4; number++) {
     tree = stored.commit(tree.put(entryOf(`key ${number}`, 'value'.repeat(15)))).tree;
-    assert.deepEqual([tree.pages, stored.below(tree.root).length], [0, 0]);
+    assert.deepEqual([tree.pages, stored.descendants(tree.root).length], [0, 0]);
   }
   tree = stored.commit(tree.put(entryOf('key 4', 'value'.repeat(15)))).tree;
   assert.ok(tree.pages > 4);
-  assert.equal(tree.pages, stored.below(tree.root).length);
+  assert.equal(tree.pages, stored.descendants(tree.root).length);
   assert.deepEqual(
     tree.valuesOf(tree.slice(0, 5)).map(({ length }) => length),
     [75, 75, 75, 75, 75],

@@ -16,7 +16,7 @@ import {
   type TreePage,
 } from './page.ts';
 import { decodeTreeValue, encodeTreeValue, rootChildIds } from './tree-value.ts';
-import { textOfName } from '../../../test/support/pages/stored-pages.ts';
+import { formatPageName } from '../../../test/support/pages/stored-pages.ts';
 
 const record = <Fields>(fields: {
   [Name in keyof Fields]: fc.Arbitrary<Fields[Name]>;
@@ -134,7 +134,7 @@ test('a tree value holds its roots, and names the pages below them', () => {
   const value = encodeTreeValue(createdBy, [encodePage(inner), encodePage(leaf)]);
   const tree = decodeTreeValue(value);
   assert.deepEqual({ ...tree, roots: tree.roots.map(contentOf) }, { createdBy, roots: [inner, leaf] });
-  assert.deepEqual(rootChildIds(tree).map(textOfName), [textOfName(below)]);
+  assert.deepEqual(rootChildIds(tree).map(formatPageName), [formatPageName(below)]);
   assert.throws(() => decodeTreeValue(value.subarray(0, -1)), { code: 'RECORD_INVALID' });
   assert.throws(() => decodeTreeValue(Uint8Array.of(2)), { code: 'FORMAT_UNSUPPORTED' });
 });

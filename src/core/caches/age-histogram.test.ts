@@ -10,7 +10,7 @@ interface Entry {
   readonly bytes: number;
 }
 
-function piecesOf(entries: readonly Entry[]): AgeBin[] {
+function buildBins(entries: readonly Entry[]): AgeBin[] {
   const ages = new AgeHistogram();
   for (const { ageMs, bytes } of entries) ages.add(ageMs, bytes);
   if (ages.splitOverfullBuckets()) for (const { ageMs, bytes } of entries) ages.addToSubBucket(ageMs, bytes);
@@ -27,7 +27,7 @@ test('the bytes kept are at most the limit, and close to it', () => {
   fc.assert(
     fc.property(entries, entries, fc.nat(10_000), (one, other, bytesMax) => {
       const all = [...one, ...other];
-      const pieces = mergeBins([piecesOf(one), piecesOf(other)]);
+      const pieces = mergeBins([buildBins(one), buildBins(other)]);
       assert.equal(totalBytes(pieces), bytesWithin(all, Infinity));
       const from = findCutoffAge(pieces, bytesMax);
       if (from === undefined) assert.ok(bytesWithin(all, Infinity) <= bytesMax);
@@ -51,13 +51,13 @@ test('the bytes kept are at most the limit, and close to it', () => {
 test('a cache that was filled in one burst long ago is not evicted all at once', () => {
   const day = 86_400_000;
   const entries = Array.from({ length: 10_000 }, (_, index) => ({ ageMs: day + 30 * index, bytes: 1 }));
-  const from = findCutoffAge(piecesOf(entries), 9_000) ?? 0;
+  const from = findCutoffAge(buildBins(entries), 9_000) ?? 0;
   const kept = bytesWithin(entries, from);
   assert.ok(kept > 8_800 && kept <= 9_000, `${kept} stay`);
 });
 
 test('the histogram stays small however many bytes it counts', () => {
   const entries = Array.from({ length: 100_000 }, (_, index) => ({ ageMs: 10 * index, bytes: 100 }));
-  assert.ok(piecesOf(entries).length <= 512);
-  assert.deepEqual(piecesOf([{ ageMs: -3, bytes: 1 }]), [[0, 1]]);
+  assert.ok(buildBins(entries).length <= 512);
+  assert.deepEqual(buildBins([{ ageMs: -3, bytes: 1 }]), [[0, 1]]);
 });

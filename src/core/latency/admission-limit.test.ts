@@ -17,14 +17,14 @@ function load(
 }
 
 /** A node with constant throughput, so latency grows with the number of requests in flight (Little's law). */
-function ofCapacity(perMs: number, leastMs: number): (inFlight: number) => number {
+function withCapacity(perMs: number, leastMs: number): (inFlight: number) => number {
   return (inFlight) => Math.max(leastMs, inFlight / perMs);
 }
 
 test('the limit settles where latency meets the target', () => {
   for (const perMs of [2, 8, 30]) {
     const limit = new AdmissionLimit(bounds);
-    load(limit, 100, ofCapacity(perMs, 1));
+    load(limit, 100, withCapacity(perMs, 1));
     const tookMs = limit.value / perMs;
     assert.ok(
       tookMs > 12 && tookMs < 25,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { isValidMerkleNode, merkleChildren, merkleDepthMax, merkleRange, merkleRoot } from './merkle-tree.ts';
-import { treeNodeOf } from '../../../test/support/core/tree-node-of.ts';
+import { findMerkleNode } from '../../../test/support/core/find-merkle-node.ts';
 import { compareTokens, isInRange, partitionOf, tokenAfter } from '../ring/token.ts';
 
 const word = fc.oneof(fc.integer({ min: 0, max: 0xffff_ffff }), fc.constantFrom(0, 1, 0xffff, 0xffff_ffff));
@@ -26,7 +26,7 @@ test('the root covers exactly the tokens of its partition', () => {
 test('at every depth, a token lies in the range of its tree node, and that node is in its partition', () => {
   fc.assert(
     fc.property(token, partitions, depth, (token, partitions, depth) => {
-      const node = treeNodeOf(token, { depth, partitions });
+      const node = findMerkleNode(token, { depth, partitions });
       assert.ok(isValidMerkleNode(node, partitions));
       assert.equal(node.partition, partitionOf(token, partitions));
       assert.ok(isInRange(token, merkleRange(node, partitions)));
@@ -41,7 +41,7 @@ test('the children of a node cover its tokens without gap or overlap, in token o
       partitions,
       fc.integer({ min: 0, max: merkleDepthMax - 1 }),
       (token, partitions, depth) => {
-        const node = treeNodeOf(token, { depth, partitions });
+        const node = findMerkleNode(token, { depth, partitions });
         const ranges = merkleChildren(node).map((child) => merkleRange(child, partitions));
         assert.equal(ranges.length, 16);
         assert.deepEqual(ranges[0]?.first, merkleRange(node, partitions).first);
@@ -57,12 +57,15 @@ test('the children of a node cover its tokens without gap or overlap, in token o
 });
 
 test('a node at the maximum depth has no children', () => {
-  const node = treeNodeOf({ high: 7, low: 9 }, { depth: merkleDepthMax, partitions: 256 });
+  const node = findMerkleNode({ high: 7, low: 9 }, { depth: merkleDepthMax, partitions: 256 });
   assert.deepEqual(merkleChildren(node), []);
 });
 
 test('an invalid tree node from a peer is detected', () => {
-  const { partition, depth, prefix } = treeNodeOf({ high: 2 ** 31, low: 0 }, { depth: 2, partitions: 16 });
+  const { partition, depth, prefix } = findMerkleNode(
+    { high: 2 ** 31, low: 0 },
+    { depth: 2, partitions: 16 },
+  );
   assert.ok(isValidMerkleNode({ partition, depth, prefix }, 16));
   for (const wrong of [
     { partition: 16, depth, prefix },

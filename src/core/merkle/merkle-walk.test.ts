@@ -10,24 +10,24 @@ import { RunningHash, type HashedVersion, type RangeHash } from './range-hash.ts
 const partitions = 4;
 const everything = Number.POSITIVE_INFINITY;
 
-interface Held extends HashedVersion {
+interface StoredVersion extends HashedVersion {
   readonly key: number;
 }
 
 /** A replica in memory: its versions by key, in token order. */
-class Owner {
-  readonly #versions = new Map<number, Held>();
+class TestReplica {
+  readonly #versions = new Map<number, StoredVersion>();
 
-  constructor(versions: readonly Held[]) {
+  constructor(versions: readonly StoredVersion[]) {
     for (const version of versions) this.merge(version);
   }
 
-  merge(version: Held): void {
+  merge(version: StoredVersion): void {
     const held = this.#versions.get(version.key);
     if (held === undefined || compare(version, held) > 0) this.#versions.set(version.key, version);
   }
 
-  all(): Held[] {
+  all(): StoredVersion[] {
     return [...this.#versions.values()].sort(
       (left, right) => compareTokens(left.token, right.token) || left.key - right.key,
     );
@@ -41,31 +41,35 @@ class Owner {
     return sum.value();
   }
 
-  list(ranges: readonly TokenRange[]): Held[] {
+  list(ranges: readonly TokenRange[]): StoredVersion[] {
     return this.all().filter((version) => ranges.some((range) => isInRange(version.token, range)));
   }
 
-  with(tokens: readonly Token[]): Held[] {
+  with(tokens: readonly Token[]): StoredVersion[] {
     return this.all().filter((version) => tokens.some((token) => compareTokens(version.token, token) === 0));
   }
 }
 
-function compare(left: Held, right: Held): number {
+function compare(left: StoredVersion, right: StoredVersion): number {
   return left.wallMs - right.wallMs || left.counter - right.counter || left.checksum - right.checksum;
 }
 
-interface Travelled {
-  readonly byToken: Held[];
-  readonly byRange: Held[];
+interface Traffic {
+  readonly byToken: StoredVersion[];
+  readonly byRange: StoredVersion[];
   questions: number;
   /** Versions that this side listed or looked up. */
   ownListed: number;
 }
 
 /** `own` repairs itself from `theirs`; lists and records come in pages of `page`. */
-function pull(own: Owner, theirs: Owner, options: { page?: number; upToMs?: number } = {}): Travelled {
+function pull(
+  own: TestReplica,
+  theirs: TestReplica,
+  options: { page?: number; upToMs?: number } = {},
+): Traffic {
   const { page = 1_000, upToMs = everything } = options;
-  const travelled: Travelled = { byToken: [], byRange: [], questions: 0, ownListed: 0 };
+  const travelled: Traffic = { byToken: [], byRange: [], questions: 0, ownListed: 0 };
   const walk = new MerkleWalk({ roots: [0, 1, 2, 3], partitions, upToMs });
   for (let question = walk.next(); question !== undefined; question = walk.next()) {
     assert.ok(++travelled.questions < 10_000, 'a walk ends');
@@ -110,9 +114,9 @@ function pull(own: Owner, theirs: Owner, options: { page?: number; upToMs?: numb
 
 /** The first versions, and the first token that is not among them. Versions with one token stay together. */
 function pageOf(
-  versions: readonly Held[],
+  versions: readonly StoredVersion[],
   page: number,
-): { items: readonly Held[]; next: Token | undefined } {
+): { items: readonly StoredVersion[]; next: Token | undefined } {
   const last = versions[page - 1];
   const rest =
     last === undefined ? undefined : versions.find(({ token }) => compareTokens(token, last.token) > 0);
@@ -159,8 +163,8 @@ const versions = fc
 test('two replicas are in sync once each has pulled from its peer', () => {
   fc.assert(
     fc.property(versions, fc.integer({ min: 1, max: 40 }), (entries, page) => {
-      const heldBy = (side: string): Owner =>
-        new Owner(entries.filter((entry) => entry.side !== side).map(({ version }) => version));
+      const heldBy = (side: string): TestReplica =>
+        new TestReplica(entries.filter((entry) => entry.side !== side).map(({ version }) => version));
       const [left, right] = [heldBy('right'), heldBy('left')];
       pull(left, right, { page });
       pull(right, left, { page });
@@ -176,7 +180,8 @@ test('only keys that differ are fetched by token', () => {
   fc.assert(
     fc.property(versions, (entries) => {
       const [left, right] = ['right', 'left'].map(
-        (side) => new Owner(entries.filter((entry) => entry.side !== side).map(({ version }) => version)),
+        (side) =>
+          new TestReplica(entries.filter((entry) => entry.side !== side).map(({ version }) => version)),
       );
       assert.ok(left !== undefined && right !== undefined);
       const before = new Map(left.all().map((version) => [version.key, version]));
@@ -184,7 +189,7 @@ test('only keys that differ are fetched by token', () => {
       const carried = [...byToken, ...byRange].map((version) => version.key);
       assert.equal(new Set(carried).size, carried.length, 'nothing travels twice');
       for (const { token } of byToken) {
-        const together: Held[] = right.with([token]);
+        const together: StoredVersion[] = right.with([token]);
         const needed = together.some((version) => {
           const held = before.get(version.key);
           return held === undefined || compare(version, held) > 0;
@@ -202,7 +207,7 @@ test('only keys that differ are fetched by token', () => {
   );
 });
 
-function crowd(count: number): Held[] {
+function crowd(count: number): StoredVersion[] {
   return Array.from({ length: count }, (_, key) => ({
     key,
     token: { high: Math.imul(key, 0x9e37_79b1) >>> 0, low: key },
@@ -214,8 +219,10 @@ function crowd(count: number): Held[] {
 
 test('one difference among many versions is found in a few requests, and only it is transferred', () => {
   const all = crowd(3_000);
-  const theirs = new Owner(all.map((version) => (version.key === 77 ? { ...version, wallMs: 2 } : version)));
-  const { byToken, byRange, questions } = pull(new Owner(all), theirs);
+  const theirs = new TestReplica(
+    all.map((version) => (version.key === 77 ? { ...version, wallMs: 2 } : version)),
+  );
+  const { byToken, byRange, questions } = pull(new TestReplica(all), theirs);
   assert.deepEqual(
     byToken.map((version) => version.key),
     [77],
@@ -225,29 +232,31 @@ test('one difference among many versions is found in a few requests, and only it
 });
 
 test('an empty replica is sent everything, without version lists', () => {
-  const { byToken, byRange, questions } = pull(new Owner([]), new Owner(crowd(3_000)), { page: 500 });
+  const { byToken, byRange, questions } = pull(new TestReplica([]), new TestReplica(crowd(3_000)), {
+    page: 500,
+  });
   assert.deepEqual([byToken.length, byRange.length], [0, 3_000]);
   assert.ok(questions <= 1 + 4 * 3, `${questions} questions`);
 });
 
 test('no request is made for keys that only this side holds', () => {
-  const { questions } = pull(new Owner(crowd(1_000)), new Owner([]));
+  const { questions } = pull(new TestReplica(crowd(1_000)), new TestReplica([]));
   assert.equal(questions, 1);
 });
 
 test("if the peer holds almost nothing, this side looks up the peer's tokens instead of listing its own", () => {
   const all = crowd(4_000);
   const few = all.filter(({ key }) => key % 100 === 0).map((version) => ({ ...version, wallMs: 2 }));
-  const { byToken, byRange, ownListed } = pull(new Owner(all), new Owner(few), { page: 7 });
+  const { byToken, byRange, ownListed } = pull(new TestReplica(all), new TestReplica(few), { page: 7 });
   assert.deepEqual([byToken.length, byRange.length, ownListed], [few.length, 0, few.length]);
 });
 
 test('a version with a timestamp after the cutoff is still in flight, and is not fetched', () => {
   const all = crowd(500);
-  const theirs = new Owner(
+  const theirs = new TestReplica(
     all.map((version) => (version.key % 5 === 0 ? { ...version, wallMs: 9 } : version)),
   );
-  const { byToken, byRange } = pull(new Owner(all), theirs, { upToMs: 8 });
+  const { byToken, byRange } = pull(new TestReplica(all), theirs, { upToMs: 8 });
   assert.deepEqual([...byToken, ...byRange], []);
 });
 

@@ -20,17 +20,17 @@ const version: fc.Arbitrary<HashedVersion> = fc.record({
   checksum: word,
 });
 
-function sumOf(versions: readonly HashedVersion[]): RunningHash {
+function hashOf(versions: readonly HashedVersion[]): RunningHash {
   const sum = new RunningHash();
   for (const each of versions) sum.add(each);
   return sum;
 }
 
 /** The 64-bit hash of a version is its sum alone. */
-const hashVersion = (version: HashedVersion): RangeHash => sumOf([version]).value();
+const hashVersion = (version: HashedVersion): RangeHash => hashOf([version]).value();
 
 /** The sum computed directly from its definition, in 64-bit arithmetic. */
-function sumByDefinition(versions: readonly HashedVersion[]): unknown {
+function referenceHash(versions: readonly HashedVersion[]): unknown {
   let sum = 0n;
   for (const each of versions) {
     const { high, low } = hashVersion(each);
@@ -42,7 +42,7 @@ function sumByDefinition(versions: readonly HashedVersion[]): unknown {
 test('a sum is the sum of the hashes modulo 2^64', () => {
   fc.assert(
     fc.property(fc.array(version), (versions) => {
-      assert.deepEqual(sumOf(versions).value(), sumByDefinition(versions));
+      assert.deepEqual(hashOf(versions).value(), referenceHash(versions));
     }),
   );
 });
@@ -54,7 +54,7 @@ test('a sum does not depend on the order in which versions are added and removed
       for (const each of gone) sum.add(each);
       for (const each of kept.toReversed()) sum.add(each);
       for (const each of gone.toReversed()) sum.subtract(each);
-      assert.deepEqual(sum.value(), sumOf(kept).value());
+      assert.deepEqual(sum.value(), hashOf(kept).value());
     }),
   );
 });
@@ -62,10 +62,10 @@ test('a sum does not depend on the order in which versions are added and removed
 test('sums of parts add up to the sum of the whole', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (left, right) => {
-      const sum = addHashes(sumOf(left).value(), sumOf(right).value());
-      assert.deepEqual(sum, sumOf([...left, ...right]).value());
-      assert.ok(equalHashes(sum, addHashes(sumOf(right), sumOf(left))));
-      assert.deepEqual(subtractHashes(sum, sumOf(right).value()), sumOf(left).value());
+      const sum = addHashes(hashOf(left).value(), hashOf(right).value());
+      assert.deepEqual(sum, hashOf([...left, ...right]).value());
+      assert.ok(equalHashes(sum, addHashes(hashOf(right), hashOf(left))));
+      assert.deepEqual(subtractHashes(sum, hashOf(right).value()), hashOf(left).value());
     }),
   );
   assert.deepEqual(new RunningHash().value(), emptyRangeHash);

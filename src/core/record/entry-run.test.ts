@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { readUint32 } from '../bytes/bytes.ts';
 import { crc32 } from '../bytes/crc32.ts';
 import { decodeRun, encodeRun, entryHeaderBytes } from './entry-run.ts';
-import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { encodeRun as runOf } from '../../../test/support/core/encode-run.ts';
 import { StoreError } from '../errors.ts';
 import { keyBytes } from './key-bytes.ts';
 import { encodeRecord, verifyRecord, type StoredRecord } from './record.ts';

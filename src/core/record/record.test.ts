@@ -81,7 +81,7 @@ const some = {
 const versionOffset = 12 + some.key.length;
 
 /** The reason why bytes are refused: an error code, or `checksum`; undefined for a valid record. */
-function disbelief(bytes: Uint8Array): string | undefined {
+function rejectionOf(bytes: Uint8Array): string | undefined {
   try {
     return verifyRecord(decodeRecord(bytes, murmur3), checksum) ? undefined : 'checksum';
   } catch (error) {
@@ -192,7 +192,7 @@ test('a record with any one bit flipped is refused', () => {
       for (let bit = 0; bit < bytes.length * 8; bit++) {
         const changed = bytes.slice();
         changed[bit >>> 3] = (changed[bit >>> 3] ?? 0) ^ (1 << (bit & 7));
-        assert.notEqual(disbelief(changed), undefined, `bit ${bit & 7} of byte ${bit >>> 3}`);
+        assert.notEqual(rejectionOf(changed), undefined, `bit ${bit & 7} of byte ${bit >>> 3}`);
       }
     }),
     { numRuns: 20 },
@@ -206,11 +206,11 @@ test('a record with any byte replaced, or a truncated or extended record, is ref
       if (byte === bytes[offset]) continue;
       const changed = bytes.slice();
       changed[offset] = byte;
-      assert.notEqual(disbelief(changed), undefined, `byte ${offset} replaced by ${byte}`);
+      assert.notEqual(rejectionOf(changed), undefined, `byte ${offset} replaced by ${byte}`);
     }
-    assert.equal(disbelief(bytes.slice(0, offset)), 'RECORD_INVALID', `cut to ${offset}`);
+    assert.equal(rejectionOf(bytes.slice(0, offset)), 'RECORD_INVALID', `cut to ${offset}`);
   }
-  assert.equal(disbelief(Uint8Array.of(...bytes, 0)), 'RECORD_INVALID');
+  assert.equal(rejectionOf(Uint8Array.of(...bytes, 0)), 'RECORD_INVALID');
 });
 
 test('inconsistent lengths are refused before they are used, even with a valid checksum', () => {
@@ -230,7 +230,7 @@ test('inconsistent lengths are refused before they are used, even with a valid c
     (bytes) => (bytes[versionOffset + 24] = 255),
   ];
   cases.forEach((change, index) =>
-    assert.equal(disbelief(forged(change)), 'RECORD_INVALID', `case ${index}`),
+    assert.equal(rejectionOf(forged(change)), 'RECORD_INVALID', `case ${index}`),
   );
 });
 
@@ -243,7 +243,7 @@ test('a format, resolution or flag of a later version is refused as unsupported'
     (bytes) => (bytes[versionOffset + 25] = 1),
   ];
   cases.forEach((change, index) =>
-    assert.equal(disbelief(forged(change)), 'FORMAT_UNSUPPORTED', `case ${index}`),
+    assert.equal(rejectionOf(forged(change)), 'FORMAT_UNSUPPORTED', `case ${index}`),
   );
 });
 
@@ -251,8 +251,8 @@ test('text that would break out of a header is refused, from a writer and from t
   const actorOffset = versionOffset + 28;
   const contentTypeOffset = actorOffset + some.dot.actor.length;
   for (const code of [0, 9, 10, 13, 0x1f, 0x7f, 0x80, 0xff]) {
-    assert.equal(disbelief(forged((bytes) => (bytes[contentTypeOffset] = code))), 'RECORD_INVALID');
-    assert.equal(disbelief(forged((bytes) => (bytes[actorOffset] = code))), 'RECORD_INVALID');
+    assert.equal(rejectionOf(forged((bytes) => (bytes[contentTypeOffset] = code))), 'RECORD_INVALID');
+    assert.equal(rejectionOf(forged((bytes) => (bytes[actorOffset] = code))), 'RECORD_INVALID');
     const contentType = String.fromCharCode(code);
     assert.throws(() => encodeRecord({ ...some, contentType }, checksum, murmur3), {
       code: 'RECORD_INVALID',
@@ -260,14 +260,14 @@ test('text that would break out of a header is refused, from a writer and from t
   }
   // The actor is a part of the quoted ETag.
   for (const code of [0x20, 0x22]) {
-    assert.equal(disbelief(forged((bytes) => (bytes[contentTypeOffset] = code))), undefined);
-    assert.equal(disbelief(forged((bytes) => (bytes[actorOffset] = code))), 'RECORD_INVALID');
+    assert.equal(rejectionOf(forged((bytes) => (bytes[contentTypeOffset] = code))), undefined);
+    assert.equal(rejectionOf(forged((bytes) => (bytes[actorOffset] = code))), 'RECORD_INVALID');
   }
 });
 
 test('random bytes are refused without a crash', () => {
   fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => assert.notEqual(disbelief(bytes), undefined)),
+    fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => assert.notEqual(rejectionOf(bytes), undefined)),
     { numRuns: 500 },
   );
 });

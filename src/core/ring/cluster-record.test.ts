@@ -41,14 +41,14 @@ function member(number: number): ClusterMember {
   return { id: id(number), weight: 1, zone: '', address, clients, disk: '' };
 }
 
-function founded(nodes: number, partitions = 64): ClusterRecord {
+function initialRecord(nodes: number, partitions = 64): ClusterRecord {
   const members = Array.from({ length: nodes }, (_, index) => member(index + 1));
   const table = computePlacement({ members, partitions, replicationFactor: replicas, epoch: 1 });
   const owners = Array.from({ length: partitions }, (_, partition) => table.replicaIds(partition));
   return { version: 1, founding: 7, level: 2, followsFile: true, members, owners };
 }
 
-function wishing(record: ClusterRecord, number: number, wish: StagedChange): ClusterRecord {
+function stage(record: ClusterRecord, number: number, wish: StagedChange): ClusterRecord {
   return stageChanges(record, new Map([[id(number), wish]]), quorum);
 }
 
@@ -61,7 +61,7 @@ const owning = (record: ClusterRecord): number[] =>
 
 describe('a member that joins', () => {
   test('owns nothing until a plan is applied, then its share, and no partition moves twice', () => {
-    const four = addMembers(founded(3), [member(4)]);
+    const four = addMembers(initialRecord(3), [member(4)]);
     assert.deepEqual([four.version, owning(four)], [2, [64, 64, 64, 0]]);
     assert.deepEqual(addMembers(four, [member(4)]), four, 'asking again changes nothing');
     const elsewhere = { ...member(4), address: 'n4:1', clients: 'n4:2' };
@@ -83,10 +83,10 @@ describe('a member that joins', () => {
 
 describe('a member that leaves', () => {
   test('stays in the record until it has handed over its data, unless it is dead', () => {
-    const leaving = finishRebalance(apply(wishing(founded(4), 1, { go: 'leave' })));
+    const leaving = finishRebalance(apply(stage(initialRecord(4), 1, { go: 'leave' })));
     assert.deepEqual(owning(leaving), [0, 64, 64, 64]);
     assert.equal(dropLeftMember(leaving, id(1)).members.length, 3);
-    const removed = finishRebalance(apply(wishing(founded(4), 1, { go: 'remove' })));
+    const removed = finishRebalance(apply(stage(initialRecord(4), 1, { go: 'remove' })));
     assert.deepEqual(
       removed.members.map((each) => each.id),
       [id(2), id(3), id(4)],
@@ -94,7 +94,7 @@ describe('a member that leaves', () => {
   });
 
   test('is replaced by another member without any other copy moving', () => {
-    const record = wishing(addMembers(founded(5), [member(6)]), 2, { go: 'remove', replacedBy: id(6) });
+    const record = stage(addMembers(initialRecord(5), [member(6)]), 2, { go: 'remove', replacedBy: id(6) });
     const { owners, moving } = planRebalance(record, rules);
     assert.equal(moving, countOwnedPartitions(record.owners, id(2)));
     owners.forEach((after, partition) => {
@@ -104,9 +104,9 @@ describe('a member that leaves', () => {
   });
 
   test('may not leave fewer members than a quorum needs', () => {
-    const two = wishing(founded(3), 3, { go: 'leave' });
+    const two = stage(initialRecord(3), 3, { go: 'leave' });
     assert.throws(
-      () => wishing(two, 2, { go: 'leave' }),
+      () => stage(two, 2, { go: 'leave' }),
       (error) => errorCodeOf(error) === 'BAD_REQUEST',
     );
   });
@@ -114,7 +114,9 @@ describe('a member that leaves', () => {
 
 test('under sloppy quorums, members that are removed together may hold the only copies of acknowledged writes', () => {
   const inDanger = (numbers: readonly number[], quorumMode: 'sloppy' | 'strict'): number => {
-    const known = withDisks(addMembers(founded(6), [member(7)]), (each) => (each === id(7) ? '' : 'known'));
+    const known = withDisks(addMembers(initialRecord(6), [member(7)]), (each) =>
+      each === id(7) ? '' : 'known',
+    );
     const wishes = new Map(numbers.map((number) => [id(number), { go: 'remove' as const }]));
     return planRebalance(stageChanges(known, wishes, quorum), { quorum, quorumMode }).endangered.length;
   };
@@ -125,51 +127,51 @@ test('under sloppy quorums, members that are removed together may hold the only 
 });
 
 test('after a member is removed without a replacement, each owner may have the only copy of a write', () => {
-  const two = apply(wishing(founded(3), 3, { go: 'remove' }));
+  const two = apply(stage(initialRecord(3), 3, { go: 'remove' }));
   assert.deepEqual(owning(two), [64, 64]);
   const inDanger = (record: ClusterRecord): number => planRebalance(record, rules).endangered.length;
   const three = addMembers(two, [member(4)]);
   assert.equal(inDanger(three), 0);
-  assert.equal(inDanger(wishing(three, 2, { go: 'remove' })), 64);
+  assert.equal(inDanger(stage(three, 2, { go: 'remove' })), 64);
 });
 
 describe('a member that was removed', () => {
   const known = (nodes: number): ClusterRecord =>
-    withDisks({ ...founded(nodes), followsFile: false }, (each) => `disk of ${each}`);
-  const removed = finishRebalance(apply(wishing(known(5), 5, { go: 'remove' })));
+    withDisks({ ...initialRecord(nodes), followsFile: false }, (each) => `disk of ${each}`);
+  const removed = finishRebalance(apply(stage(known(5), 5, { go: 'remove' })));
   const awaited = (record: ClusterRecord): readonly string[] => (record.removed ?? []).map((each) => each.id);
 
   test('is awaited until it has handed over its records, joins again, or is removed again', () => {
     assert.deepEqual([awaited(removed), removed.members.length], [['n5'], 4]);
     assert.equal(removed.removed?.[0]?.wish, undefined);
-    assert.deepEqual(awaited(apply(wishing(removed, 4, { weight: 2 }))), ['n5'], 'through other changes');
+    assert.deepEqual(awaited(apply(stage(removed, 4, { weight: 2 }))), ['n5'], 'through other changes');
     assert.equal(forgetRemovedMember(removed, id(5)).removed, undefined);
     const back = addMembers(removed, [member(5)]);
     assert.deepEqual([back.members.length, back.removed], [5, undefined]);
-    const givenUp = wishing(removed, 5, { go: 'remove' });
+    const givenUp = stage(removed, 5, { go: 'remove' });
     assert.deepEqual([givenUp.members, givenUp.removed], [removed.members, undefined]);
     assert.throws(
-      () => wishing(givenUp, 5, { go: 'remove' }),
+      () => stage(givenUp, 5, { go: 'remove' }),
       (error) => errorCodeOf(error) === 'UNKNOWN_NODE',
     );
   });
 
   test('is not awaited below the compatibility level that records removed members', () => {
     const first = { ...known(5), level: 1 };
-    assert.equal(finishRebalance(apply(wishing(first, 5, { go: 'remove' }))).removed, undefined);
+    assert.equal(finishRebalance(apply(stage(first, 5, { go: 'remove' }))).removed, undefined);
   });
 
   test('is not awaited if no member has ever met it', () => {
-    const never = apply(wishing(addMembers(known(3), [member(4)]), 4, { go: 'remove' }));
+    const never = apply(stage(addMembers(known(3), [member(4)]), 4, { go: 'remove' }));
     assert.deepEqual([never.members.length, never.removed], [3, undefined]);
   });
 
   test('may share the only copies of acknowledged writes with other removed members, if quorums are sloppy', () => {
     const inDanger = (record: ClusterRecord, quorumMode: 'sloppy' | 'strict'): number =>
       planRebalance(record, { quorum, quorumMode }).endangered.length;
-    const one = wishing(known(6), 6, { go: 'remove' });
+    const one = stage(known(6), 6, { go: 'remove' });
     assert.deepEqual([inDanger(one, 'sloppy'), inDanger(one, 'strict')], [0, 0]);
-    const two = wishing(removed, 4, { go: 'remove' });
+    const two = stage(removed, 4, { go: 'remove' });
     assert.deepEqual(
       [inDanger(two, 'sloppy'), inDanger(two, 'strict')],
       [64, 0],
@@ -180,7 +182,7 @@ describe('a member that was removed', () => {
 });
 
 test('the compatibility level is part of a record, and level 1 is omitted from its text', () => {
-  const first = { ...founded(3), level: 1 };
+  const first = { ...initialRecord(3), level: 1 };
   assert.doesNotMatch(serializeClusterRecord(first), /level/);
   const later = { ...first, level: 2 };
   assert.deepEqual(
@@ -192,21 +194,21 @@ test('the compatibility level is part of a record, and level 1 is omitted from i
 
 test('the CLI of a level 2 release can read a record of any compatibility level', () => {
   const shown = (level: number): unknown =>
-    parseClusterRecord(JSON.stringify(toCliRecord({ ...founded(3), level })));
+    parseClusterRecord(JSON.stringify(toCliRecord({ ...initialRecord(3), level })));
   assert.deepEqual(
     [1, 2, 99].map(shown),
-    [1, 2, 2].map((level) => ({ ...founded(3), level })),
+    [1, 2, 2].map((level) => ({ ...initialRecord(3), level })),
   );
 });
 
 test('members follow the nodes file until they change, whatever the level', () => {
-  const first = founded(3);
+  const first = initialRecord(3);
   const later = raiseLevel({ ...first, level: 1 }, 2);
   assert.deepEqual([later.version, later.level, later.followsFile], [2, 2, true]);
   assert.equal(raiseLevel(later, 2), later);
   assert.deepEqual(withDisks(later, () => 'new').members, first.members, 'a nodes file names no disks');
   const four = addMembers(later, [member(4)]);
-  assert.deepEqual([four.followsFile, wishing(later, 1, { weight: 2 }).followsFile], [false, false]);
+  assert.deepEqual([four.followsFile, stage(later, 1, { weight: 2 }).followsFile], [false, false]);
   assert.throws(() => raiseLevel({ ...apply(four), level: 1 }, 2), { code: 'CONDITION_FAILED' });
   assert.throws(() => parseClusterRecord(serializeClusterRecord({ ...four, level: 99 })), {
     code: 'FORMAT_UNSUPPORTED',
@@ -214,8 +216,8 @@ test('members follow the nodes file until they change, whatever the level', () =
 });
 
 test('a plan is refused once the cluster has changed', () => {
-  const record = addMembers(founded(3), [member(4)]);
-  const changed = wishing(record, 2, { weight: 2 });
+  const record = addMembers(initialRecord(3), [member(4)]);
+  const changed = stage(record, 2, { weight: 2 });
   assert.throws(
     () => applyPlan(changed, rules, { version: record.version, acceptLoss: false }),
     (error) => errorCodeOf(error) === 'CONDITION_FAILED',
@@ -223,12 +225,12 @@ test('a plan is refused once the cluster has changed', () => {
 });
 
 test('while owners change, a second change is refused, and cancelling restores the old owners', () => {
-  const record = wishing(addMembers(founded(3), [member(4)]), 1, { weight: 2 });
+  const record = stage(addMembers(initialRecord(3), [member(4)]), 1, { weight: 2 });
   const moving = apply(record);
   for (const change of [
     () => apply(moving),
     () => addMembers(moving, [member(5)]),
-    () => wishing(moving, 1, {}),
+    () => stage(moving, 1, {}),
   ]) {
     assert.throws(change, (error) => errorCodeOf(error) === 'CONDITION_FAILED');
   }
@@ -250,8 +252,8 @@ test('a record round-trips through its text, and corrupt text is refused', () =>
       fc.boolean(),
       fc.nat(),
       (nodes, wish, isMoving, at) => {
-        const weighed = wishing(addMembers(founded(nodes, 8), [member(nodes + 1)]), 1, { weight: 3 });
-        const noted = wishing(weighed, 1, wish);
+        const weighed = stage(addMembers(initialRecord(nodes, 8), [member(nodes + 1)]), 1, { weight: 3 });
+        const noted = stage(weighed, 1, wish);
         const record = isMoving ? apply(noted) : noted;
         const text = serializeClusterRecord(record);
         assert.deepEqual(parseClusterRecord(text), record);
@@ -271,7 +273,7 @@ test('shared settings survive every change, and require their compatibility leve
     { prefix: 'cart/', redis: 'newest', sinceMs: 1_797_764_919_169 },
     { prefix: '"ü', redis: 'refuse' },
   ] as const;
-  const set = withSettings(founded(3), { siblings });
+  const set = withSettings(initialRecord(3), { siblings });
   assert.deepEqual([set.version, set.followsFile, set.settings], [2, true, { siblings }]);
   const moving = apply(addMembers(set, [member(4)]));
   assert.throws(() => withSettings(moving, {}), /a membership change is still moving partitions/);
@@ -280,12 +282,12 @@ test('shared settings survive every change, and require their compatibility leve
     assert.deepEqual(parseClusterRecord(serializeClusterRecord(record)), record);
   }
   assert.deepEqual(withSettings(set, { siblings: [] }).settings, { siblings: [] });
-  assert.throws(() => withSettings({ ...founded(3), level: 1 }, { siblings }), /once all members run/);
+  assert.throws(() => withSettings({ ...initialRecord(3), level: 1 }, { siblings }), /once all members run/);
 });
 
 test("a region's record keeps what it knows about other regions, including former regions", () => {
   const open = { prefix: 'order:', home: 'us', state: 'open', sinceMs: 50, term: 1 } as const;
-  const record = withRegions(raiseLevel(founded(3), latestLevel), {
+  const record = withRegions(raiseLevel(initialRecord(3), latestLevel), {
     here: 'us',
     home: 'us',
     homes: [
@@ -308,9 +310,9 @@ test("a region's record keeps what it knows about other regions, including forme
 
 test('a removed member is awaited only from the compatibility level at which all members keep that field', () => {
   const removedAt = (level: number): readonly NodeId[] | undefined => {
-    const record = founded(4);
+    const record = initialRecord(4);
     const members = record.members.map((each) => ({ ...each, disk: 'k3f9xa' }));
-    return finishRebalance(apply(wishing({ ...record, level, members }, 4, { go: 'remove' }))).removed?.map(
+    return finishRebalance(apply(stage({ ...record, level, members }, 4, { go: 'remove' }))).removed?.map(
       (each) => each.id,
     );
   };
@@ -321,7 +323,7 @@ test('a removed member is awaited only from the compatibility level at which all
 test('departed members are remembered while this region is the home of keys that another region also has', () => {
   const others = [{ name: 'eu', founding: 7, nodes: [] }];
   const home = { prefix: 'order:', home: 'us', from: 'us', state: 'open', sinceMs: 5, term: 1 } as const;
-  const before = withRegions(raiseLevel(founded(3), latestLevel), { here: 'us', home: 'eu', others });
+  const before = withRegions(raiseLevel(initialRecord(3), latestLevel), { here: 'us', home: 'eu', others });
   const after = (homes: readonly PrefixHome[]): readonly string[] | undefined => {
     const present = withHomes(before, homes);
     const [gone, ...members] = present.members;

@@ -14,7 +14,7 @@ import type { PrefixHome, Regions } from './regions.ts';
 const others = [{ name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: '' }] }];
 const eu: Regions = { here: 'eu', home: 'eu', others };
 
-function give(
+function transfer(
   regions: Regions,
   prefix: string,
   home: string,
@@ -24,7 +24,7 @@ function give(
 }
 
 test('keys move to a new home region once the former home region has finished its updates in flight', () => {
-  const homes = [...give(eu, 'session:', anyRegion), ...give(eu, 'order-us:', 'us')];
+  const homes = [...transfer(eu, 'session:', anyRegion), ...transfer(eu, 'order-us:', 'us')];
   assert.deepEqual(
     homes.map(({ state, from }) => [state, from]),
     [
@@ -48,17 +48,17 @@ test('keys move to a new home region once the former home region has finished it
 test('only the home region gives keys away, active-active keys stay so, and key groups need a home region', () => {
   const free: Regions = {
     ...eu,
-    homes: give(eu, 'session:', anyRegion).map((entry) => ({ ...entry, state: 'open' })),
+    homes: transfer(eu, 'session:', anyRegion).map((entry) => ({ ...entry, state: 'open' })),
   };
-  assert.deepEqual(give(free, 'session:', anyRegion), []);
-  assert.throws(() => give(free, 'session:', 'eu'), /cannot be given a home region/);
-  assert.throws(() => give(free, 'session:admin:', 'eu'), /cannot be given a home region/);
-  assert.throws(() => give({ ...eu, here: 'us' }, 'a', 'us'), /eu is the home region of keys under "a"/);
-  assert.throws(() => give(eu, 'a', 'asia'), /unknown region asia/);
+  assert.deepEqual(transfer(free, 'session:', anyRegion), []);
+  assert.throws(() => transfer(free, 'session:', 'eu'), /cannot be given a home region/);
+  assert.throws(() => transfer(free, 'session:admin:', 'eu'), /cannot be given a home region/);
+  assert.throws(() => transfer({ ...eu, here: 'us' }, 'a', 'us'), /eu is the home region of keys under "a"/);
+  assert.throws(() => transfer(eu, 'a', 'asia'), /unknown region asia/);
   for (const prefix of ['bull:', 'bu', 'bull:7', '{', '']) {
-    assert.throws(() => give(eu, prefix, anyRegion, ['{}', 'bull:']), /needs a home/, prefix);
+    assert.throws(() => transfer(eu, prefix, anyRegion, ['{}', 'bull:']), /needs a home/, prefix);
   }
-  assert.equal(give(eu, '', 'us', ['{}']).length, 1);
+  assert.equal(transfer(eu, '', 'us', ['{}']).length, 1);
 });
 
 test('a region that drops its peer region becomes the home of all keys except active-active keys', () => {

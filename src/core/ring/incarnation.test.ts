@@ -20,7 +20,7 @@ function assertRefused(claimed: IncarnationWithLog): void {
   assert.equal(checkIncarnation(claimed, known, true), 'id-in-use', 'the known life is at work');
 }
 
-function assertWelcome(claimed: IncarnationWithLog): void {
+function assertAccepted(claimed: IncarnationWithLog): void {
   assert.equal(checkIncarnation(claimed, known, false), 'welcome');
   const whilePresent = claimed.life === known.life ? 'welcome' : 'id-in-use';
   assert.equal(checkIncarnation(claimed, known, true), whilePresent, 'two lives are never there at once');
@@ -32,13 +32,13 @@ describe('an incarnation that connects', () => {
   });
 
   test('is admitted if it is the known incarnation, or a later incarnation after that has exited', () => {
-    assertWelcome(known);
-    assertWelcome(claim(8, 1));
-    assertWelcome(claim(8, 1, { entries: 101 }));
+    assertAccepted(known);
+    assertAccepted(claim(8, 1));
+    assertAccepted(claim(8, 1, { entries: 101 }));
   });
 
   test('is admitted when it reconnects to a peer that saw its log grow meanwhile', () => {
-    assertWelcome(claim(known.incarnation, known.life, { entries: 40 }));
+    assertAccepted(claim(known.incarnation, known.life, { entries: 40 }));
   });
 
   test('reveals a rolled-back disk by an incarnation number that is old or already used', () => {
@@ -60,7 +60,7 @@ describe('an incarnation that connects', () => {
   });
 
   test('has its log count reset if its generation began after the known generation', () => {
-    assertWelcome(claim(8, 5, { since: 8, generation: 'other', entries: 0 }));
+    assertAccepted(claim(8, 5, { since: 8, generation: 'other', entries: 0 }));
   });
 
   test('is described by both numbers, and the description says if the log caused the refusal', () => {

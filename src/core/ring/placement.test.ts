@@ -24,18 +24,18 @@ function countBy(ids: Iterable<NodeId>): Map<NodeId, number> {
   return counts;
 }
 
-function ownersOf(table: PlacementTable): NodeId[][] {
+function replicasOf(table: PlacementTable): NodeId[][] {
   return Array.from({ length: table.partitions }, (_, partition) => [...table.replicaIds(partition)]);
 }
 
 function slotCounts(table: PlacementTable): Map<NodeId, number> {
-  return countBy(ownersOf(table).flat());
+  return countBy(replicasOf(table).flat());
 }
 
 /** Number of replicas in `after` that were elsewhere in `before`. */
 function movesBetween(before: PlacementTable, after: PlacementTable): number {
   let moves = 0;
-  ownersOf(after).forEach((owners, partition) => {
+  replicasOf(after).forEach((owners, partition) => {
     for (const owner of owners) if (!before.replicaIds(partition).includes(owner)) moves++;
   });
   return moves;
@@ -51,7 +51,7 @@ function checkTable(table: PlacementTable, members: readonly Member[]): void {
   const zoneOf = new Map(sorted.map((member, index) => [member.id, zones.zoneByMember[index] ?? -1]));
   const ids = new Set(sorted.map((member) => member.id));
 
-  ownersOf(table).forEach((owners, partition) => {
+  replicasOf(table).forEach((owners, partition) => {
     assert.equal(owners.length, replicas);
     const everyone = [...owners, ...table.fallbacks(partition)];
     assert.equal(everyone.length, ids.size);
@@ -68,7 +68,7 @@ function checkTable(table: PlacementTable, members: readonly Member[]): void {
   });
 
   const slots = slotCounts(table);
-  const leads = countBy(ownersOf(table).flatMap((owners) => owners.slice(0, 1)));
+  const leads = countBy(replicasOf(table).flatMap((owners) => owners.slice(0, 1)));
   sorted.forEach(({ id }, index) => {
     const count = slots.get(id) ?? 0;
     const share = shares[index] ?? 0;
@@ -268,7 +268,7 @@ test('the table does not depend on the order of the members, and nothing changes
       const other = computePlacement({ ...options, members: shuffled });
       const again = computePlacement({ ...options, members: shuffled, previous: table, epoch: 2 });
       for (const same of [other, again]) {
-        assert.deepEqual(ownersOf(same), ownersOf(table));
+        assert.deepEqual(replicasOf(same), replicasOf(table));
         assert.equal(placementFingerprint(same), placementFingerprint(table));
       }
     }),
@@ -280,7 +280,7 @@ test('a first owner that stays an owner mostly stays first', () => {
   const options = { partitions: 256, replicationFactor: 3, epoch: 1 };
   const before = computePlacement({ ...options, members: equalMembers(8) });
   const after = computePlacement({ ...options, members: equalMembers(9), previous: before });
-  const passedOn = ownersOf(before).filter(([first], partition) => {
+  const passedOn = replicasOf(before).filter(([first], partition) => {
     const owners = after.replicaIds(partition);
     return first !== undefined && owners.includes(first) && owners[0] !== first;
   });
@@ -326,7 +326,7 @@ test('the load of a node that is down spreads evenly over the other nodes', () =
   const members = equalMembers(9);
   const table = computePlacement({ members, partitions: 4_096, replicationFactor: 3, epoch: 1 });
   for (const { id } of members) {
-    const owned = ownersOf(table).flatMap((owners, partition) => (owners.includes(id) ? [partition] : []));
+    const owned = replicasOf(table).flatMap((owners, partition) => (owners.includes(id) ? [partition] : []));
     const standIns = countBy(owned.flatMap((partition) => table.fallbacks(partition).slice(0, 1)));
     const expected = owned.length / 8;
     for (const member of members) {
@@ -412,7 +412,7 @@ function fewestMoves(before: PlacementTable, after: PlacementTable, members: rea
   const sorted = members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
   const zones = computeZones(sorted, replicas);
   const slots = slotCounts(after);
-  const flow = new PlainFlow();
+  const flow = new ReferenceFlow();
   for (let partition = 0; partition < after.partitions; partition++) {
     flow.arc('source', `p${partition}`, replicas, 0);
     zones.replicasMax.forEach((limit, zone) => flow.arc(`p${partition}`, `p${partition}z${zone}`, limit, 0));
@@ -433,7 +433,7 @@ interface Arc {
   readonly back: Arc | undefined;
 }
 
-class PlainFlow {
+class ReferenceFlow {
   readonly #arcs: Arc[] = [];
   readonly #nodes = new Set<string>();
 
@@ -496,7 +496,7 @@ test('after members join together, losing any two members leaves most partitions
   ] as const) {
     const previous = computePlacement({ ...shape, members: equalMembers(before), epoch: 1 });
     const members = equalMembers(after);
-    const owners = ownersOf(computePlacement({ ...shape, members, epoch: 2, previous }));
+    const owners = replicasOf(computePlacement({ ...shape, members, epoch: 2, previous }));
     for (const [at, { id }] of members.entries()) {
       for (const other of members.slice(at + 1)) {
         const shared = owners.filter((each) => each.includes(id) && each.includes(other.id)).length;

@@ -15,7 +15,7 @@ import type { VersionFingerprint } from '../record/record.ts';
 
 const nodes = ['a', 'b', 'c', 'x', 'y'].map((name) => name as NodeId);
 const [a, b, c, x, y] = nodes as [NodeId, NodeId, NodeId, NodeId, NodeId];
-const standing = jointReplicaSet([a, b, c]);
+const stable = jointReplicaSet([a, b, c]);
 /** `x` leaves, and `y` takes its place. */
 const moving = jointReplicaSet([a, b, x], [a, b, y]);
 
@@ -24,12 +24,12 @@ function fingerprint(wallMs: number, actor = 'a'): VersionFingerprint {
 }
 
 /** The tally of a read without replies. */
-function tallyOf(holders = standing, strict = false): ReadTally {
+function tallyOf(holders = stable, strict = false): ReadTally {
   return new ReadTally(2, holders, strict);
 }
 
 test('each request has its own quorum', () => {
-  const tallies = new AckTallies(standing, 2, 2);
+  const tallies = new AckTallies(stable, 2, 2);
   tallies.add(oneInBoth, true);
   assert.equal(tallies.isMet(), false);
   tallies.add(oneInBoth, true);
@@ -38,7 +38,7 @@ test('each request has its own quorum', () => {
 });
 
 test('a request is over once every replica asked has replied, and continues when another is asked', () => {
-  const tallies = new AckTallies(standing, 2);
+  const tallies = new AckTallies(stable, 2);
   for (const isYes of [true, false]) tallies.add(oneInBoth, isYes);
   assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [false, false]);
   tallies.add(oneInBoth, false);
@@ -110,7 +110,7 @@ test('a replica that has no version and does not vouch does not count toward R',
 
 test('a fallback counts, unless the quorum is strict', () => {
   for (const strict of [false, true]) {
-    const tally = tallyOf(standing, strict);
+    const tally = tallyOf(stable, strict);
     for (const from of [a, x]) tally.add({ from, isAuthoritative: true, fingerprint: fingerprint(5) });
     assert.deepEqual([tally.hasQuorum, tally.upToDateCount], strict ? [false, 1] : [true, 2]);
   }

@@ -7,8 +7,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import {
-  nothingLeft,
-  requestText,
+  waitForIdle,
+  buildRequest,
   startHarness,
   type Harness,
   type RawClient,
@@ -17,13 +17,13 @@ import {
 const shortTimeouts = { timeouts: { headersMs: 60, requestMs: 150, checkMs: 10 } };
 
 /** Another client writes and reads. */
-async function othersAreServed({ request }: Harness): Promise<void> {
+async function assertOthersServed({ request }: Harness): Promise<void> {
   assert.equal((await request('PUT', '/kv/other', { body: 'fine' })).status, 204);
   assert.equal((await request('GET', '/kv/other')).body.toString(), 'fine');
 }
 
-/** The store holds only the value of `othersAreServed`. */
-function nothingStored({ node }: Harness): void {
+/** The store holds only the value of `assertOthersServed`. */
+function assertNothingStored({ node }: Harness): void {
   assert.deepEqual([...node.records.keys()], ['other']);
 }
 
@@ -40,12 +40,12 @@ function sendEndlessly({ socket }: RawClient, bytes: Uint8Array): void {
 async function isRefused(harness: Harness, bytes: string | Uint8Array, status: number): Promise<void> {
   const client = await harness.connect();
   client.send(bytes);
-  await othersAreServed(harness);
+  await assertOthersServed(harness);
   const reply = await client.reply();
   assert.equal(reply.status, status, String(bytes).slice(0, 80));
   assert.equal(reply.headers['connection'], 'close');
   assert.equal(await client.closed(), '');
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 }
 
 test('64 KiB of headers are refused', async (t) => {
@@ -64,7 +64,7 @@ test('a refusal reaches a client that is still sending, which is disconnected af
   const client = await harness.connect({ halfOpen: true });
   client.send(`GET /kv/a HTTP/1.1\r\nHost: h\r\nX: `);
   sendEndlessly(client, Buffer.alloc(65_536, 'x'));
-  await othersAreServed(harness);
+  await assertOthersServed(harness);
   assert.equal((await client.reply()).status, 431);
   assert.equal(await client.closed(), '');
 });
@@ -72,7 +72,7 @@ test('a refusal reaches a client that is still sending, which is disconnected af
 test('a refused upload is read and discarded, so that the refusal arrives', async (t) => {
   const harness = await startHarness(t, { limits: { lingerMs: 60_000 } });
   const client = await harness.connect();
-  client.send(requestText('GET', '/health'));
+  client.send(buildRequest('GET', '/health'));
   assert.equal((await client.reply()).status, 200);
   client.send('garbage\r\n\r\n');
   const upload = Buffer.alloc(1 << 24);
@@ -88,7 +88,7 @@ test('a request that completes after its timeout is not served', async (t) => {
   client.send('PUT /kv/a HTTP/1.1\r\nHost: h\r\n');
   assert.equal((await client.reply()).status, 408);
   client.send('Content-Length: 1\r\n\r\nx');
-  client.socket.end(requestText('DELETE', '/kv/a'));
+  client.socket.end(buildRequest('DELETE', '/kv/a'));
   assert.equal(await client.closed(), '');
   assert.equal(harness.node.records.size, 0);
 });
@@ -102,7 +102,7 @@ test('a body of 2 GiB is refused by its declared length', async (t) => {
     'POST /internal/put HTTP/1.1\r\nHost: h\r\nContent-Length: 2147483648\r\n\r\n{',
     413,
   );
-  nothingStored(harness);
+  assertNothingStored(harness);
 });
 
 test('a large body on a request that takes none is not read to its end', async (t) => {
@@ -135,12 +135,12 @@ test('an endless chunked body is cut off at the limit', async (t) => {
   let worst = 0;
   client.socket.on('drain', () => (worst = Math.max(worst, harness.frontend.load.bodyBytes)));
   sendEndlessly(client, endless);
-  await othersAreServed(harness);
+  await assertOthersServed(harness);
   assert.equal((await client.reply()).status, 413);
   await client.closed();
   assert.ok(worst <= 100_000, `${worst} bytes were held`);
-  nothingStored(harness);
-  await nothingLeft(harness);
+  assertNothingStored(harness);
+  await waitForIdle(harness);
 });
 
 test('headers that never end time out', async (t) => {
@@ -151,7 +151,7 @@ test('headers that never end time out', async (t) => {
   const drip = setInterval(() => dripping.send('X: y\r\n'), 20);
   assert.equal((await dripping.reply()).status, 408);
   clearInterval(drip);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a body that never ends times out, dripping or silent', async (t) => {
@@ -163,8 +163,8 @@ test('a body that never ends times out, dripping or silent', async (t) => {
   assert.equal((await dripping.reply()).status, 408);
   clearInterval(drip);
   await dripping.closed();
-  nothingStored(harness);
-  await nothingLeft(harness);
+  assertNothingStored(harness);
+  await waitForIdle(harness);
 });
 
 test('a silent body times out by the stall limit too', async (t) => {
@@ -175,7 +175,7 @@ test('a silent body times out by the stall limit too', async (t) => {
 test('an idle connection is closed without a reply', async (t) => {
   const harness = await startHarness(t, { timeouts: { keepAliveMs: 20 } });
   const client = await harness.connect();
-  client.send(requestText('GET', '/health'));
+  client.send(buildRequest('GET', '/health'));
   assert.equal((await client.reply()).status, 200);
   assert.equal(await client.closed(), '');
 });
@@ -196,8 +196,8 @@ test('random bytes cause a refusal or a closed connection', async (t) => {
     }),
     { numRuns: 150 },
   );
-  await othersAreServed(harness);
-  await nothingLeft(harness);
+  await assertOthersServed(harness);
+  await waitForIdle(harness);
 });
 
 test('two Host headers or none are refused', async (t) => {
@@ -245,21 +245,21 @@ test('one request cannot be smuggled inside another', async (t) => {
     501,
   );
   await isRefused(harness, `PUT /kv/b HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n${inner}`, 400);
-  nothingStored(harness);
+  assertNothingStored(harness);
 });
 
 test('nothing runs after a request that made the connection unusable', async (t) => {
   const harness = await startHarness(t);
-  const good = requestText('PUT', '/kv/good', { body: 'x' });
+  const good = buildRequest('PUT', '/kv/good', { body: 'x' });
   const twoHosts = 'GET /kv/a HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n';
   const client = await harness.connect();
-  client.send(Buffer.concat([good, Buffer.from(twoHosts), requestText('DELETE', '/kv/good'), good]));
+  client.send(Buffer.concat([good, Buffer.from(twoHosts), buildRequest('DELETE', '/kv/good'), good]));
   assert.equal((await client.reply()).status, 204);
   assert.equal((await client.reply()).status, 400);
   assert.equal(await client.closed(), '');
   assert.equal(harness.node.puts.length, 1);
   assert.equal((await harness.request('GET', '/kv/good')).status, 200);
-  await isRefused(harness, Buffer.concat([Buffer.from(twoHosts), requestText('DELETE', '/kv/good')]), 400);
+  await isRefused(harness, Buffer.concat([Buffer.from(twoHosts), buildRequest('DELETE', '/kv/good')]), 400);
   assert.equal((await harness.request('GET', '/kv/good')).status, 200);
 });
 
@@ -269,7 +269,7 @@ test('a malformed chunk fails its request', async (t) => {
   for (const chunks of ['zz\r\n', '5\r\nhelloXX', '-1\r\n', 'ffffffffffffffffff\r\n']) {
     await isRefused(harness, head + chunks, 400);
   }
-  nothingStored(harness);
+  assertNothingStored(harness);
 });
 
 test('control characters in the request line and headers are refused', async (t) => {
@@ -352,7 +352,7 @@ test('percent garbage is refused, raw high bytes never crash', async (t) => {
   const client = await harness.connect();
   client.send(Buffer.from('GET /kv/\xff\xfe HTTP/1.1\r\nHost: h\r\n\r\n', 'latin1'));
   assert.ok([400, 404].includes((await client.reply()).status));
-  await othersAreServed(harness);
+  await assertOthersServed(harness);
 });
 
 test('malformed input after valid requests is answered after them', async (t) => {
@@ -360,9 +360,9 @@ test('malformed input after valid requests is answered after them', async (t) =>
   const client: RawClient = await harness.connect();
   client.send(
     Buffer.concat([
-      requestText('PUT', '/kv/a', { body: 'x' }),
-      requestText('GET', '/kv/a'),
-      requestText('GET', '/health'),
+      buildRequest('PUT', '/kv/a', { body: 'x' }),
+      buildRequest('GET', '/kv/a'),
+      buildRequest('GET', '/health'),
       Buffer.from('nonsense\r\n\r\n'),
     ]),
   );
@@ -370,7 +370,7 @@ test('malformed input after valid requests is answered after them', async (t) =>
   for (let index = 0; index < 4; index++) statuses.push((await client.reply()).status);
   assert.deepEqual(statuses, [204, 200, 200, 400]);
   assert.equal(await client.closed(), '');
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a hundred half-open connections hinder nobody', async (t) => {
@@ -378,7 +378,7 @@ test('a hundred half-open connections hinder nobody', async (t) => {
   const clients = await Promise.all(Array.from({ length: 100 }, () => harness.connect()));
   for (const client of clients)
     client.send('PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 100\r\n\r\nhalf');
-  await othersAreServed(harness);
+  await assertOthersServed(harness);
   for (const client of clients) assert.match(await client.closed(), /^HTTP\/1\.1 408 /);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import { until, requestText, startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { until, buildRequest, startHarness } from '../../../test/support/frontends/test-harness.ts';
 
 const missing: ReadOutcome = { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
 
@@ -9,14 +9,14 @@ test('stopping closes idle connections, and tells a late request that nothing wa
   const harness = await startHarness(t);
   const [idle, plain, other] = [await harness.connect(), await harness.connect(), await harness.connect()];
   for (const client of [idle, plain]) {
-    client.send(requestText('GET', '/kv/a'));
+    client.send(buildRequest('GET', '/kv/a'));
     assert.equal((await client.reply()).status, 404);
   }
-  other.send(requestText('GET', '/health'));
+  other.send(buildRequest('GET', '/health'));
   assert.equal((await other.reply()).status, 200);
   const stop = harness.stop();
   for (const client of [plain, other]) {
-    client.send(requestText('PUT', '/kv/a', { body: 'x' }));
+    client.send(buildRequest('PUT', '/kv/a', { body: 'x' }));
     const { headers, body } = await client.reply();
     assert.match(body.toString(), /"STOPPING".*"outcome":"not-applied"/);
     assert.equal(headers['connection'], 'close');
@@ -33,7 +33,7 @@ test('stopping lets a request in flight finish and answers later ones STOPPING',
       finish = () => resolve(missing);
     });
   const client = await harness.connect();
-  client.send(Buffer.concat([requestText('GET', '/kv/a'), requestText('PUT', '/kv/b', { body: 'x' })]));
+  client.send(Buffer.concat([buildRequest('GET', '/kv/a'), buildRequest('PUT', '/kv/b', { body: 'x' })]));
   await until(() => harness.node.gets.length === 1 && harness.frontend.load.requests === 2);
   let stopped = false;
   const stop = harness.stop().then(() => (stopped = true));
@@ -51,14 +51,14 @@ test('a request that arrives while the node stops is told so, and that nothing w
   const harness = await startHarness(t);
   harness.node.read = () => new Promise(() => {});
   const busy = await harness.connect();
-  busy.send(requestText('GET', '/kv/a'));
+  busy.send(buildRequest('GET', '/kv/a'));
   await until(() => harness.node.gets.length === 1);
   const [late, again, other] = [await harness.connect(), await harness.connect(), await harness.connect()];
   const stop = harness.stop();
-  late.send(requestText('PUT', '/kv/b', { body: 'x' }));
+  late.send(buildRequest('PUT', '/kv/b', { body: 'x' }));
   const retryOf = { 'X-Retry-Of': '"5-1-n2.x"' };
-  again.send(requestText('PUT', '/kv/b', { body: 'x', headers: retryOf }));
-  other.send(requestText('PUT', '/kv/b', { body: 'x', headers: { ...retryOf, 'X-Other': '1' } }));
+  again.send(buildRequest('PUT', '/kv/b', { body: 'x', headers: retryOf }));
+  other.send(buildRequest('PUT', '/kv/b', { body: 'x', headers: { ...retryOf, 'X-Other': '1' } }));
   for (const client of [again, other]) {
     const open = await client.reply();
     assert.match(open.body.toString(), /"STOPPING".*"outcome":"unknown"/);
@@ -77,7 +77,7 @@ test('stopping does not wait for ever', async (t) => {
   const harness = await startHarness(t, { limits: { stopGraceMs: 50 } });
   harness.node.read = () => new Promise(() => {});
   const client = await harness.connect();
-  client.send(requestText('GET', '/kv/a'));
+  client.send(buildRequest('GET', '/kv/a'));
   await until(() => harness.node.gets.length === 1);
   await harness.stop();
   assert.equal(await client.closed(), '');
@@ -89,7 +89,7 @@ test('a socket handed over after the stop is closed', async (t) => {
   const late = await harness.connect();
   await harness.stop();
   // The owner of the listener has accepted the connection, and its first bytes arrive now.
-  late.send(requestText('GET', '/health'));
+  late.send(buildRequest('GET', '/health'));
   assert.equal(await late.closed(), '');
 });
 
@@ -97,7 +97,7 @@ test('a socket whose first bytes were already read is served from its start', as
   // The harness passes every socket to the frontend in this way. Here the first bytes end within a request.
   const { connect } = await startHarness(t);
   const client = await connect();
-  const request = requestText('PUT', '/kv/a', { body: 'hello' });
+  const request = buildRequest('PUT', '/kv/a', { body: 'hello' });
   client.send(request.subarray(0, 9));
   await new Promise((resolve) => setTimeout(resolve, 20));
   client.send(request.subarray(9));

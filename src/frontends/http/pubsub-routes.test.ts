@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { accessWith } from '../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../test/support/access/known-users.ts';
 import { startHarness, type Harness } from '../../../test/support/frontends/test-harness.ts';
 import { connect } from '../../client/client.ts';
 
@@ -61,7 +61,7 @@ test('a request without a channel, or with an unknown parameter, is told the val
 });
 
 test('users may use only their permitted channels, and a stream closes when the permission is revoked', async (context) => {
-  const { access } = accessWith({ ada: { channels: ['chat/'] }, bob: { write: [''] } });
+  const { access } = createAccess({ ada: { channels: ['chat/'] }, bob: { write: [''] } });
   const harness = await startHarness(context, { access });
   const as = (user: string): Record<string, string> => ({ authorization: `Bearer ${user}-token` });
   for (const [user, method, query] of [
@@ -79,7 +79,7 @@ test('users may use only their permitted channels, and a stream closes when the 
   const send = { headers: as('ada'), body: 'hi' };
   assert.equal((await harness.request('POST', '/messages?channel=chat/1', send)).status, 200);
   assert.match((await next()) ?? '', /"message":"hi"/);
-  access.users = accessWith({ bob: { write: [''] } }).access.users;
+  access.users = createAccess({ bob: { write: [''] } }).access.users;
   await harness.node.messages.publish({
     channel: Buffer.from('chat/1'),
     content: Buffer.from('secret'),

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import { createDeferred } from '../../core/async/deferred.ts';
 import { clientLimits } from '../client-limits.ts';
 import {
-  requestText,
+  buildRequest,
   startHarness,
   type Harness,
   type Reply,
@@ -37,22 +37,22 @@ test('health is ok in one word, or says what is wrong', async (t) => {
   assert.equal(well.body.toString(), 'ok');
   assert.equal((await request('GET', '/health', { headers: json })).body.toString(), '{"ok":true}');
   assert.equal((await request('HEAD', '/health')).status, 200);
-  node.healthNow = { ok: false, code: 'DISK_FULL', message: 'no space left in /data' };
+  node.currentHealth = { ok: false, code: 'DISK_FULL', message: 'no space left in /data' };
   const ill = await request('GET', '/health');
   assert.equal(ill.status, 503);
   assert.equal(ill.body.toString(), 'DISK_FULL: no space left in /data\n');
   const illJson = await request('GET', '/health', { headers: json });
   assert.equal(illJson.status, 503);
-  assert.deepEqual(JSON.parse(illJson.body.toString()), node.healthNow);
+  assert.deepEqual(JSON.parse(illJson.body.toString()), node.currentHealth);
 });
 
 test('ready says which quorum cannot be met', async (t) => {
   const { request, node } = await startHarness(t);
   assert.equal((await request('GET', '/ready')).status, 200);
-  node.readyNow = { ready: false, read: true, write: false, message: '1 of 2 nodes for writes' };
+  node.currentReadiness = { ready: false, read: true, write: false, message: '1 of 2 nodes for writes' };
   const reply = await request('GET', '/ready');
   assert.equal(reply.status, 503);
-  assert.deepEqual(JSON.parse(reply.body.toString()), node.readyNow);
+  assert.deepEqual(JSON.parse(reply.body.toString()), node.currentReadiness);
 });
 
 test('a node reports whether it may be restarted, and what it is waiting for', async (t) => {
@@ -60,7 +60,7 @@ test('a node reports whether it may be restarted, and what it is waiting for', a
   const yes = await request('GET', '/spare');
   assert.equal(yes.status, 200);
   assert.deepEqual(JSON.parse(yes.body.toString()), { spare: true, possible: true, waiting_for: [] });
-  node.awaitedBeforeRestart = ['n2 is down'];
+  node.stopBlockers = ['n2 is down'];
   const no = await request('GET', '/spare');
   assert.equal(no.status, 503);
   assert.deepEqual(JSON.parse(no.body.toString()), {
@@ -96,7 +96,7 @@ test('keys are listed page by page, optionally by prefix', async (t) => {
   for (const query of ['limit=0', 'limit=1001', 'cursor=5', 'Prefix=a']) {
     assert.equal((await harness.request('GET', `/keys?${query}`)).status, 400, query);
   }
-  harness.node.scanning = async () => await Promise.resolve(tooFewAnswered);
+  harness.node.scanOverride = async () => await Promise.resolve(quorumNotMet);
   assert.equal((await harness.request('GET', '/keys')).status, 503);
 });
 
@@ -612,11 +612,11 @@ test('operator requests and keys mix on one pipelined connection', async (t) => 
   const client = await connect();
   client.send(
     Buffer.concat([
-      requestText('PUT', '/kv/a', { body: 'x' }),
-      requestText('POST', '/internal/get', { body: '{"key":"a"}' }),
-      requestText('GET', '/health'),
-      requestText('GET', '/kv/a'),
-      requestText('GET', '/nowhere'),
+      buildRequest('PUT', '/kv/a', { body: 'x' }),
+      buildRequest('POST', '/internal/get', { body: '{"key":"a"}' }),
+      buildRequest('GET', '/health'),
+      buildRequest('GET', '/kv/a'),
+      buildRequest('GET', '/nowhere'),
     ]),
   );
   const statuses = [];

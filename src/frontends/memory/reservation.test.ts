@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
-import { budgetOf, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
+import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { computeReplyLimits, type ReplyBudget } from './reply-budget.ts';
 import { alwaysNext, ReplyAccount, Reservation, type ReplyOrder } from './reservation.ts';
 
 const mebibyte = 2 ** 20;
 const behind: ReplyOrder = { isNext: false, whenNext: () => undefined };
 
-function ofNewClient(budget: ReplyBudget, turn = alwaysNext): Reservation {
+function createClientReservation(budget: ReplyBudget, turn = alwaysNext): Reservation {
   return new Reservation(new ReplyAccount(budget), turn);
 }
 
@@ -23,31 +23,35 @@ test('the budget follows the smaller of the heap limit and the cgroup limit', ()
 });
 
 test('a lone request may exceed the budget, up to the limit for one request', () => {
-  const reservation = ofNewClient(budgetOf(mebibyte));
+  const reservation = createClientReservation(createBudget(mebibyte));
   assert.equal(reservation.tryGrow(2 * mebibyte), true);
   assert.equal(reservation.tryGrow(100 * mebibyte), true);
   assert.throws(() => reservation.tryGrow(129 * mebibyte), { code: 'VALUE_TOO_LARGE' });
 });
 
 test('a small reply never waits for other clients', () => {
-  const budget = budgetOf(mebibyte);
+  const budget = createBudget(mebibyte);
   exhaust(budget);
-  assert.equal(ofNewClient(budget).tryGrow(64 * 1024), true);
-  assert.equal(ofNewClient(budget, behind).tryGrow(64 * 1024), true);
-  assert.equal(ofNewClient(budget).tryGrow(mebibyte), false);
+  assert.equal(createClientReservation(budget).tryGrow(64 * 1024), true);
+  assert.equal(createClientReservation(budget, behind).tryGrow(64 * 1024), true);
+  assert.equal(createClientReservation(budget).tryGrow(mebibyte), false);
 });
 
 test('requests ahead of their turn take at most the share of their connection, and none of the main pool', () => {
-  const budget = budgetOf(64 * mebibyte);
+  const budget = createBudget(64 * mebibyte);
   const account = new ReplyAccount(budget);
   const covered = Array.from({ length: 100 }, () => new Reservation(account, behind).tryGrow(mebibyte));
   assert.equal(covered.filter(Boolean).length, 8);
-  assert.equal(ofNewClient(budget).tryGrow(48 * mebibyte), true);
+  assert.equal(createClientReservation(budget).tryGrow(48 * mebibyte), true);
 });
 
 test('waiters are served in order, hold nothing meanwhile, and are not overtaken by later large requests', async () => {
-  const budget = budgetOf(64 * mebibyte);
-  const [holder, first, second] = [ofNewClient(budget), ofNewClient(budget), ofNewClient(budget)];
+  const budget = createBudget(64 * mebibyte);
+  const [holder, first, second] = [
+    createClientReservation(budget),
+    createClientReservation(budget),
+    createClientReservation(budget),
+  ];
   holder.tryGrow(30 * mebibyte);
   first.tryGrow(5 * mebibyte);
   const served: string[] = [];
@@ -56,7 +60,7 @@ test('waiters are served in order, hold nothing meanwhile, and are not overtaken
   assert.equal(budget.reservedBytes, 30 * mebibyte);
   assert.equal(second.tryGrow(10 * mebibyte), false);
   waits.push(second.wait(10 * mebibyte).then(() => served.push('second')));
-  const modest = ofNewClient(budget);
+  const modest = createClientReservation(budget);
   assert.equal(modest.tryGrow(mebibyte), true, 'a modest reply passes the queue');
   await nextTurn();
   holder.release();
@@ -68,10 +72,12 @@ test('waiters are served in order, hold nothing meanwhile, and are not overtaken
 });
 
 test('a waiter is refused at its deadline, or when its connection closes, and leaves the queue', async () => {
-  const budget = budgetOf(mebibyte);
+  const budget = createBudget(mebibyte);
   const free = exhaust(budget);
-  await assert.rejects(ofNewClient(budget).wait(mebibyte, { timeoutMs: 1 }), { code: 'OVERLOADED' });
-  const leaving = ofNewClient(budget);
+  await assert.rejects(createClientReservation(budget).wait(mebibyte, { timeoutMs: 1 }), {
+    code: 'OVERLOADED',
+  });
+  const leaving = createClientReservation(budget);
   const waiting = leaving.wait(mebibyte);
   await nextTurn();
   leaving.account.close();
@@ -81,8 +87,8 @@ test('a waiter is refused at its deadline, or when its connection closes, and le
 });
 
 test('a request that holds its lump never waits', async () => {
-  const budget = budgetOf(64 * mebibyte);
-  const [compound, other] = [ofNewClient(budget), ofNewClient(budget)];
+  const budget = createBudget(64 * mebibyte);
+  const [compound, other] = [createClientReservation(budget), createClientReservation(budget)];
   compound.upfrontBytes = 24 * mebibyte;
   assert.equal(compound.tryGrow(10 * mebibyte), true);
   assert.equal(other.tryGrow(24 * mebibyte), true);
@@ -99,9 +105,9 @@ test('requests that grow, wait and leave in any order all finish, and return all
   });
   await fc.assert(
     fc.asyncProperty(fc.array(request, { maxLength: 12 }), async (requests) => {
-      const budget = budgetOf(64 * mebibyte);
+      const budget = createBudget(64 * mebibyte);
       const run = async ({ sizes, leaves }: (typeof requests)[number]): Promise<void> => {
-        const reservation = ofNewClient(budget);
+        const reservation = createClientReservation(budget);
         if (leaves) setImmediate(() => reservation.account.close());
         for (const bytes of sizes) {
           if (!reservation.tryGrow(bytes)) await reservation.wait(bytes).catch(() => assert.ok(leaves));

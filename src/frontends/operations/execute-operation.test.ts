@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 
-import { MemoryNode, tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
+import { MemoryNode, quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { noDot } from '../../core/record/dot.ts';
 import type { Mutation, UpdateOutcome } from '../../replica/requests/api/update-request.ts';
 import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
@@ -55,7 +55,7 @@ test('each mode reads and writes as specified', async () => {
     const store = await storeWithCart();
     const { node } = store;
     assert.equal(answerOf(await executeOperation(store, workOf(way, change))), seen, way);
-    assert.deepEqual({ changes: node.changes.length, gets: node.gets.length }, asked, way);
+    assert.deepEqual({ changes: node.updates.length, gets: node.gets.length }, asked, way);
     const version = node.records.get('cart')?.version;
     assert.equal(Buffer.from(version?.value ?? []).toString(), left, way);
     assert.equal(version?.expiresAtMs, change === put ? 2e12 : 0, way);
@@ -79,7 +79,7 @@ test('an unfinished operation continues in every mode', async () => {
 test('nothing is decided or written after a read that too few replicas answered', async () => {
   for (const mode of ['read', 'plain read', 'plain delete', 'touch'] as const) {
     const store = await storeWithCart();
-    store.node.read = () => Promise.resolve(tooFewAnswered);
+    store.node.read = () => Promise.resolve(quorumNotMet);
     const outcome = await executeOperation(store, { mode, key, decide: () => assert.fail('it was decided') });
     assert.equal(outcome.kind === 'refused' && outcome.code, 'QUORUM_NOT_MET', mode);
   }
@@ -118,5 +118,5 @@ test('plain writes of several keys share a batch, each has its own outcome, and 
     decide: () => ({ mutations, result: '' }),
     onWritten: (written, at) => void (told[at] = written),
   });
-  assert.deepEqual([outcome.kind, told, store.node.gathered], ['unknown', Object.values(outcomes), [3]]);
+  assert.deepEqual([outcome.kind, told, store.node.batchSizes], ['unknown', Object.values(outcomes), [3]]);
 });

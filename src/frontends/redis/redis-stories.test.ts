@@ -16,7 +16,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import { treeThresholdBytes } from '../../replica/pages/tree-pages.ts';
 import { parseStory, renderStory } from '../../sim/stories/story-script.ts';
@@ -47,7 +47,7 @@ const refusedWrite: Extract<WriteOutcome, { kind: 'refused' }> = {
   code: 'OVERLOADED',
   message: '8192 requests are under way; try again later',
 };
-const noRead = { ...tooFewAnswered, message: '1 of the required 2 replicas answered the read.' };
+const noRead = { ...quorumNotMet, message: '1 of the required 2 replicas answered the read.' };
 
 /** The cursor that the last `SCAN` of a connection returned. */
 const lastCursors = new WeakMap<RawRedisClient, string>();
@@ -97,26 +97,26 @@ async function play(harness: RedisHarness, client: RawRedisClient, line: string)
   switch (line) {
     case 'writes unknown':
       node.write = () => Promise.resolve(unknownWrite);
-      node.changing = () => Promise.resolve({ ...unknownWrite, attempts: [unknownWrite.dot] });
+      node.updateOverride = () => Promise.resolve({ ...unknownWrite, attempts: [unknownWrite.dot] });
       return [];
     case 'writes refused':
       node.write = () => Promise.resolve(refusedWrite);
-      node.changing = () => Promise.resolve(refusedWrite);
+      node.updateOverride = () => Promise.resolve(refusedWrite);
       return [];
     case 'writes fine':
       node.write = undefined;
-      node.changing = undefined;
+      node.updateOverride = undefined;
       return [];
     case 'reads unavailable':
       node.read = () => Promise.resolve(noRead);
-      node.changing = () => Promise.resolve({ ...noRead, kind: 'refused' });
+      node.updateOverride = () => Promise.resolve({ ...noRead, kind: 'refused' });
       return [];
     case 'scans unavailable':
-      node.scanning = () => Promise.resolve(noRead);
+      node.scanOverride = () => Promise.resolve(noRead);
       return [];
     case 'reads fine':
       node.read = undefined;
-      node.changing = undefined;
+      node.updateOverride = undefined;
       return [];
   }
   if (line.includes('@next')) return await playNext(harness, client, line);

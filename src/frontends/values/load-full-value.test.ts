@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
-import { budgetOf, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
+import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { startHarness, until } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { collectionCodecs, encodeCollection } from './collection-codec.ts';
@@ -11,7 +11,7 @@ import { openLargeValue } from './redis-value.ts';
 const names = Array.from({ length: 600 }, (_, at) => `"],"last_id":${at}`.padEnd(1_000, 'é'));
 
 test('a collection that is converted part by part waits for memory, and equals one that is converted whole', async (context) => {
-  const [node, replyBudget] = [new MemoryNode(), budgetOf(4 << 20)];
+  const [node, replyBudget] = [new MemoryNode(), createBudget(4 << 20)];
   node.treeThresholdBytes = 4_096;
   const redis = await startRedisHarness(context, { node, replyBudget });
   const http = await startHarness(context, { node, replyBudget, redis: redis.frontend.gateway });

@@ -12,7 +12,7 @@ import { FileDisk } from './file-disk.ts';
 const content = Buffer.alloc(5 * networkLimits.removalStepBytes + 1, 'long ');
 
 /** Runs `body` with a file `a` that is large enough to be removed in pieces. */
-async function withLongFile(body: (disk: FileDisk, root: string) => Promise<void>): Promise<void> {
+async function withLargeFile(body: (disk: FileDisk, root: string) => Promise<void>): Promise<void> {
   const root = await mkdtemp(join(tmpdir(), 'mini-dynamo-removal-'));
   try {
     await writeFile(join(root, 'a'), content);
@@ -23,7 +23,7 @@ async function withLongFile(body: (disk: FileDisk, root: string) => Promise<void
 }
 
 test('a large file that has a second hard link keeps its content', async () => {
-  await withLongFile(async (disk, root) => {
+  await withLargeFile(async (disk, root) => {
     await disk.link('a', 'backup');
     await disk.remove('a');
     assert.deepEqual(await readdir(root), ['backup']);
@@ -32,7 +32,7 @@ test('a large file that has a second hard link keeps its content', async () => {
 });
 
 test('a large file that is open can be read to its end after its name was removed', async () => {
-  await withLongFile(async (disk) => {
+  await withLargeFile(async (disk) => {
     const file = await disk.open('a', 'read');
     await disk.rename('a', 'b');
     await disk.remove('b');
@@ -44,7 +44,7 @@ test('a large file that is open can be read to its end after its name was remove
 });
 
 test('a large file is unlinked first, and then truncated', async () => {
-  await withLongFile(async (disk, root) => {
+  await withLargeFile(async (disk, root) => {
     // An opened and closed file is no longer in use.
     await (await disk.open('a', 'read')).close();
     const descriptor = openSync(join(root, 'a'), 'r');

@@ -5,7 +5,7 @@ import { StoreError } from '../../core/errors.ts';
 import { FsyncTracker, writeFully, type WriteSome } from './open-file.ts';
 
 /** A system that accepts at most the next of `portions` bytes in each call, and keeps them in `content`. */
-function writerTaking(portions: readonly number[], content: number[], start: number): WriteSome {
+function shortWriter(portions: readonly number[], content: number[], start: number): WriteSome {
   let call = 0;
   return (chunks, position) => {
     const offered = chunks.flatMap((chunk) => [...chunk]);
@@ -23,7 +23,7 @@ test('every byte is written once and in order, however short the partial writes 
       fc.nat(1_000),
       async (chunks, portions, position) => {
         const content: number[] = [];
-        await writeFully(writerTaking(portions, content, position), chunks, position);
+        await writeFully(shortWriter(portions, content, position), chunks, position);
         assert.deepEqual(
           content,
           chunks.flatMap((chunk) => [...chunk]),

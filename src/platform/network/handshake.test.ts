@@ -75,7 +75,7 @@ class End {
 }
 
 /** Lets both ends talk until neither sends any more. */
-function talk(
+function runHandshake(
   dialler: HandshakeContext,
   acceptor: HandshakeContext,
   pieceBytes = 1_000,
@@ -105,7 +105,7 @@ function assertRefused(
 describe('two nodes of the same cluster', () => {
   test("open the connection and learn each other's identity, with chunks of any size", () => {
     for (let pieceBytes = 1; pieceBytes < 60; pieceBytes++) {
-      const [dialler, acceptor] = talk(
+      const [dialler, acceptor] = runHandshake(
         context(hello(n1, { incarnation: 0xffff_ffff, life: 0xffff_fffe })),
         context(hello(n2, { incarnation: 7 })),
         pieceBytes,
@@ -144,7 +144,7 @@ describe('two nodes of the same cluster', () => {
     const longId = 'x'.repeat(64) as NodeId;
     const clusterName = 'ü'.repeat(127);
     const siblings = 'x'.repeat(150);
-    const [dialler, acceptor] = talk(
+    const [dialler, acceptor] = runHandshake(
       context(hello(n1, { clusterName, siblings }), { dialled: longId, isMember: () => true }),
       context(hello(longId, { clusterName, siblings }), { dialled: undefined, isMember: () => true }),
     );
@@ -199,19 +199,19 @@ describe('two nodes of the same cluster', () => {
 
 describe('a node that does not belong here is refused, and both ends report why', () => {
   test('another cluster', () => {
-    const ends = talk(context(hello(n1)), context(hello(n2, { clusterName: 'other' })));
+    const ends = runHandshake(context(hello(n1)), context(hello(n2, { clusterName: 'other' })));
     assertRefused(ends, 'acceptor', 'WRONG_CLUSTER', /n2 belongs to cluster "other", n1 to "test"/);
   });
 
   test('another placement table, by its epoch or its fingerprint', () => {
-    const byEpoch = talk(context(hello(n1)), context(hello(n2, { epoch: 2 })));
+    const byEpoch = runHandshake(context(hello(n1)), context(hello(n2, { epoch: 2 })));
     assertRefused(
       byEpoch,
       'acceptor',
       'PLACEMENT_MISMATCH',
       /n2 has epoch 2 \(fingerprint abcdef01\), n1 has epoch 1/,
     );
-    const byFingerprint = talk(context(hello(n1)), context(hello(n2, { fingerprint: 2 })));
+    const byFingerprint = runHandshake(context(hello(n1)), context(hello(n2, { fingerprint: 2 })));
     assertRefused(
       byFingerprint,
       'acceptor',
@@ -226,11 +226,11 @@ describe('a node that does not belong here is refused, and both ends report why'
       [slots, {}, /n2 has the partitioner murmur3, but n1 has redis-slots/],
       [{}, slots, /n2 has the partitioner redis-slots, but n1 has murmur3/],
     ] as const) {
-      const ends = talk(context(hello(n1, dialler)), context(hello(n2, acceptor)));
+      const ends = runHandshake(context(hello(n1, dialler)), context(hello(n2, acceptor)));
       assertRefused(ends, 'acceptor', 'PLACEMENT_MISMATCH', message);
     }
     for (const siblings of ['', '"cart/"']) {
-      const [, acceptor] = talk(
+      const [, acceptor] = runHandshake(
         context(hello(n1, { ...slots, siblings })),
         context(hello(n2, { ...slots, siblings })),
       );
@@ -245,25 +245,28 @@ describe('a node that does not belong here is refused, and both ends report why'
       siblings: describeSiblings(prefixes),
     });
     assertRefused(
-      talk(context(hello(n1)), context(hello(n2, keeping(cart)))),
+      runHandshake(context(hello(n1)), context(hello(n2, keeping(cart)))),
       'acceptor',
       'SETTINGS_DIFFER',
       /n2 keeps siblings for keys under "cart\/", but n1 for no keys\. Set the same/,
     );
     const many = Array.from({ length: 32 }, (_, at) => ({ ...cart, prefix: `${at}/`.padEnd(256) }));
-    const byLongList = talk(context(hello(n1, keeping(...many))), context(hello(n2, keeping(cart, ...many))));
+    const byLongList = runHandshake(
+      context(hello(n1, keeping(...many))),
+      context(hello(n2, keeping(cart, ...many))),
+    );
     assertRefused(
       byLongList,
       'acceptor',
       'SETTINGS_DIFFER',
       /\(checksum [0-9a-f]+\), but n1 .* same "siblings"/,
     );
-    const [dialler] = talk(
+    const [dialler] = runHandshake(
       context(hello(n1, keeping(cart, profile))),
       context(hello(n2, keeping(profile, cart))),
     );
     assert.equal(dialler.outcome?.kind, 'open', 'the order is of no importance');
-    const [late] = talk(
+    const [late] = runHandshake(
       context(hello(n1, keeping(cart))),
       context(hello(n2, { siblings: clusterWideSiblings })),
     );
@@ -275,17 +278,17 @@ describe('a node that does not belong here is refused, and both ends report why'
   });
 
   test('the same id as this node', () => {
-    const ends = talk(context(hello(n2), { dialled: n2 }), context(hello(n2)));
+    const ends = runHandshake(context(hello(n2), { dialled: n2 }), context(hello(n2)));
     assertRefused(ends, 'acceptor', 'OWN_ID', /both ends of the connection have node id n2/);
   });
 
   test('an id that is not in the list of nodes', () => {
-    const ends = talk(context(hello('n0' as NodeId), { dialled: n2 }), context(hello(n2)));
+    const ends = runHandshake(context(hello('n0' as NodeId), { dialled: n2 }), context(hello(n2)));
     assertRefused(ends, 'acceptor', 'UNKNOWN_NODE', /n2 does not know node n0/);
   });
 
   test('a node other than the dialled node', () => {
-    const ends = talk(
+    const ends = runHandshake(
       context(hello(n1), { isMember: () => true }),
       context(hello('n3' as NodeId), { dialled: undefined }),
     );
@@ -293,7 +296,10 @@ describe('a node that does not belong here is refused, and both ends report why'
   });
 
   test('a connection from the end that should have been dialled', () => {
-    const ends = talk(context(hello(n2), { dialled: n1 }), context(hello(n1), { dialled: undefined }));
+    const ends = runHandshake(
+      context(hello(n2), { dialled: n1 }),
+      context(hello(n1), { dialled: undefined }),
+    );
     assertRefused(ends, 'acceptor', 'WRONG_DIRECTION', /n2 must wait for n1 to connect/);
   });
 
@@ -302,9 +308,9 @@ describe('a node that does not belong here is refused, and both ends report why'
       const known = { incarnation: 6, life: 0xfedcba98 };
       const knowing = { checkIncarnation: () => ({ code, known }) };
       const lives = /presents incarnation 5 \(id 00000032\), but n. has seen incarnation 6 \(id fedcba98\)/;
-      const byAcceptor = talk(context(hello(n1)), context(hello(n2), knowing));
+      const byAcceptor = runHandshake(context(hello(n1)), context(hello(n2), knowing));
       assertRefused(byAcceptor, 'acceptor', code, lives);
-      const byDialler = talk(context(hello(n1), knowing), context(hello(n2)), 1);
+      const byDialler = runHandshake(context(hello(n1), knowing), context(hello(n2)), 1);
       assertRefused(byDialler, 'dialler', code, lives);
       for (const told of [byAcceptor[0].outcome, byDialler[1].outcome]) {
         assert.ok(told?.kind === 'refused-by-peer');
@@ -315,7 +321,7 @@ describe('a node that does not belong here is refused, and both ends report why'
 
   test('a non-member of the same cluster learns the version of the cluster record, if its protocol version supports it', () => {
     const toldTo = (stranger: Hello, speaks: ProtocolRange): unknown => {
-      const [{ outcome }] = talk(
+      const [{ outcome }] = runHandshake(
         context(stranger, { protocolRange: () => speaks }),
         context(hello(n2), { isMember: () => false }),
       );
@@ -332,7 +338,7 @@ describe('a node that does not belong here is refused, and both ends report why'
     const knowing = { isMember: () => true, dialled: n1, remoteFingerprint: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
     const ends = (terms: UnknownPeerInfo): readonly [End, End] =>
-      talk(
+      runHandshake(
         context(far, knowing),
         context(hello(n1), { dialled: undefined, isMember: () => false, classifyUnknownPeer: () => terms }),
       );
@@ -348,7 +354,7 @@ describe('a node that does not belong here is refused, and both ends report why'
     const knowing = {
       checkIncarnation: () => ({ code: 'ROLLED_BACK', known: { incarnation: 6, life: 1 } }) as const,
     };
-    const [, acceptor] = talk(context(hello(n1), knowing), context(hello(n2)));
+    const [, acceptor] = runHandshake(context(hello(n1), knowing), context(hello(n2)));
     assert.ok(acceptor.outcome?.kind === 'refused-by-peer');
     assert.equal(acceptor.outcome.peer?.id, n1);
   });
@@ -372,7 +378,7 @@ describe('a node that does not belong here is refused, and both ends report why'
 
 test('two releases speak the latest version that both know', () => {
   const versionsOf = (one: ProtocolRange, other: ProtocolRange): unknown[] =>
-    talk(
+    runHandshake(
       context(hello(n1), { protocolRange: () => one }),
       context(hello(n2), { protocolRange: () => other }),
     ).map(({ outcome }) => (outcome?.kind === 'open' ? outcome.version : outcome?.kind));

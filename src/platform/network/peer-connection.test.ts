@@ -68,7 +68,7 @@ test('a peer that sends occasionally keeps its connection', () => {
 
 test("a process that was stalled does not mistake its stall for the peer's silence", () => {
   const { clock, lost } = newConnection({ idleTimeoutMs: 800 });
-  for (let round = 0; round < 5; round++) clock.sleepThrough(60_000);
+  for (let round = 0; round < 5; round++) clock.stall(60_000);
   assert.deepEqual(lost, []);
 });
 

@@ -7,18 +7,18 @@ import { test } from 'node:test';
 import { networkLimits } from '../network-limits.ts';
 import { encodeHello, encodePreface, encodeWelcome } from './handshake-codec.ts';
 import {
-  helloOf,
+  createHello,
   lengthPrefix,
   nodeId,
   RawPeer,
 } from '../../../test/support/platform/transport-contract-raw-peer.ts';
-import { besideNeighbour } from '../../../test/support/platform/transport-contract-members.ts';
+import { withConnectedPeer } from '../../../test/support/platform/transport-contract-members.ts';
 
 const n1 = nodeId('n1');
 const shortTimeoutMs = 40;
 
 test('random bytes on the port only cause the connection to be closed', async () => {
-  await besideNeighbour(async (node, handler) => {
+  await withConnectedPeer(async (node, handler) => {
     const told = handler.events.length;
     for (let attempt = 0; attempt < 40; attempt++) {
       const peer = await RawPeer.connect(node.port);
@@ -34,7 +34,7 @@ test('random bytes on the port only cause the connection to be closed', async ()
 });
 
 test('a malformed preface is answered with the reason and a closed connection', async () => {
-  await besideNeighbour(async (node) => {
+  await withConnectedPeer(async (node) => {
     const peer = await RawPeer.connect(node.port);
     await peer.write(Uint8Array.of(0x00, 0x4d, 0x44, 0x58, 1));
     assert.equal((await peer.nextMessage()).kind, 'preface');
@@ -47,7 +47,7 @@ test('a malformed preface is answered with the reason and a closed connection', 
 });
 
 test('an invalid length prefix closes the connection with the reason', async () => {
-  await besideNeighbour(
+  await withConnectedPeer(
     async (node, handler) => {
       for (const [length, reason] of [
         [0x7fff_ffff, /a frame of 2147483647 bytes; at most 1000/],
@@ -55,7 +55,7 @@ test('an invalid length prefix closes the connection with the reason', async () 
         [0, /a frame of length 0/],
         [1_001, /a frame of 1001 bytes; at most 1000/],
       ] as const) {
-        const peer = await RawPeer.join(node.port, helloOf(n1));
+        const peer = await RawPeer.join(node.port, createHello(n1));
         await peer.write(lengthPrefix(length));
         await peer.closed;
         await node.observer.untilLogged('peer.disconnected', reason);
@@ -69,13 +69,13 @@ test('an invalid length prefix closes the connection with the reason', async () 
 });
 
 test('a peer that connects and sends half a handshake is closed at the timeout', async () => {
-  await besideNeighbour(
+  await withConnectedPeer(
     async (node) => {
       const beginnings = [
         encodePreface().subarray(0, 1),
         encodePreface(),
-        Buffer.concat([encodePreface(), encodeHello(helloOf(n1)).subarray(0, 9)]),
-        Buffer.concat([encodePreface(), encodeHello(helloOf(n1))]),
+        Buffer.concat([encodePreface(), encodeHello(createHello(n1)).subarray(0, 9)]),
+        Buffer.concat([encodePreface(), encodeHello(createHello(n1))]),
       ];
       for (const beginning of beginnings) {
         const peer = await RawPeer.connect(node.port);
@@ -91,7 +91,7 @@ test('a peer that connects and sends half a handshake is closed at the timeout',
 });
 
 test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in', async () => {
-  await besideNeighbour(
+  await withConnectedPeer(
     async (node, handler) => {
       const stalled: RawPeer[] = [];
       for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
@@ -101,7 +101,7 @@ test('abandoned handshakes are limited: the oldest is dropped, and a peer still 
         stalled.push(peer);
       }
       await stalled[0]?.closed;
-      const peer = await RawPeer.join(node.port, helloOf(n1));
+      const peer = await RawPeer.join(node.port, createHello(n1));
       await handler.until(() => node.transport.isConnected(n1));
       for (const { socket } of [...stalled, peer]) socket.destroy();
     },
@@ -111,12 +111,12 @@ test('abandoned handshakes are limited: the oldest is dropped, and a peer still 
 });
 
 test('a refused peer that does not disconnect is closed at the timeout', async () => {
-  await besideNeighbour(
+  await withConnectedPeer(
     async (node) => {
       const peer = await RawPeer.connect(node.port);
       peer.socket.resume();
       peer.socket.allowHalfOpen = true;
-      await peer.write(Buffer.concat([encodePreface(), encodeHello(helloOf(n1, { clusterName: 'x' }))]));
+      await peer.write(Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'x' }))]));
       await once(peer.socket, 'end');
       // It keeps sending. The node must neither believe nor keep these bytes.
       await peer.write(Buffer.concat([encodeWelcome(), lengthPrefix(0xffff_ffff), randomBytes(100_000)]));
@@ -132,12 +132,12 @@ test('a refused peer that does not disconnect is closed at the timeout', async (
 });
 
 test('a slow sender is understood, byte by byte', async () => {
-  await besideNeighbour(async (node, handler) => {
+  await withConnectedPeer(async (node, handler) => {
     const peer = await RawPeer.connect(node.port);
     const frame = Uint8Array.from({ length: 70 }, (_, index) => index);
     const stream = Buffer.concat([
       encodePreface(),
-      encodeHello(helloOf(n1)),
+      encodeHello(createHello(n1)),
       encodeWelcome(),
       lengthPrefix(frame.length),
       frame,
@@ -155,10 +155,10 @@ test('a slow sender is understood, byte by byte', async () => {
 });
 
 test('the handshake and frames are read correctly when split at any byte', async () => {
-  await besideNeighbour(async (node, handler) => {
+  await withConnectedPeer(async (node, handler) => {
     const stream = Buffer.concat([
       encodePreface(),
-      encodeHello(helloOf(n1)),
+      encodeHello(createHello(n1)),
       encodeWelcome(),
       lengthPrefix(5),
       Uint8Array.of(1, 2, 3, 4, 5),
@@ -184,9 +184,9 @@ test('the handshake and frames are read correctly when split at any byte', async
 
 test('sending to a peer that never reads fails at the queue limit, and no accepted frame is lost', async () => {
   const queueBytesMax = 1_000_000;
-  await besideNeighbour(
+  await withConnectedPeer(
     async (node, handler) => {
-      const peer = await RawPeer.join(node.port, helloOf(n1));
+      const peer = await RawPeer.join(node.port, createHello(n1));
       await handler.until(() => node.transport.isConnected(n1));
       let accepted = 0;
       let refused = 0;
@@ -221,8 +221,8 @@ test('sending to a peer that never reads fails at the queue limit, and no accept
 });
 
 test('a peer that resets its connection is reported with the reason', async () => {
-  await besideNeighbour(async (node, handler) => {
-    const peer = await RawPeer.join(node.port, helloOf(n1));
+  await withConnectedPeer(async (node, handler) => {
+    const peer = await RawPeer.join(node.port, createHello(n1));
     await handler.until(() => node.transport.isConnected(n1));
     peer.socket.resetAndDestroy();
     await handler.until(() => !node.transport.isConnected(n1));
@@ -231,11 +231,11 @@ test('a peer that resets its connection is reported with the reason', async () =
 });
 
 test('an exception in the frame handler closes the connection and does not crash the process', async () => {
-  await besideNeighbour(async (node, handler) => {
+  await withConnectedPeer(async (node, handler) => {
     handler.onEvent = (event) => {
       if (event.kind === 'frame' && event.frame[0] === 66) throw new Error('a bug');
     };
-    const peer = await RawPeer.join(node.port, helloOf(n1));
+    const peer = await RawPeer.join(node.port, createHello(n1));
     await peer.write(Buffer.concat([lengthPrefix(1), Uint8Array.of(66), lengthPrefix(1), Uint8Array.of(67)]));
     await peer.closed;
     await node.observer.untilLogged('peer.disconnected', /failed to handle a frame from the peer: a bug/);
@@ -248,11 +248,11 @@ test('an exception in the frame handler closes the connection and does not crash
 });
 
 test('a connection closed by the handler delivers nothing more, not even the rest of the chunk', async () => {
-  await besideNeighbour(async (node, handler) => {
+  await withConnectedPeer(async (node, handler) => {
     handler.onEvent = (event) => {
       if (event.kind === 'frame' && event.peer.id === n1) node.transport.disconnect(n1, 'enough');
     };
-    const peer = await RawPeer.join(node.port, helloOf(n1));
+    const peer = await RawPeer.join(node.port, createHello(n1));
     await peer.write(Buffer.concat([lengthPrefix(1), Uint8Array.of(1), lengthPrefix(1), Uint8Array.of(2)]));
     await peer.closed;
     assert.deepEqual(
@@ -263,9 +263,9 @@ test('a connection closed by the handler delivers nothing more, not even the res
 });
 
 test('a refusal arrives even if the refused peer has sent much more data', async () => {
-  await besideNeighbour(async (node) => {
+  await withConnectedPeer(async (node) => {
     const peer = await RawPeer.connect(node.port);
-    const hello = Buffer.concat([encodePreface(), encodeHello(helloOf(n1, { clusterName: 'other' }))]);
+    const hello = Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'other' }))]);
     peer.socket.write(Buffer.concat([hello, randomBytes(400_000)]));
     await node.observer.untilCounted('peers.refused', 1);
     assert.equal((await peer.nextMessage()).kind, 'preface');

@@ -7,7 +7,7 @@ import { refusingPort } from '../../../test/support/platform/refusing-port.ts';
 import type { PeerEndpoint } from '../../ports/transport.ts';
 import { encodeHello, encodePreface, encodeWelcome, supportedProtocols } from './handshake-codec.ts';
 import {
-  helloOf,
+  createHello,
   lengthPrefix,
   nodeId,
   RawPeer,
@@ -94,7 +94,7 @@ test('a node that is unknown, or has our own id, is told so', () =>
     ] as const) {
       const peer = await RawPeer.connect(node.port);
       await peer.write(encodePreface());
-      await peer.write(encodeHello(helloOf(id)));
+      await peer.write(encodeHello(createHello(id)));
       assert.equal((await peer.nextMessage()).kind, 'preface');
       const answer = await peer.nextMessage();
       assert.ok(answer.kind === 'refusal');
@@ -108,7 +108,7 @@ test('unknown nodes that connect repeatedly under many names fill neither the lo
   withPair(async (_, node) => {
     await node.transport.start(new RecordingHandler());
     for (let name = 0; name < 30; name++) {
-      await assert.rejects(RawPeer.join(node.port, helloOf(nodeId(`m${name}`))));
+      await assert.rejects(RawPeer.join(node.port, createHello(nodeId(`m${name}`))));
     }
     await node.observer.untilCounted('peers.refused', 30);
     assert.ok(
@@ -121,9 +121,9 @@ test('a past incarnation is refused and the current connection stays open', () =
   withPair(async (_, node) => {
     const handler = new RecordingHandler();
     await node.transport.start(handler);
-    const present = await RawPeer.join(node.port, helloOf(n1, { incarnation: 5 }));
+    const present = await RawPeer.join(node.port, createHello(n1, { incarnation: 5 }));
     await handler.untilCount('connected', 1);
-    await assert.rejects(RawPeer.join(node.port, helloOf(n1, { incarnation: 4 })));
+    await assert.rejects(RawPeer.join(node.port, createHello(n1, { incarnation: 4 })));
     await node.observer.untilLogged(
       'peer.refused',
       /^ID_IN_USE: n1 presents incarnation 4 .*, but n2 has seen incarnation 5 .* which is connected now/,
@@ -136,7 +136,7 @@ test('a past incarnation is refused and the current connection stays open', () =
     await handler.untilCount('disconnected', 1);
     const late = await RawPeer.connect(node.port);
     await late.write(encodePreface());
-    await late.write(encodeHello(helloOf(n1, { incarnation: 4 })));
+    await late.write(encodeHello(createHello(n1, { incarnation: 4 })));
     assert.equal((await late.nextMessage()).kind, 'preface');
     const answer = await late.nextMessage();
     assert.ok(answer.kind === 'refusal', 'nor after it is gone');
@@ -151,10 +151,10 @@ test('of two processes whose handshakes overlap, the newer incarnation stays', (
     await node.transport.start(handler);
     const older = await RawPeer.connect(node.port);
     await older.write(encodePreface());
-    await older.write(encodeHello(helloOf(n1, { incarnation: 5 })));
+    await older.write(encodeHello(createHello(n1, { incarnation: 5 })));
     assert.equal((await older.nextMessage()).kind, 'preface');
     assert.equal((await older.nextMessage()).kind, 'hello');
-    const newer = await RawPeer.join(node.port, helloOf(n1, { incarnation: 6 }));
+    const newer = await RawPeer.join(node.port, createHello(n1, { incarnation: 6 }));
     await handler.untilCount('connected', 1);
     await older.write(encodeWelcome());
     older.socket.resume();
@@ -170,15 +170,15 @@ test('a new connection of the same incarnation replaces the old connection; a la
   withPair(async (_, node) => {
     const handler = new RecordingHandler();
     await node.transport.start(handler);
-    const first = await RawPeer.join(node.port, helloOf(n1, { incarnation: 5 }));
+    const first = await RawPeer.join(node.port, createHello(n1, { incarnation: 5 }));
     first.socket.resume();
-    const second = await RawPeer.join(node.port, helloOf(n1, { incarnation: 5 }));
+    const second = await RawPeer.join(node.port, createHello(n1, { incarnation: 5 }));
     await first.closed;
     await handler.untilCount('connected', 2);
-    await assert.rejects(RawPeer.join(node.port, helloOf(n1, { incarnation: 6 })));
+    await assert.rejects(RawPeer.join(node.port, createHello(n1, { incarnation: 6 })));
     second.socket.destroy();
     await handler.untilCount('disconnected', 2);
-    const later = await RawPeer.join(node.port, helloOf(n1, { incarnation: 6 }));
+    const later = await RawPeer.join(node.port, createHello(n1, { incarnation: 6 }));
     await handler.untilCount('connected', 3);
     assert.deepEqual(
       handler.events.map((event) => [event.kind, event.peer.incarnation]),
@@ -262,7 +262,7 @@ test('a new member is dialled, and a removed member is disconnected', () =>
     await handler.untilCount('disconnected', 1);
     assert.deepEqual([first.transport.isConnected(n2), first.transport.isConnected(third.id)], [true, false]);
     const stranger = await RawPeer.connect(first.port);
-    await stranger.write(Buffer.concat([encodePreface(), encodeHello(helloOf(third.id))]));
+    await stranger.write(Buffer.concat([encodePreface(), encodeHello(createHello(third.id))]));
     await first.observer.untilLogged('peer.refused', /n1 does not know node n3/);
     first.transport.setPeers([placeOf(second), placeOf(third)], { version: 3, level: 1 });
     await handler.untilCount('connected', 3);

@@ -106,7 +106,7 @@ test('a small frame that is sent later overtakes a large frame', () =>
   }));
 
 /** A clock whose ticks advance only on command. */
-class HeldClock extends SystemClock {
+class PausedClock extends SystemClock {
   readonly turns: (() => void)[] = [];
 
   override setImmediate(callback: () => void): void {
@@ -119,7 +119,7 @@ class HeldClock extends SystemClock {
 }
 
 test('frames sent within `flushAfter` leave immediately after the queued frames, without a later flush', () => {
-  const clock = new HeldClock();
+  const clock = new PausedClock();
   return withConnectedPair(
     async (left, right, _atLeft, atRight) => {
       const send = (text: string): void =>
@@ -187,7 +187,7 @@ test('a silent connection is replaced automatically', () =>
   ));
 
 /** A clock whose short timers fire soon. It records the requested delays, and tests can set it forward. */
-class ImpatientClock extends SystemClock {
+class ShortTimeoutClock extends SystemClock {
   readonly delaysMs: number[] = [];
   aheadMs = 0;
 
@@ -204,7 +204,7 @@ class ImpatientClock extends SystemClock {
 
 test('an address without a listener is retried with growing delays, and logged once', async (context) => {
   const observer = new RecordingObserver();
-  const clock = new ImpatientClock();
+  const clock = new ShortTimeoutClock();
   const transport = transportOf({
     self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
     peers: [{ id: n2, host: '127.0.0.1', port: await refusingPort(context) }],
@@ -225,7 +225,7 @@ test('an address without a listener is retried with growing delays, and logged o
 test('the reconnect delay resets after a stable connection', () =>
   withTcpMembers([n1, n2], async ([left, right]) => {
     assert.ok(left !== undefined && right !== undefined);
-    const clock = new ImpatientClock();
+    const clock = new ShortTimeoutClock();
     left.options = { clock };
     const handler = new RecordingHandler();
     await left.transport.start(handler);

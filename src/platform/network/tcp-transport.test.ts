@@ -1,10 +1,10 @@
 import { testTransportContract } from '../../../test/support/ports/transport-contract.ts';
-import { testTransportLives } from '../../../test/support/ports/transport-contract-lives.ts';
+import { testTransportIncarnations } from '../../../test/support/ports/transport-contract-incarnations.ts';
 import { withTcpMembers } from '../../../test/support/platform/transport-contract-members.ts';
 import { withTlsMembers } from '../../../test/support/platform/transport-contract-tls.ts';
 
 testTransportContract('TcpTransport', withTcpMembers);
-testTransportLives('TcpTransport', withTcpMembers);
+testTransportIncarnations('TcpTransport', withTcpMembers);
 
 testTransportContract('TcpTransport over TLS', withTlsMembers);
-testTransportLives('TcpTransport over TLS', withTlsMembers);
+testTransportIncarnations('TcpTransport over TLS', withTlsMembers);

@@ -10,14 +10,14 @@ import {
   type CredentialPems,
 } from './peer-certificate.ts';
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
-import { filesOf } from '../../../test/support/platform/transport-contract-tls.ts';
+import { certificateFiles } from '../../../test/support/platform/transport-contract-tls.ts';
 
 const nowMs = Date.now();
 
 type PeerTexts = CredentialPems & { readonly ca: string };
 
 function textsOf(name: string, changes: Partial<PeerTexts> = {}): PeerTexts {
-  const { ca, cert, key } = filesOf(name);
+  const { ca, cert, key } = certificateFiles(name);
   const read = (path: string): string => readFileSync(path, 'utf8');
   return { ca: read(ca), cert: read(cert), key: read(key), ...changes };
 }
@@ -62,7 +62,9 @@ test('each defect that peers would refuse is reported, with the file and the rem
     [textsOf('n1', { key: ca }), /^key has no private key: .*BEGIN PRIVATE KEY/],
     [textsOf('n1', { key: key.replace(/\n..../, '\nAAAA') }), /^key has a private key that cannot be read/],
     [
-      textsOf('n1', { key: readFileSync(filesOf('n1').key.replace('.key', '-encrypted.key'), 'utf8') }),
+      textsOf('n1', {
+        key: readFileSync(certificateFiles('n1').key.replace('.key', '-encrypted.key'), 'utf8'),
+      }),
       /^key is encrypted/,
     ],
   ] as const) {
@@ -96,7 +98,7 @@ test('a certificate without its intermediate CA does not chain to the root', () 
 
 test('a certificate is trusted until it expires, or until the last CA that could have signed it expires', () => {
   const endOf = (pem: string): number => Date.parse(new X509Certificate(pem).validTo);
-  const texts = textsOf('n1-short-ca', { ca: readFileSync(filesOf('n1', 'short-ca').ca, 'utf8') });
+  const texts = textsOf('n1-short-ca', { ca: readFileSync(certificateFiles('n1', 'short-ca').ca, 'utf8') });
   assert.ok(endOf(texts.ca) < endOf(texts.cert));
   assert.equal(trustedUntilMs(texts), endOf(texts.ca));
   assert.equal(problemsOf(texts), '');

@@ -20,17 +20,17 @@ import { SystemClock } from '../system-clock.ts';
 import { SystemRandom } from '../system-random.ts';
 import { TcpTransport } from '../network/tcp-transport.ts';
 import {
-  besideNeighbour,
+  withConnectedPeer,
   RecordingObserver,
   withTcpMembers,
   type MemberOptions,
   type TcpMember,
 } from '../../../test/support/platform/transport-contract-members.ts';
-import { helloOf, nodeId, RawPeer } from '../../../test/support/platform/transport-contract-raw-peer.ts';
+import { createHello, nodeId, RawPeer } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import {
-  contextOf,
-  credentialsOf,
-  filesOf,
+  readSecureContext,
+  loadCredentials,
+  certificateFiles,
   tlsOf,
   withTlsMembers,
 } from '../../../test/support/platform/transport-contract-tls.ts';
@@ -41,7 +41,7 @@ const shortTimeoutMs = 60;
 const giveUpAfterMs = 120_000;
 
 /** A clock that tests can set forward. */
-class HurriedClock extends SystemClock {
+class ShortTimeoutClock extends SystemClock {
   aheadMs = 0;
 
   override monotonicNow(): number {
@@ -58,12 +58,12 @@ function withNode(
     await body(node, handler);
     assert.equal(node.transport.isConnected(n1), false);
   };
-  return besideNeighbour(encrypted, options, withTlsMembers);
+  return withConnectedPeer(encrypted, options, withTlsMembers);
 }
 
 /** The reply to a peer that sends the rest of the handshake directly after its hello, without waiting. */
 async function refusalOf(peer: RawPeer): Promise<string> {
-  const hello = encodeHello(helloOf(n1));
+  const hello = encodeHello(createHello(n1));
   await peer.write(Buffer.concat([encodePreface(), hello, encodeWelcome(), Uint8Array.of(0, 0, 0, 1, 9)]));
   assert.equal((await peer.nextMessage()).kind, 'preface');
   const message = await peer.nextMessage();
@@ -96,7 +96,7 @@ describe('a peer is refused, and told why,', () => {
   for (const [what, certificate, reason] of wrongOnes) {
     test(what, () =>
       withNode(async (node) => {
-        const refusal = await refusalOf(await RawPeer.overTls(node.port, contextOf(certificate)));
+        const refusal = await refusalOf(await RawPeer.overTls(node.port, readSecureContext(certificate)));
         assert.match(refusal, /^CERTIFICATE_REFUSED /);
         assert.match(refusal, reason);
         await node.observer.untilLogged('peer.refused', reason);
@@ -124,7 +124,9 @@ describe('a peer is refused, and told why,', () => {
 test('a peer learns nothing about the cluster before its certificate is verified', () =>
   withNode(async (node) => {
     const peer = await RawPeer.overTls(node.port, {});
-    await peer.write(Buffer.concat([encodePreface(), encodeHello(helloOf(n1, { clusterName: 'guess' }))]));
+    await peer.write(
+      Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'guess' }))]),
+    );
     await peer.nextMessage();
     const message = await peer.nextMessage();
     assert.ok(message.kind === 'refusal');
@@ -134,7 +136,7 @@ test('a peer learns nothing about the cluster before its certificate is verified
 
 test('versions older than TLS 1.3 are refused', () =>
   withNode(async (node) => {
-    const older = { ...contextOf('n1'), minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
+    const older = { ...readSecureContext('n1'), minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
     await assert.rejects(RawPeer.overTls(node.port, older), /protocol version/i);
     await node.observer.untilLogged('peer.tls-failed', /^TLS: unsupported protocol$/);
     assert.equal(node.observer.counters.get('peers.tls-failed'), 1);
@@ -142,10 +144,12 @@ test('versions older than TLS 1.3 are refused', () =>
 
 test('sessions cannot be resumed, so each connection presents a certificate', () =>
   withNode(async (node) => {
-    const peer = await RawPeer.overTls(node.port, contextOf('n1'));
+    const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
     const sessions: Buffer[] = [];
     peer.socket.on('session', (session: Buffer) => sessions.push(session));
-    await peer.write(Buffer.concat([encodePreface(), encodeHello(helloOf(n1, { clusterName: 'other' }))]));
+    await peer.write(
+      Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'other' }))]),
+    );
     await peer.nextMessage();
     assert.equal((await peer.nextMessage()).kind, 'refusal');
     peer.socket.destroy();
@@ -159,18 +163,18 @@ test('sessions cannot be resumed, so each connection presents a certificate', ()
 
 test('a renewed certificate is used from the next connection on, and open connections stay open', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'peer-tls-'));
-  const files = { ca: filesOf('n2').ca, cert: join(folder, 'n2.crt'), key: join(folder, 'n2.key') };
+  const files = { ca: certificateFiles('n2').ca, cert: join(folder, 'n2.crt'), key: join(folder, 'n2.key') };
   const install = async (name: string): Promise<void> => {
-    await copyFile(filesOf(name).cert, files.cert);
-    await copyFile(filesOf(name).key, files.key);
+    await copyFile(certificateFiles(name).cert, files.cert);
+    await copyFile(certificateFiles(name).key, files.key);
   };
   await install('n2');
-  const clock = new HurriedClock();
+  const clock = new ShortTimeoutClock();
   const credentials = new TlsCredentials({ files, names: ['n2'], clock, observer: silentObserver });
   const renewing = tlsOf(n2, { credentials });
   const others = new Map([n1, n3].map((id) => [id, tlsOf(id)]));
   const shownBy = async (node: TcpMember): Promise<string | undefined> => {
-    const { socket } = await RawPeer.overTls(node.port, contextOf('n1'));
+    const { socket } = await RawPeer.overTls(node.port, readSecureContext('n1'));
     assert.ok(socket instanceof TLSSocket);
     const shown = socket.getPeerX509Certificate()?.fingerprint256;
     socket.destroy();
@@ -216,7 +220,7 @@ describe('input that is not a complete TLS handshake', () => {
 
   test('garbage after a valid handshake is closed too', () =>
     withNode(async (node) => {
-      const peer = await RawPeer.overTls(node.port, contextOf('n1'));
+      const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
       peer.socket.resume();
       await peer.write(Buffer.alloc(2_000, 0x77));
       peer.socket.end();
@@ -244,7 +248,7 @@ describe('input that is not a complete TLS handshake', () => {
   test('a peer that sends nothing after a valid TLS handshake is closed at the timeout', () =>
     withNode(
       async (node) => {
-        const peer = await RawPeer.overTls(node.port, contextOf('n1'));
+        const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
         peer.socket.resume();
         await peer.closed;
         await node.observer.untilLogged('peer.unreachable', /not complete within 60 ms/);
@@ -263,8 +267,8 @@ describe('input that is not a complete TLS handshake', () => {
           stalled.push(peer);
         }
         await stalled[0]?.closed;
-        const peer = await RawPeer.overTls(node.port, contextOf('n1'));
-        await peer.write(Buffer.concat([encodePreface(), encodeHello(helloOf(n1))]));
+        const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
+        await peer.write(Buffer.concat([encodePreface(), encodeHello(createHello(n1))]));
         assert.equal((await peer.nextMessage()).kind, 'preface');
         assert.equal((await peer.nextMessage()).kind, 'hello');
         await peer.write(encodeWelcome());
@@ -305,8 +309,8 @@ function withPair(
 /** n1 alone, which dials n2 at that port. */
 function diallerOf(port: number, observer: Observer): TcpTransport {
   return new TcpTransport({
-    ...helloOf(n1),
-    self: helloOf(n1),
+    ...createHello(n1),
+    self: createHello(n1),
     peers: [{ id: n2, host: '127.0.0.1', port }],
     record: { version: 1, level: 1 },
     tls: tlsOf(n1),
@@ -327,7 +331,7 @@ describe('the end that dials', () => {
         ['n1-expired', /certificate of the other end is refused: it has expired/],
       ] as const) {
         let heard = 0;
-        const server = createTlsServer(contextOf(certificate), (socket) => {
+        const server = createTlsServer(readSecureContext(certificate), (socket) => {
           socket.on('data', (chunk: Buffer) => (heard += chunk.length)).on('error', () => {});
         });
         server.on('tlsClientError', () => {}).listen(0, '127.0.0.1');
@@ -381,7 +385,7 @@ describe('the end that dials', () => {
 
   test('does not mistake another node with a valid certificate for the dialled node', () =>
     withPair(
-      { of1: tlsOf(n1), of2: tlsOf(n2, { credentials: credentialsOf('n3') }) },
+      { of1: tlsOf(n1), of2: tlsOf(n2, { credentials: loadCredentials('n3') }) },
       async (left, right) => {
         await left.observer.untilLogged(
           'peer.refused',
@@ -428,13 +432,13 @@ describe('where TLS is optional', () => {
 
   test('a certificate that is presented must still be valid', () =>
     withPair({ of2: tlsOf(n2, optional) }, async (_left, right) => {
-      const refusal = await refusalOf(await RawPeer.overTls(right.port, contextOf('n3')));
+      const refusal = await refusalOf(await RawPeer.overTls(right.port, readSecureContext('n3')));
       assert.match(refusal, /^CERTIFICATE_REFUSED /);
     }));
 });
 
 test('a peer can be judged twice, although Node 20 returns its certificate only once', async (context) => {
-  const server = createTlsServer(contextOf('n1'), (socket) => socket.on('error', () => {}).resume());
+  const server = createTlsServer(readSecureContext('n1'), (socket) => socket.on('error', () => {}).resume());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   const { socket, authorize } = tlsOf(n2).dial({ id: n1, host: '127.0.0.1', port });

@@ -8,7 +8,7 @@ import { networkLimits } from '../network-limits.ts';
 import { TlsCredentials, type CredentialFiles } from './tls-credentials.ts';
 import { SystemClock } from '../system-clock.ts';
 import { RecordingObserver } from '../../../test/support/platform/transport-contract-members.ts';
-import { filesOf } from '../../../test/support/platform/transport-contract-tls.ts';
+import { certificateFiles } from '../../../test/support/platform/transport-contract-tls.ts';
 
 let folder = '';
 before(async () => {
@@ -17,7 +17,7 @@ before(async () => {
 after(() => rm(folder, { recursive: true }));
 
 /** A clock that tests can set forward, and whose wall time they can set too. */
-class SetClock extends SystemClock {
+class ManualClock extends SystemClock {
   aheadMs = 0;
   wallAheadMs = 0;
 
@@ -32,7 +32,7 @@ class SetClock extends SystemClock {
 
 /** Replaces each file atomically, as every tool that renews certificates does. */
 async function install(name: string, as: string): Promise<CredentialFiles> {
-  const from = filesOf(name);
+  const from = certificateFiles(name);
   const to = { ca: join(folder, 'ca.crt'), cert: join(folder, `${as}.crt`), key: join(folder, `${as}.key`) };
   for (const file of ['ca', 'cert', 'key'] as const) {
     await copyFile(from[file], `${to[file]}.new`);
@@ -43,10 +43,10 @@ async function install(name: string, as: string): Promise<CredentialFiles> {
 
 function openWith(files: CredentialFiles): {
   credentials: TlsCredentials;
-  clock: SetClock;
+  clock: ManualClock;
   observer: RecordingObserver;
 } {
-  const clock = new SetClock();
+  const clock = new ManualClock();
   const observer = new RecordingObserver();
   return {
     credentials: new TlsCredentials({ files, names: ['n1', 'n2'], clock, observer }),
@@ -67,15 +67,18 @@ function refusalOf(files: CredentialFiles): string {
 }
 
 test('files that are missing, too large or invalid are refused, each with its path', async () => {
-  const files = filesOf('n1');
+  const files = certificateFiles('n1');
   const gone = join(folder, 'gone.key');
   assert.match(refusalOf({ ...files, key: gone }), /^peerTls: .*gone\.key cannot be read: ENOENT/);
   assert.match(refusalOf({ ...files, ca: folder }), /cannot be read: EISDIR/);
   const long = join(folder, 'long.crt');
   await writeFile(long, Buffer.alloc(networkLimits.peerCertificateFileBytesMax + 1));
   assert.match(refusalOf({ ...files, ca: long }), /long\.crt cannot be read: it has 1048577 bytes/);
-  assert.match(refusalOf(filesOf('n1-expired')), /^peerTls: .*n1-expired\.crt expired on/);
-  assert.match(refusalOf({ ...files, key: filesOf('n2').key }), /^peerTls: .*n2\.key does not belong to/);
+  assert.match(refusalOf(certificateFiles('n1-expired')), /^peerTls: .*n1-expired\.crt expired on/);
+  assert.match(
+    refusalOf({ ...files, key: certificateFiles('n2').key }),
+    /^peerTls: .*n2\.key does not belong to/,
+  );
 });
 
 test('replaced files are used for new connections after the next check', async () => {
@@ -98,7 +101,7 @@ test('invalid new files are reported once, and not used until they are fixed', a
   const files = await install('n1', 'spoilt');
   const { credentials, clock, observer } = openWith(files);
   const first = credentials.current();
-  await copyFile(filesOf('n2').cert, files.cert);
+  await copyFile(certificateFiles('n2').cert, files.cert);
   for (let look = 1; look <= 3; look++) {
     clock.aheadMs += networkLimits.peerCertificateCheckMs;
     assert.equal(credentials.current(), first);
@@ -112,7 +115,7 @@ test('invalid new files are reported once, and not used until they are fixed', a
   await rm(files.key);
   clock.aheadMs += networkLimits.peerCertificateCheckMs;
   assert.equal(credentials.current(), first);
-  await copyFile(filesOf('n2').key, files.key);
+  await copyFile(certificateFiles('n2').key, files.key);
   clock.aheadMs += networkLimits.peerCertificateCheckMs;
   assert.notEqual(credentials.current(), first);
 });
@@ -146,7 +149,7 @@ test('a certificate that does not name the host for clients causes a warning whe
     await copyFile(join(fixtures, `${name}.key`), files.key);
   };
   await use('node');
-  const clock = new SetClock();
+  const clock = new ManualClock();
   const observer = new RecordingObserver();
   const options = { files, names: undefined, clientHost: '127.0.0.1', clock, observer };
   const credentials = new TlsCredentials(options);

@@ -2,29 +2,24 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  bytes,
-  playOnStage,
-  second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes, withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 
 const keys = Array.from({ length: 120 }, (_, index) =>
   bytes(`${index % 2 === 0 ? 'cache' : 'page'}:${index}`),
 );
 
-async function fill({ node }: Stage): Promise<void> {
+async function fill({ node }: SimHarness): Promise<void> {
   for (const key of keys)
     assert.equal((await node(1).put({ key, value: new Uint8Array(1_000) })).kind, 'stored');
 }
 
-async function found({ node }: Stage): Promise<number> {
+async function found({ node }: SimHarness): Promise<number> {
   const reads = await Promise.all(keys.map((key) => node(2).get({ key })));
   return reads.filter(({ kind }) => kind === 'found').length;
 }
 
 test('a size that would empty a cache is applied only when it is requested twice', () =>
-  playOnStage({ caches: [] }, async (stage) => {
+  withSimCluster({ caches: [] }, async (stage) => {
     await fill(stage);
     const { caches } = stage.node(1);
     assert.ok(caches !== undefined);
@@ -49,7 +44,7 @@ test('a size that would empty a cache is applied only when it is requested twice
   }));
 
 test('a nodes file with a size that would empty an existing cache is refused', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { cluster } = stage;
     await fill(stage);
     const members = cluster.nodes.map(({ id }) => ({ id, weight: 1, zone: '' }));

@@ -7,22 +7,22 @@ import {
   areInSync,
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  textOf,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  readText,
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 const value = bytes('x'.repeat(1_000));
 
-async function write(stage: Stage, name: string, count: number): Promise<void> {
+async function write(stage: SimHarness, name: string, count: number): Promise<void> {
   for (let index = 0; index < count; index++) {
     const outcome = await stage.node((index % 3) + 1).put({ key: bytes(`${name}${index}`), value });
     assert.equal(outcome.kind, 'stored');
   }
 }
 
-async function found(stage: Stage, name: string, count: number, node = 1): Promise<number> {
+async function found(stage: SimHarness, name: string, count: number, node = 1): Promise<number> {
   const reads = Array.from({ length: count }, (_, index) =>
     stage.node(node).get({ key: bytes(`${name}${index}`) }),
   );
@@ -30,7 +30,7 @@ async function found(stage: Stage, name: string, count: number, node = 1): Promi
 }
 
 test('a cache stays within its size by evicting its oldest keys, and keys outside of it stay', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cart/', 30);
     for (const name of ['cache:a', 'cache:b', 'cache:c']) {
@@ -52,25 +52,28 @@ test('a cache stays within its size by evicting its oldest keys, and keys outsid
   }));
 
 test('a cache stays within its size after clocks were two hours ahead, and keeps what is read', () =>
-  playOnStage({ caches: [{ prefix: '', bytes: 50_000 }], clockOffsetMs: () => 7_200_000 }, async (stage) => {
-    const { world } = stage;
-    const used = bytes('used');
-    await stage.node(1).put({ key: used, value });
-    await write(stage, 'unused', 10);
-    for (const { hardware } of stage.cluster.nodes) hardware.jump(-7_200_000);
-    let most = 0;
-    for (let round = 0; round < 100; round++) {
-      await write(stage, `round ${round} `, 2);
-      await world.sleep(second);
-      assert.equal((await stage.node(2).get({ key: used })).kind, 'found', `${round}`);
-      most = Math.max(most, stage.machine(1).caches?.status().caches[0]?.usedBytes ?? 0);
-    }
-    assert.ok(most > 40_000 && most <= 60_000, `${most}`);
-    assert.deepEqual([await found(stage, 'unused', 10), await found(stage, 'round 95 ', 2)], [0, 2]);
-  }));
+  withSimCluster(
+    { caches: [{ prefix: '', bytes: 50_000 }], clockOffsetMs: () => 7_200_000 },
+    async (stage) => {
+      const { world } = stage;
+      const used = bytes('used');
+      await stage.node(1).put({ key: used, value });
+      await write(stage, 'unused', 10);
+      for (const { hardware } of stage.cluster.nodes) hardware.jump(-7_200_000);
+      let most = 0;
+      for (let round = 0; round < 100; round++) {
+        await write(stage, `round ${round} `, 2);
+        await world.sleep(second);
+        assert.equal((await stage.node(2).get({ key: used })).kind, 'found', `${round}`);
+        most = Math.max(most, stage.machine(1).caches?.status().caches[0]?.usedBytes ?? 0);
+      }
+      assert.ok(most > 40_000 && most <= 60_000, `${most}`);
+      assert.deepEqual([await found(stage, 'unused', 10), await found(stage, 'round 95 ', 2)], [0, 2]);
+    },
+  ));
 
 test('an old key that is read is not evicted', () =>
-  playOnStage({ caches: [{ prefix: '', bytes: 50_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: '', bytes: 50_000 }] }, async (stage) => {
     const { world } = stage;
     await stage.node(1).put({ key: bytes('used'), value });
     const counted = await stage.node(2).update({
@@ -82,7 +85,7 @@ test('an old key that is read is not evicted', () =>
       await write(stage, `other ${round} `, 20);
       for (let wait = 0; wait < 5; wait++) {
         await world.sleep(4 * second);
-        assert.equal(textOf(await stage.node(3).get({ key: bytes('counter') })), '1', `${round}`);
+        assert.equal(readText(await stage.node(3).get({ key: bytes('counter') })), '1', `${round}`);
         assert.equal((await stage.node(2).get({ key: bytes('used') })).kind, 'found', `${round}`);
       }
     }
@@ -92,7 +95,7 @@ test('an old key that is read is not evicted', () =>
   }));
 
 test('a replica that was down does not bring back evicted keys', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 30_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 30_000 }] }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cache:a', 20);
     kill(stage.machine(3));
@@ -110,7 +113,7 @@ test('a replica that was down does not bring back evicted keys', () =>
   }));
 
 test('a command changes the caches on all nodes, including a node that was down', () =>
-  playOnStage({ caches: [] }, async (stage) => {
+  withSimCluster({ caches: [] }, async (stage) => {
     const { world } = stage;
     const settings = (): unknown[] =>
       [1, 2, 3].map((number) => stage.machine(number).caches?.settings.caches);
@@ -137,7 +140,7 @@ test('a command changes the caches on all nodes, including a node that was down'
   }));
 
 test('nothing is evicted while so few members are up that a read could miss the cutoff', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 10_000 }], nodes: 5 }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }], nodes: 5 }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cache:', 40);
     const others = stage.nodes.slice(2);
@@ -156,7 +159,7 @@ test('nothing is evicted while so few members are up that a read could miss the 
   }));
 
 test('keys written in the last seconds are never evicted, whatever their size', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 5_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 5_000 }] }, async (stage) => {
     for (let round = 0; round < 10; round++) {
       await write(stage, `cache:${round} `, 10);
       await stage.world.sleep(second);
@@ -166,7 +169,7 @@ test('keys written in the last seconds are never evicted, whatever their size', 
   }));
 
 test('in a cache of all keys a queue is never evicted, and keys that share a tag are evicted together', () =>
-  playOnStage({ caches: [{ prefix: '', bytes: 30_000 }], groups: ['{}', 'bull:'] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: '', bytes: 30_000 }], groups: ['{}', 'bull:'] }, async (stage) => {
     for (const name of ['bull:a', 'bull:b', '{x}a', '{x}b']) await write(stage, name, 1);
     for (let round = 0; round < 5; round++) {
       await write(stage, `${round} `, 20);
@@ -177,7 +180,7 @@ test('in a cache of all keys a queue is never evicted, and keys that share a tag
   }));
 
 test('a read waits while only some replicas know that its key is evicted', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 20_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 20_000 }] }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cache:a', 20);
     await world.sleep(10 * second);
@@ -199,7 +202,7 @@ test('a read waits while only some replicas know that its key is evicted', () =>
 
 for (const hours of [1, -1]) {
   test(`a clock that is off by ${hours} h neither fills a cache nor empties it`, () =>
-    playOnStage({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
+    withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
       const { world } = stage;
       stage.machine(1).hardware.setOffset(hours * 3_600_000);
       for (const name of ['cache:a', 'cache:b', 'cache:c']) {

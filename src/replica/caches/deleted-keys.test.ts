@@ -6,11 +6,11 @@ import { set, SplitReplicas } from '../../../test/support/replica/split-replicas
 import {
   apiOf,
   bytes,
-  playOnStage,
+  withSimCluster,
   second,
-  textOf,
-  type StageOptions,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  readText,
+  type SimHarnessOptions,
+} from '../../../test/support/replica/sim-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
@@ -23,9 +23,9 @@ import type { Store } from '../../storage/store.ts';
 import { LruRenewer } from './lru-renewer.ts';
 
 const cachesOf = new Map<Store | undefined, StoreCaches | undefined>();
-const withCache: StageOptions = {
+const withCache: SimHarnessOptions = {
   caches: [{ prefix: 'cache:', bytes: 1_000_000 }],
-  aroundStore: (store, _, caches) => {
+  wrapStore: (store, _, caches) => {
     cachesOf.set(store, caches);
     return store;
   },
@@ -49,7 +49,7 @@ async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
 
 for (const nodes of [3, 5, 9]) {
   test(`a renewal beside a delete never revives the key, on ${nodes} nodes`, () =>
-    playOnStage({ nodes, ...withCache }, async (stage) => {
+    withSimCluster({ nodes, ...withCache }, async (stage) => {
       const keys = Array.from({ length: 40 }, (_, at) => bytes(`cache:${at}`));
       for (const key of keys) await stage.node(1).put({ key, value: bytes('old') });
       await stage.world.sleep(10 * second);
@@ -62,12 +62,12 @@ for (const nodes of [3, 5, 9]) {
         assert.equal(deleted.kind, 'done');
       }
       await stage.world.sleep(5 * second);
-      for (const key of keys) assert.equal(textOf(await stage.node(3).get({ key })), 'missing');
+      for (const key of keys) assert.equal(readText(await stage.node(3).get({ key })), 'missing');
     }));
 }
 
 test('a renewal loses to a delete that only hints hold', () =>
-  playOnStage({ nodes: 5, ...withCache }, async (stage) => {
+  withSimCluster({ nodes: 5, ...withCache }, async (stage) => {
     const key = new SplitReplicas(stage, 'cache:a');
     const [a] = key.replicas;
     await key.write(a, 'old');
@@ -78,24 +78,24 @@ test('a renewal loses to a delete that only hints hold', () =>
     await stage.world.sleep(second);
     // The delete is older than the cutoff, and the renewal is not.
     await evict(key.replicas, 10_000);
-    assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
-    assert.equal(await key.settled(), 'missing');
+    assert.equal(readText(await apiOf(a).get({ key: key.key })), 'old');
+    assert.equal(await key.healAndRead(), 'missing');
   }));
 
 test('a read does not show an evicted value from hints', () =>
-  playOnStage({ nodes: 5, ...withCache }, async (stage) => {
+  withSimCluster({ nodes: 5, ...withCache }, async (stage) => {
     const key = new SplitReplicas(stage, 'cache:a');
     await key.split(key.replicas);
     await key.write(key.other(0), 'hinted');
     const read = async (): Promise<string | undefined> =>
-      textOf(await apiOf(key.other(0)).get({ key: key.key }));
+      readText(await apiOf(key.other(0)).get({ key: key.key }));
     assert.equal(await read(), 'hinted');
     await evict(key.others);
     assert.equal(await read(), 'unavailable');
   }));
 
 test('a hinted value does not return after the delete that followed it was evicted', () =>
-  playOnStage({ nodes: 5, ...withCache }, async (stage) => {
+  withSimCluster({ nodes: 5, ...withCache }, async (stage) => {
     const key = new SplitReplicas(stage, 'cache:a');
     const [a] = key.replicas;
     await key.split(key.replicas);
@@ -104,7 +104,7 @@ test('a hinted value does not return after the delete that followed it was evict
     await evict(key.replicas);
     await stage.world.sleep(3 * second);
     await key.rewrite(a);
-    assert.equal(await key.settled(), 'missing');
+    assert.equal(await key.healAndRead(), 'missing');
   }));
 
 for (const [path, isLatest] of [
@@ -112,7 +112,7 @@ for (const [path, isLatest] of [
   ['a prepare', true],
 ] as const) {
   test(`a replica that missed a delete and its eviction does not revive the value by ${path}`, () =>
-    playOnStage({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
+    withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
       const key = new SplitReplicas(stage, 'cache:a');
       const [a, b, c] = key.replicas;
       await key.update(a, set('old'));
@@ -134,7 +134,7 @@ for (const [path, isLatest] of [
 
 for (const first of ['read', 'update', 'recovery'] as const) {
   test(`an intent that a replica has kept does not revive a value that was deleted and evicted: ${first}`, () =>
-    playOnStage({ ...withCache, hintedHandoff: false }, async (stage) => {
+    withSimCluster({ ...withCache, hintedHandoff: false }, async (stage) => {
       const key = new SplitReplicas(stage, 'cache:a');
       const [a, b, c] = key.replicas;
       await key.update(a, set('old'));
@@ -150,15 +150,15 @@ for (const first of ['read', 'update', 'recovery'] as const) {
       await stage.world.sleep(3 * second);
       stage.cluster.network.heal();
       while (!apiOf(c).readiness().ready) await stage.world.sleep(1_000);
-      if (first === 'read') assert.notEqual(textOf(await apiOf(c).get({ key: key.key })), 'old');
+      if (first === 'read') assert.notEqual(readText(await apiOf(c).get({ key: key.key })), 'old');
       if (first === 'update') await key.update(c, (held) => (assert.equal(held, undefined), set('new')()));
-      assert.equal(await key.settled(), first === 'update' ? 'new' : 'missing');
+      assert.equal(await key.healAndRead(), first === 'update' ? 'new' : 'missing');
     }));
 }
 
 for (const isKnown of [true, false]) {
   test(`a transaction that reads an evicted key lets no older hinted value in, ${isKnown ? 'with' : 'without'} the cutoff at its node`, () =>
-    playOnStage({ nodes: 5, ...withCache, antiEntropy: false }, async (stage) => {
+    withSimCluster({ nodes: 5, ...withCache, antiEntropy: false }, async (stage) => {
       const key = new SplitReplicas(stage, 'cache:a');
       const [a, b, c] = key.replicas;
       const owners = (name: Uint8Array): string => apiOf(a).placementOf(name).owners.join();
@@ -178,12 +178,12 @@ for (const isKnown of [true, false]) {
       await stage.world.sleep(second);
       // The hint is replayed to the replicas that don't know the cutoff.
       await key.split([a]);
-      assert.equal(await key.settled(), 'missing');
+      assert.equal(await key.healAndRead(), 'missing');
     }));
 }
 
 test('the hint of a delete stays while only one replica has evicted the renewal that hides it', () =>
-  playOnStage({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
+  withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
     const key = new SplitReplicas(stage, 'cache:a');
     const [a, b, c] = key.replicas;
     await key.write(a, 'old');
@@ -195,12 +195,12 @@ test('the hint of a delete stays while only one replica has evicted the renewal 
     await cachesOf.get(a.store)?.measure([], new Set());
     await key.split([b]);
     await key.split([a]);
-    assert.equal(textOf(await apiOf(c).get({ key: key.key, quorumMode: 'strict' })), 'missing');
+    assert.equal(readText(await apiOf(c).get({ key: key.key, quorumMode: 'strict' })), 'missing');
   }));
 
 for (const groups of [[], ['restored:']]) {
   test(`an import does not undo a delete that came after its read, with ${groups.length} groups`, () =>
-    playOnStage({ nodes: 5, groups }, async (stage) => {
+    withSimCluster({ nodes: 5, groups }, async (stage) => {
       const key = new SplitReplicas(stage, 'restored:a');
       const node = stage.node(1);
       await key.write(key.replicas[0], 'old');
@@ -213,12 +213,12 @@ for (const groups of [[], ['restored:']]) {
         writtenAs: { ...dot, wallMs: dot.wallMs + 1 },
         context: dot,
       });
-      assert.equal(await key.settled(), 'missing');
+      assert.equal(await key.healAndRead(), 'missing');
     }));
 }
 
 test('an import replaces an older value that was only rewritten since', () =>
-  playOnStage({ nodes: 5 }, async (stage) => {
+  withSimCluster({ nodes: 5 }, async (stage) => {
     const key = new SplitReplicas(stage);
     await key.write(key.replicas[0], 'old');
     const read = await stage.node(1).get({ key: key.key });
@@ -230,5 +230,5 @@ test('an import replaces an older value that was only rewritten since', () =>
       writtenAs: { ...dot, wallMs: dot.wallMs + 1 },
       context: dot,
     });
-    assert.equal(await key.settled(), 'imported');
+    assert.equal(await key.healAndRead(), 'imported');
   }));

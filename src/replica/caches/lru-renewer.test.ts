@@ -3,13 +3,13 @@ import { test } from 'node:test';
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { silentObserver } from '../../ports/observer.ts';
-import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes, withSimCluster, second, readText } from '../../../test/support/replica/sim-harness.ts';
 import { LruRenewer } from './lru-renewer.ts';
 
 const key = bytes('cache:a');
 
 test('a renewal loses to a write that its reader did not see', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     const first = await node.put({ key, value: bytes('old') });
     assert.equal(first.kind, 'stored');
@@ -29,11 +29,11 @@ test('a renewal loses to a write that its reader did not see', () =>
     });
     used.onAccess(keyBytes(key), first.dot);
     await stage.world.sleep(second);
-    for (const number of [1, 2, 3]) assert.equal(textOf(await stage.node(number).get({ key })), 'new');
+    for (const number of [1, 2, 3]) assert.equal(readText(await stage.node(number).get({ key })), 'new');
   }));
 
 test('a key counts as used when an update only reads it, and when an atomic read does', () =>
-  playOnStage({ caches: [{ prefix: '', bytes: 20_000 }] }, async ({ node, world }) => {
+  withSimCluster({ caches: [{ prefix: '', bytes: 20_000 }] }, async ({ node, world }) => {
     const [first, second_, unused] = [bytes('first'), bytes('second'), bytes('unused')];
     for (const each of [first, second_, unused]) await node(1).put({ key: each, value: bytes('old') });
     for (let round = 0; round < 60; round++) {

@@ -19,7 +19,7 @@ interface Case {
 }
 
 /** Whether n1 can use the fast path for a key. */
-function canAgree({
+function canReachConsensus({
   quorum = { n: 3, r: 2, w: 2 },
   owners = nodes.slice(0, quorum.n),
   ...others
@@ -34,14 +34,18 @@ function canAgree({
 }
 
 test('the fast path is used where two replicas are a majority and the proposer is a replica', () => {
-  assert.equal(canAgree({}), true);
-  assert.equal(canAgree({ quorum: { n: 1, r: 1, w: 1 } }), true);
-  assert.equal(canAgree({ quorum: { n: 2, r: 1, w: 2 } }), true);
-  assert.equal(canAgree({ quorum: { n: 5, r: 3, w: 3 } }), false);
-  assert.equal(canAgree({ quorum: { n: 3, r: 3, w: 1 } }), false, 'a plain write may be at one owner alone');
-  assert.equal(canAgree({ owners: nodes.slice(1, 4) }), false, 'this node is none of them');
-  assert.equal(canAgree({ ownersToBe: nodes.slice(1, 4) }), false, 'the owners change');
-  assert.equal(canAgree({ level: levelFor.fastPath - 1 }), false, 'a member knows no such message');
-  assert.equal(canAgree({ up: nodes.slice(0, 2) }), true);
-  assert.equal(canAgree({ up: nodes.slice(0, 1) }), false);
+  assert.equal(canReachConsensus({}), true);
+  assert.equal(canReachConsensus({ quorum: { n: 1, r: 1, w: 1 } }), true);
+  assert.equal(canReachConsensus({ quorum: { n: 2, r: 1, w: 2 } }), true);
+  assert.equal(canReachConsensus({ quorum: { n: 5, r: 3, w: 3 } }), false);
+  assert.equal(
+    canReachConsensus({ quorum: { n: 3, r: 3, w: 1 } }),
+    false,
+    'a plain write may be at one owner alone',
+  );
+  assert.equal(canReachConsensus({ owners: nodes.slice(1, 4) }), false, 'this node is none of them');
+  assert.equal(canReachConsensus({ ownersToBe: nodes.slice(1, 4) }), false, 'the owners change');
+  assert.equal(canReachConsensus({ level: levelFor.fastPath - 1 }), false, 'a member knows no such message');
+  assert.equal(canReachConsensus({ up: nodes.slice(0, 2) }), true);
+  assert.equal(canReachConsensus({ up: nodes.slice(0, 1) }), false);
 });

@@ -3,21 +3,21 @@ import test from 'node:test';
 
 import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
-import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../../test/support/core/encode-run.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import { getPreferenceList } from '../node-context.ts';
 import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
-import { newMember } from '../../../test/support/replica/members-stage.ts';
+import { newMember } from '../../../test/support/replica/membership-helpers.ts';
 import {
   keyOf,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 const key = keyOf(1);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -46,7 +46,7 @@ async function valueAt(node: NodeApi): Promise<string | undefined> {
 }
 
 /** The promises that still stand on any node. */
-async function promisesLeft(stage: Stage): Promise<number> {
+async function countPromises(stage: SimHarness): Promise<number> {
   const promises = await Promise.all(
     stage.cluster.nodes.map(async ({ store }) => (await store?.storedPromises(100)) ?? []),
   );
@@ -54,7 +54,7 @@ async function promisesLeft(stage: Stage): Promise<number> {
 }
 
 test('concurrent increments through all nodes are all counted, and each gets a distinct result', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const outcomes = await Promise.all(
       Array.from({ length: 60 }, (_, index) => increment(stage.node((index % 3) + 1))),
     );
@@ -62,11 +62,11 @@ test('concurrent increments through all nodes are all counted, and each gets a d
     assert.deepEqual(new Set(answers), new Set(Array.from({ length: 60 }, (_, index) => index + 1)));
     assert.equal(await valueAt(stage.node(2)), '60');
     await stage.world.sleep(second);
-    assert.equal(await promisesLeft(stage), 0);
+    assert.equal(await countPromises(stage), 0);
   }));
 
 test('few updates of a large value share a round, and none is lost or applied twice', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     let [last, inRound, most] = [0, 0, 0];
     const append = (node: NodeApi): Promise<UpdateOutcome<number>> => {
       const decide = (held: CurrentValue | undefined): Decision<number> => {
@@ -90,7 +90,7 @@ test('few updates of a large value share a round, and none is lost or applied tw
   }));
 
 test('an attempt to take a held lock causes no write', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     const timestampOf = async (): Promise<string> => {
       const outcome = await node.get({ key });
@@ -103,7 +103,7 @@ test('an attempt to take a held lock causes no write', () =>
   }));
 
 test('exactly one concurrent set-if-absent wins, and a plain write is ordered before or after it', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const outcomes = await Promise.all(
       Array.from({ length: 9 }, (_, index) => setIfAbsent(stage.node((index % 3) + 1), String(index))),
     );
@@ -123,7 +123,7 @@ test('exactly one concurrent set-if-absent wins, and a plain write is ordered be
   }));
 
 test('each client gets a version that identifies its value, whatever else was in its batch', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     const isStill = async (dot: Dot | undefined): Promise<boolean> => {
       const decide = (held: CurrentValue | undefined): Decision<boolean> => {
@@ -153,7 +153,7 @@ test('each client gets a version that identifies its value, whatever else was in
   }));
 
 test('updates work with one node down; with two down they are refused, and the error names those nodes', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await increment(stage.node(1));
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     const counted = await increment(stage.node(2));
@@ -169,7 +169,7 @@ test('updates work with one node down; with two down they are refused, and the e
   }));
 
 test('a version that may never be chosen is not returned by one read and missing in the next', () =>
-  playOnStage({ antiEntropy: false }, async (stage) => {
+  withSimCluster({ antiEntropy: false }, async (stage) => {
     await increment(stage.node(1));
     await stage.world.sleep(second);
     // One coordinator wrote only to the third replica. Then another prepared the key at the other two.
@@ -181,7 +181,7 @@ test('a version that may never be chosen is not returned by one read and missing
       dot: { wallMs, counter: 0, actor: 'n1.x' },
       history,
     };
-    await stage.machine(3).store?.mergeRun(runOf([encodeRecord(passedOver, crc32, murmur3)]));
+    await stage.machine(3).store?.mergeRun(encodeRun([encodeRecord(passedOver, crc32, murmur3)]));
     const prepare = encodeRecord(
       { key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } },
       crc32,
@@ -193,7 +193,7 @@ test('a version that may never be chosen is not returned by one read and missing
   }));
 
 test('a replica that has lost its disk does not vote until it is rebuilt', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await increment(stage.node(1));
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     stage.machine(3).replaceDisk();
@@ -207,7 +207,7 @@ test('a replica that has lost its disk does not vote until it is rebuilt', () =>
   }));
 
 test('a promise whose proposer has crashed is cleared', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await increment(stage.node(1));
     // By then the third replica has the version too, which clears its promise.
     await stage.world.sleep(second);
@@ -218,9 +218,9 @@ test('a promise whose proposer has crashed is cleared', () =>
       murmur3,
     );
     await stage.machine(2).store?.prepare([prepare]);
-    assert.equal(await promisesLeft(stage), 1);
+    assert.equal(await countPromises(stage), 1);
     await stage.world.sleep(20 * second);
-    assert.equal(await promisesLeft(stage), 0);
+    assert.equal(await countPromises(stage), 0);
     assert.equal(await valueAt(stage.node(2)), '1');
   }));
 
@@ -228,7 +228,7 @@ test('a promise whose proposer has crashed is cleared', () =>
 const fastPathAt = (node: NodeApi): number => node.counters()['agreement.quick'] ?? 0;
 
 test('a replica updates its key on the fast path, even after updates by other nodes', () =>
-  playOnStage({}, async ({ node, world }) => {
+  withSimCluster({}, async ({ node, world }) => {
     await increment(node(1));
     // By now every node may promise ballots in memory.
     for (const number of [2, 3]) await increment(node(number));
@@ -250,7 +250,7 @@ test('a replica updates its key on the fast path, even after updates by other no
   }));
 
 test('updates continue during a membership change, and use the fast path again afterwards', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { members } = stage.node(1);
     for (let count = 0; count < 3; count++) await increment(stage.node(1));
     const { version } = members.record;
@@ -265,7 +265,7 @@ test('updates continue during a membership change, and use the fast path again a
   }));
 
 test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { world, cluster } = stage;
     const [keeper] = getPreferenceList(cluster.placement, murmurHash(key)).replicaIds;
     const others = [1, 2, 3].filter((number) => stage.machine(number).id !== keeper);
@@ -288,7 +288,7 @@ test('a replica that falls silent while it grants leases delays the other nodes 
   }));
 
 test('a hint does not acknowledge a plain write that replicas refuse because the key is under consensus', () =>
-  playOnStage(
+  withSimCluster(
     { nodes: 4, quorum: { n: 3, r: 3, w: 1 }, quorumMode: 'sloppy' },
     async ({ node, nodes, world }) => {
       await node(1).update({

@@ -8,10 +8,10 @@ import {
   bytes,
   keyOf,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 import { ancestorsMax } from '../../core/record/history.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -21,19 +21,19 @@ const hits = bytes('hits');
 
 /** Increments one counter from a client at each of these nodes. Resolves to the errors, and to the longest history that was stored. */
 async function increment(
-  stage: Stage,
+  stage: SimHarness,
   numbers: readonly number[],
 ): Promise<{ errors: unknown[]; ancestors: number }> {
   const { world } = stage;
   const redis = new SimulatedRedis(world);
   const clients = numbers.flatMap((number) => redis.connect(stage.machine(number)) ?? []);
-  for (const client of clients) await client.ask('INCR hits');
+  for (const client of clients) await client.call('INCR hits');
   await world.sleep(2 * second);
   const result = { errors: [] as unknown[], ancestors: 0 };
   const running = clients.map(async (client) => {
     for (let count = 0; count < 20; count++) {
       await world.sleep(1 + world.random.below(200));
-      const reply = await client.ask('INCR hits');
+      const reply = await client.call('INCR hits');
       if (typeof reply !== 'number') result.errors.push(reply);
       const stored = await stage.machine(1).store?.get(hits, murmurHash(hits));
       result.ancestors = Math.max(result.ancestors, stored?.history?.ancestors.length ?? 0);
@@ -45,14 +45,14 @@ async function increment(
 
 test('increments of a hot counter through all nodes never end unknown', async () => {
   for (let seed = 1; seed <= 30; seed++) {
-    await playOnStage({ seed }, async (stage) => {
+    await withSimCluster({ seed }, async (stage) => {
       assert.deepEqual((await increment(stage, [1, 2, 3, 1, 2, 3])).errors, [], `seed ${seed}`);
     });
   }
 });
 
 test('a history grows only while several nodes contend for the key', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     assert.equal((await increment(stage, [1, 1, 1])).ancestors, ancestorsMax);
     assert.ok((await increment(stage, [1, 2, 3])).ancestors > ancestorsMax);
     await stage.world.sleep(2 * second);
@@ -60,12 +60,12 @@ test('a history grows only while several nodes contend for the key', () =>
   }));
 
 test('no history grows while a member may run an earlier release', () =>
-  playOnStage({ foundingLevel: levelFor.longHistories - 1, upgrade: 'manual' }, async (stage) => {
+  withSimCluster({ foundingLevel: levelFor.longHistories - 1, upgrade: 'manual' }, async (stage) => {
     assert.equal((await increment(stage, [1, 2, 3])).ancestors, ancestorsMax);
   }));
 
 test('a transaction succeeds while nodes that hold none of its keys are down', () =>
-  playOnStage({ nodes: 12, partitions: 1_024 }, async (stage) => {
+  withSimCluster({ nodes: 12, partitions: 1_024 }, async (stage) => {
     const node = stage.node(1);
     const down = node
       .placementOf(ledgerKey('n1', 0))

@@ -3,13 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { rot } from '../../../test/support/replica/rot.ts';
-import {
-  keyOf,
-  playOnStage,
-  second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+import { corruptValue } from '../../../test/support/replica/corrupt-value.ts';
+import { keyOf, withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { Mutation, CurrentValue } from '../requests/api/update-request.ts';
 
@@ -37,7 +32,7 @@ async function valueAt(node: NodeApi): Promise<string> {
 }
 
 /** A value that two of three replicas have, and that is corrupted on both. The third replica has the previous value. */
-async function rotBoth({ world, cluster, node, machine }: Stage, isAgreed: boolean): Promise<void> {
+async function corruptBoth({ world, cluster, node, machine }: SimHarness, isAgreed: boolean): Promise<void> {
   const put = async (value: string): Promise<void> => {
     if (isAgreed) assert.equal(await change(node(1), () => ({ kind: 'put', value: bytes(value) })), 'done');
     else assert.equal((await node(1).put({ key, value: bytes(value) })).kind, 'stored');
@@ -48,7 +43,7 @@ async function rotBoth({ world, cluster, node, machine }: Stage, isAgreed: boole
   await world.sleep(4 * second);
   await put('acknowledged');
   await world.sleep(second);
-  for (const number of [1, 2]) await rot(machine(number), 'acknowledged');
+  for (const number of [1, 2]) await corruptValue(machine(number), 'acknowledged');
   cluster.network.heal();
   await world.sleep(10 * second);
 }
@@ -56,8 +51,8 @@ async function rotBoth({ world, cluster, node, machine }: Stage, isAgreed: boole
 describe('a value that no majority of the replicas can read', () => {
   for (const isAgreed of [true, false]) {
     test(`can't be incremented, but can be overwritten (${isAgreed ? 'consensus' : 'plain'} before)`, () =>
-      playOnStage({ hintedHandoff: false }, async (stage) => {
-        await rotBoth(stage, isAgreed);
+      withSimCluster({ hintedHandoff: false }, async (stage) => {
+        await corruptBoth(stage, isAgreed);
         assert.equal(await change(stage.node(3), append), 'RECORD_CORRUPT');
         assert.equal((await stage.node(3).put({ key, value: bytes('again') })).kind, 'stored');
         assert.equal(await change(stage.node(2), append), 'done');
@@ -66,8 +61,8 @@ describe('a value that no majority of the replicas can read', () => {
   }
 
   test('can be deleted', () =>
-    playOnStage({ hintedHandoff: false }, async (stage) => {
-      await rotBoth(stage, true);
+    withSimCluster({ hintedHandoff: false }, async (stage) => {
+      await corruptBoth(stage, true);
       assert.equal((await stage.node(1).delete({ key })).kind, 'stored');
       assert.equal(await valueAt(stage.node(2)), 'missing');
       assert.equal(await change(stage.node(3), append), 'done');
@@ -75,7 +70,7 @@ describe('a value that no majority of the replicas can read', () => {
     }));
 
   test('allows only blind writes on a single node', () =>
-    playOnStage({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ node, machine, world }) => {
+    withSimCluster({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ node, machine, world }) => {
       const value = bytes('written');
       for (const replace of [
         async () => (await node(1).put({ key, value })).kind,
@@ -84,7 +79,7 @@ describe('a value that no majority of the replicas can read', () => {
         async () => await change(node(1), () => ({ kind: 'delete' })),
       ]) {
         assert.equal(await change(node(1), () => ({ kind: 'put', value: bytes('precious') })), 'done');
-        await rot(machine(1), 'precious');
+        await corruptValue(machine(1), 'precious');
         // A node continues from the value that it has just written, even if its disk loses that value.
         await world.sleep(2 * second);
         const refused = [

@@ -3,17 +3,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../../test/support/core/encode-run.ts';
 import {
   bytes,
   keyOf,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  textOf,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+  readText,
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
@@ -33,40 +33,40 @@ function increment(node: NodeApi): Promise<UpdateOutcome<number>> {
 }
 
 /** The value on the disk of each node. */
-async function heldBy({ nodes }: Stage): Promise<readonly (string | undefined)[]> {
+async function storedOn({ nodes }: SimHarness): Promise<readonly (string | undefined)[]> {
   const records = await Promise.all(nodes.map(({ store }) => store?.get(key, murmurHash(key))));
   return records.map((record) => record && new TextDecoder().decode(record.version.value));
 }
 
 /** Lets every node update the key once, so that they may promise ballots in memory. */
-async function begin({ node, world }: Stage): Promise<void> {
+async function begin({ node, world }: SimHarness): Promise<void> {
   for (const number of [1, 2, 3]) await increment(node(number));
   await world.sleep(2 * second);
 }
 
 test('an update that no other replica accepts leaves only a promise at its coordinator, and no copy', () =>
-  playOnStage({ timing: { requestTimeoutMs: 500 } }, async (stage) => {
+  withSimCluster({ timing: { requestTimeoutMs: 500 } }, async (stage) => {
     const { node, machine, cluster, world } = stage;
     await begin(stage);
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
     const lost = increment(node(1));
     await world.sleep(second / 4);
-    assert.deepEqual(await heldBy(stage), ['3', '3', '3']);
+    assert.deepEqual(await storedOn(stage), ['3', '3', '3']);
     assert.notEqual((await lost).kind, 'done');
     assert.equal((await machine(1).store?.storedPromises(10))?.length, 1);
     assert.equal((await increment(node(2))).kind, 'done');
     cluster.network.heal();
     await world.sleep(5 * second);
-    assert.deepEqual(await heldBy(stage), ['4', '4', '4']);
+    assert.deepEqual(await storedOn(stage), ['4', '4', '4']);
     assert.deepEqual(await machine(1).store?.storedPromises(10), []);
   }));
 
 test('an update without a reply is looked up, and not applied twice', () => {
   let delayMs = 0;
-  return playOnStage(
+  return withSimCluster(
     {
       timing: { requestTimeoutMs: 1_000 },
-      aroundStore: (store, clock) =>
+      wrapStore: (store, clock) =>
         withOverrides(store, {
           mergeRun: async (run, path) => {
             const results = await store.mergeRun(run, path);
@@ -81,29 +81,29 @@ test('an update without a reply is looked up, and not applied twice', () => {
       const outcome = await increment(stage.node(1));
       delayMs = 0;
       assert.equal(outcome.kind === 'done' && outcome.result, 4);
-      assert.equal(textOf(await stage.node(2).get({ key })), '4');
+      assert.equal(readText(await stage.node(2).get({ key })), '4');
     },
   );
 });
 
 test('a replica that has missed some updates accepts the next one over its older version', () =>
-  playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, machine, cluster, world } = stage;
     await begin(stage);
     cluster.network.partition([machine(3).id], [machine(1).id, machine(2).id]);
     for (const _ of [1, 2, 3]) assert.equal((await increment(node(1))).kind, 'done');
-    assert.deepEqual(await heldBy(stage), ['6', '6', '3']);
+    assert.deepEqual(await storedOn(stage), ['6', '6', '3']);
     cluster.network.heal();
     await world.sleep(5 * second);
     const before = node(1).counters()['agreement.quick'] ?? 0;
     assert.equal((await increment(node(1))).kind, 'done');
     await world.sleep(second / 10);
-    assert.deepEqual(await heldBy(stage), ['7', '7', '7']);
+    assert.deepEqual(await storedOn(stage), ['7', '7', '7']);
     assert.equal(node(1).counters()['agreement.quick'], before + 1);
   }));
 
 test('nodes that contend for a key take leases, under which their updates use the fast path', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await begin(stage);
     const counted = (event: string): number =>
       [1, 2, 3].reduce((sum, number) => sum + (stage.node(number).counters()[event] ?? 0), 0);
@@ -113,13 +113,13 @@ test('nodes that contend for a key take leases, under which their updates use th
         assert.equal((await increment(stage.node(number))).kind, 'done');
     };
     await Promise.all([1, 2, 3, 1, 2, 3].map(client));
-    assert.equal(textOf(await stage.node(2).get({ key })), '303');
+    assert.equal(readText(await stage.node(2).get({ key })), '303');
     assert.ok(counted('agreement.quick') - quick > 200, `${counted('agreement.quick') - quick}`);
     assert.ok(counted('agreement.rounds') - rounds < 50, `${counted('agreement.rounds') - rounds}`);
   }));
 
 test('a change function that takes several ticks still uses the fast path', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     let parts = 5;
     const outcome = await node(1).update({
       key,
@@ -134,7 +134,7 @@ test('a change function that takes several ticks still uses the fast path', () =
   }));
 
 test('after a crash a node refuses ballots below its lost promises, unless it had made no updates', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { machine, cluster, world } = stage;
     await begin(stage);
     await increment(stage.node(1));
@@ -144,15 +144,20 @@ test('after a crash a node refuses ballots below its lost promises, unless it ha
     for (const number of [1, 2]) cluster.start(machine(number));
     await world.sleep(5 * second);
     const isTaken = async (number: number): Promise<boolean> => {
-      const record = recordOf({ key: `late at ${number}`, wallMs: boundMs, actor: 'n3.late', agreed: true });
-      const [outcome] = (await machine(number).store?.mergeRun(runOf([record]))) ?? [];
+      const record = createRecord({
+        key: `late at ${number}`,
+        wallMs: boundMs,
+        actor: 'n3.late',
+        isConsensus: true,
+      });
+      const [outcome] = (await machine(number).store?.mergeRun(encodeRun([record]))) ?? [];
       return outcome !== undefined && !('code' in outcome);
     };
     assert.deepEqual([await isTaken(1), await isTaken(2)], [false, true]);
   }));
 
 test('a plain write that a crashed proposer has missed keeps its version', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { machine, cluster, world } = stage;
     await begin(stage);
     await increment(stage.node(1));
@@ -172,9 +177,9 @@ test('a plain write that a crashed proposer has missed keeps its version', () =>
 
 test('the first update of a key is promised on disk before it is sent, and later updates in memory', () => {
   const steps: string[] = [];
-  return playOnStage(
+  return withSimCluster(
     {
-      aroundStore: (store) =>
+      wrapStore: (store) =>
         withOverrides(store, {
           prepare: async (prepares) => {
             const results = await store.prepare(prepares);
@@ -200,13 +205,13 @@ test('the first update of a key is promised on disk before it is sent, and later
 });
 
 test('a condition is confirmed even if its read must clear the promise of another node', () =>
-  playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, machine, cluster, timeMs } = stage;
     await begin(stage);
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
     await increment(node(2));
     kill(machine(3));
-    await machine(1).store?.prepare([recordOf({ key, wallMs: node(1).wallNow() + 1, actor: 'n3.gone' })]);
+    await machine(1).store?.prepare([createRecord({ key, wallMs: node(1).wallNow() + 1, actor: 'n3.gone' })]);
     cluster.network.heal();
     await stage.world.sleep(second);
     const tookMs = await timeMs(async () => {

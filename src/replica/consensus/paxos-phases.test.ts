@@ -18,18 +18,18 @@ import { quorumSizes } from './quorum-sizes.ts';
 
 const atOnce = (work: () => void): void => work();
 
-const owners = ['n1', 'n2', 'n3'] as NodeId[];
+const replicaIds = ['n1', 'n2', 'n3'] as NodeId[];
 const dot = { wallMs: 5, counter: 0, actor: 'n9.a' };
 const record = encodeRecord({ key: new TextEncoder().encode('a'), dot }, crc32, murmur3);
 
 /** Each replica's reply to an accept, as seen from a node that is no replica. */
-type Answer = 'holds' | 'refuses' | 'is down' | 'is silent';
+type ScriptedReply = 'holds' | 'refuses' | 'is down' | 'is silent';
 
 async function write(
-  ...answers: readonly Answer[]
+  ...answers: readonly ScriptedReply[]
 ): Promise<{ result: string; hints: NodeId[]; ended: boolean }> {
   const clock = new ManualClock();
-  const answerOf = (owner: NodeId): Answer | undefined => answers[owners.indexOf(owner)];
+  const answerOf = (owner: NodeId): ScriptedReply | undefined => answers[replicaIds.indexOf(owner)];
   const hints: NodeId[] = [];
   const call: RemoteCalls['call'] = (peers, _, timeoutMs, onResult) => {
     const refusal = { index: 0, code: 'CLAIMED', message: '' } as const;
@@ -58,7 +58,7 @@ async function write(
   let result = '';
   const onResult = (told: string): void => void (result = told);
   const rounds = new PaxosPhases(nodeContext, () => Promise.resolve(undefined));
-  rounds.accept({ record, pages: [], replicaSet: jointReplicaSet(owners), onResult }, 'write');
+  rounds.accept({ record, pages: [], replicaSet: jointReplicaSet(replicaIds), onResult }, 'write');
   for (let turn = 0; turn < 20; turn++) {
     await Promise.resolve();
     clock.advance(defaultTiming.requestTimeoutMs / 10);
@@ -143,7 +143,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
       return Promise.resolve('after');
     });
     const prepare = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32, murmur3);
-    const preparing = rounds.prepare(prepare, jointReplicaSet(owners));
+    const preparing = rounds.prepare(prepare, jointReplicaSet(replicaIds));
     clock.advance(1);
     const promised = await preparing;
     return { held: promised?.newest?.wallMs, isIntent: promised?.newest?.isIntent, ended: ended.length };

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { id, until } from '../../../test/support/replica/members-stage.ts';
-import { keyOf, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { id, until } from '../../../test/support/replica/membership-helpers.ts';
+import { keyOf, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord } from '../../core/record/record.ts';
@@ -14,14 +14,14 @@ import type { Store } from '../../storage/store.ts';
 
 test('the cluster record changes immediately, even while a replica fails to clear a promise', () => {
   let isRefusing = false;
-  const aroundStore = (store: Store): Store =>
+  const wrapStore = (store: Store): Store =>
     withOverrides(store, {
       prepare: async (prepares) =>
         isRefusing
           ? prepares.map(() => new StoreError('OVERLOADED', 'not now'))
           : await store.prepare(prepares),
     });
-  return playOnStage({ aroundStore }, async (stage) => {
+  return withSimCluster({ wrapStore }, async (stage) => {
     const { node, nodes } = stage;
     const key = keyOf(1);
     const owner = [1, 2, 3].find((number) => node(1).placementOf(key).owners[0] === id(number)) ?? 0;

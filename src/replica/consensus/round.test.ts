@@ -36,16 +36,16 @@ import { BatchRounds } from './batch-rounds.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
 const key = new TextEncoder().encode('hits');
-const owners = ['n1', 'n2', 'n3'] as NodeId[];
-const ownersOf = (): string => owners.join(', ');
+const replicaIds = ['n1', 'n2', 'n3'] as NodeId[];
+const replicasOf = (): string => replicaIds.join(', ');
 const timeoutMs = 1_000;
 
 /** The fate of an accept: the replicas store it, they store it but their reply is lost, or it never arrives. */
 type Fate = 'chosen' | 'held unheard' | 'lost';
 
-type WaitingChange = Omit<UpdateRequest<unknown>, 'key'> & Pick<UpdateOptions, 'timeoutMs' | 'onOutcome'>;
+type QueuedUpdate = Omit<UpdateRequest<unknown>, 'key'> & Pick<UpdateOptions, 'timeoutMs' | 'onOutcome'>;
 
-class ScriptedOwners {
+class ScriptedReplicas {
   readonly clock = new ManualClock();
   readonly siblingKeys = new SiblingKeys();
   readonly #queues: KeyQueues<PendingUpdate>;
@@ -64,7 +64,7 @@ class ScriptedOwners {
 
   constructor() {
     const { clock } = this;
-    const config = { id: owners[0], timing: defaultTiming, valueBytesMax: 100 };
+    const config = { id: replicaIds[0], timing: defaultTiming, valueBytesMax: 100 };
     const nodeClock = new NodeClock({
       clock,
       clockSkewMsMax: 500,
@@ -111,11 +111,11 @@ class ScriptedOwners {
         onResult(fate === 'chosen' ? 'chosen' : 'missed');
       },
     } as unknown as PaxosPhases;
-    const holders = jointReplicaSet(owners);
+    const holders = jointReplicaSet(replicaIds);
     const options: RoundOptions = {
       phases: () => rounds,
       replicaSetOf: () => holders,
-      describeReplicas: ownersOf,
+      describeReplicas: replicasOf,
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,
       leases: new KeyLeases(
@@ -165,13 +165,13 @@ class ScriptedOwners {
     this.versions.push(encodeRecord({ key, value, dot, history: nextHistory(this.newest) }, crc32, murmur3));
   }
 
-  add(change: WaitingChange): void {
+  add(change: QueuedUpdate): void {
     const wanted = { ...change, request: toMultiKeyRequest({ ...change, key }), purpose: 'request' } as const;
     this.#queues.add(
       new PendingUpdate(wanted, {
         clock: this.clock,
         partitioner: murmur3,
-        describeReplicas: ownersOf,
+        describeReplicas: replicasOf,
         silentReplicas: () => [],
       }),
     );
@@ -183,7 +183,7 @@ class ScriptedOwners {
       new PendingUpdate(wanted, {
         clock: this.clock,
         partitioner: murmur3,
-        describeReplicas: ownersOf,
+        describeReplicas: replicasOf,
         silentReplicas: () => [],
       }),
     );
@@ -192,7 +192,7 @@ class ScriptedOwners {
   /** Adds one to the number, and lets time pass until the queue is empty. */
   async increment(
     retryOf: CurrentValue['dot'][] = [],
-    others: Partial<WaitingChange> = {},
+    others: Partial<QueuedUpdate> = {},
   ): Promise<UpdateOutcome<unknown>> {
     let outcome: UpdateOutcome<unknown> | undefined;
     this.add({
@@ -216,7 +216,7 @@ function addOne(held: CurrentValue | undefined): Decision<number> {
 }
 
 test('a chosen write whose reply was lost is found, and not applied again', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.fates = ['held unheard', 'held unheard', 'chosen'];
   const outcome = await scripted.increment();
   assert.equal(outcome.kind === 'done' && outcome.result, 1);
@@ -226,7 +226,7 @@ test('a chosen write whose reply was lost is found, and not applied again', asyn
 });
 
 test('an update that waits while its key starts to keep siblings is refused, and changes nothing more', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.siblingKeys.follow([{ prefix: 'hits', redis: 'refuse' }]);
   const refused = await scripted.increment();
   assert.equal(refused.kind === 'refused' && refused.code, 'BAD_REQUEST');
@@ -240,7 +240,7 @@ test('an update that waits while its key starts to keep siblings is refused, and
 });
 
 test('a write that never arrived is applied again, on top of the updates of other nodes', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.fates = ['lost', 'chosen'];
   scripted.addByOthers();
   const outcome = await scripted.increment();
@@ -249,7 +249,7 @@ test('a write that never arrived is applied again, on top of the updates of othe
 });
 
 test('a write that other nodes have built on is found in the history, and returns its original answer', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.fates = ['held unheard', 'chosen'];
   let promisedByName = 0;
   const buildOn = (): void => {
@@ -263,7 +263,7 @@ test('a write that other nodes have built on is found in the history, and return
 });
 
 test('a retry that lists its earlier attempts is applied once', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
   const first = await scripted.increment();
   assert.equal(first.kind, 'unknown');
@@ -273,7 +273,7 @@ test('a retry that lists its earlier attempts is applied once', async () => {
   assert.equal(second.kind, 'repeated');
   assert.equal(scripted.value, '1');
   // The other write never arrived, so the update is applied now.
-  const other = new ScriptedOwners();
+  const other = new ScriptedReplicas();
   other.fates = Array.from({ length: 2_000 }, () => 'lost');
   const lost = await other.increment();
   other.fates = [];
@@ -282,7 +282,7 @@ test('a retry that lists its earlier attempts is applied once', async () => {
 });
 
 test('a request that changed nothing is not reported as applied, although other updates in its round changed the key', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
   const waiting = { retryOf: [], timeoutMs };
   let asked: UpdateOutcome<unknown> | undefined;
@@ -294,7 +294,7 @@ test('a request that changed nothing is not reported as applied, although other 
 });
 
 test('an update with more pages than a version can reference does not fail other updates', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   const item = { key: new Uint8Array(0), value: new Uint8Array(2), expiresAtMs: 0 };
   const limits = { pageBytesMax: 1_024, inlineBytesMax: 1 };
   const trees = [
@@ -321,7 +321,7 @@ test('an update with more pages than a version can reference does not fail other
 });
 
 test('an update that is reported as "nothing was changed" is never applied', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.beforePromise = () => scripted.clock.advance(timeoutMs);
   const outcome = await scripted.increment();
   assert.equal(outcome.kind, 'refused');
@@ -330,7 +330,7 @@ test('an update that is reported as "nothing was changed" is never applied', asy
 });
 
 test('an update that was refused while its round waited for pages is never applied', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.addByOthers();
   let early: UpdateOutcome<unknown> | undefined;
   const change = { decide: addOne, retryOf: [], timeoutMs: 100 };
@@ -343,7 +343,7 @@ test('an update that was refused while its round waited for pages is never appli
 });
 
 test('a failed condition is reported only after its rewrite is chosen', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.addByOthers();
   scripted.fates = ['lost', 'lost', 'chosen'];
   let outcome: UpdateOutcome<unknown> | undefined;
@@ -365,7 +365,7 @@ test('a failed condition is reported only after its rewrite is chosen', async ()
 });
 
 test('an answer from before other updates of its round carries the version that it describes', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.addByOthers();
   const before = scripted.newest?.version.dot;
   const ask = (): Decision<undefined> => ({ mutation: { kind: 'keep' }, result: undefined });
@@ -378,7 +378,7 @@ test('an answer from before other updates of its round carries the version that 
 });
 
 test('an update whose client deadline has passed is not applied, even under an earlier ballot', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   await scripted.increment();
   scripted.clock.advance(100);
   const late = await scripted.increment([], {
@@ -392,7 +392,7 @@ test('an update whose client deadline has passed is not applied, even under an e
 function inParts(
   clock: ManualClock,
   parts: number,
-): { readonly decide: WaitingChange['decide']; begun: number } {
+): { readonly decide: QueuedUpdate['decide']; begun: number } {
   let [base, left] = ['', 0];
   const long = {
     begun: 0,
@@ -401,7 +401,7 @@ function inParts(
       if (long.begun === 0 || base !== value) [base, left, long.begun] = [value, parts, long.begun + 1];
       if (left === 0) return addOne(held);
       left--;
-      clock.sleepThrough(50);
+      clock.stall(50);
       return 'unfinished';
     },
   };
@@ -409,7 +409,7 @@ function inParts(
 }
 
 test('an update may take several request timeouts, and so may the updates queued after it', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   await scripted.increment();
   const [before, prepares] = [scripted.clock.monotonicNow(), scripted.prepares];
   const { decide } = inParts(scripted.clock, 60);
@@ -427,7 +427,7 @@ test('an update may take several request timeouts, and so may the updates queued
 });
 
 test('a slow update queued after a fast one starts from its result', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   const long = inParts(scripted.clock, 10);
   const short = scripted.increment();
   await Promise.all([short, scripted.increment([], { decide: long.decide })]);
@@ -436,7 +436,7 @@ test('a slow update queued after a fast one starts from its result', async () =>
 });
 
 test('a slow update soon learns that other nodes have changed the key, and restarts', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   const long = inParts(scripted.clock, 40);
   const changing = scripted.increment([], { decide: long.decide });
   scripted.beforePromise = () => {
@@ -447,7 +447,7 @@ test('a slow update soon learns that other nodes have changed the key, and resta
 });
 
 test('only stored values have a version by which a change function may resume', async () => {
-  const scripted = new ScriptedOwners();
+  const scripted = new ScriptedReplicas();
   scripted.addByOthers();
   const versions: (string | undefined)[] = [];
   const note = (): void =>

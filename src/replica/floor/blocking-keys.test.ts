@@ -7,11 +7,11 @@ import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
 import {
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 import { statusAdvice } from '../../cli/output/status-advice.ts';
 import { floorJson } from '../../frontends/http/monitoring/status-routes.ts';
 import { floorSchema, repairWarnings } from '../../frontends/http/monitoring/status-summary.ts';
@@ -21,18 +21,18 @@ import { blockingAfterMs } from './blocking-keys.ts';
 const fields = Array.from({ length: 200 }, (_, at) => `field${at} ${'v'.repeat(100)}`).join(' ');
 
 async function withoutThird(
-  stage: Stage,
+  stage: SimHarness,
   write: (ask: (command: string) => Promise<unknown>) => Promise<void>,
 ): Promise<void> {
   kill(stage.machine(3));
   await stage.world.sleep(5 * second);
   const client = new SimulatedRedis(stage.world).connect(stage.machine(1)) ?? assert.fail();
-  await write((command) => client.ask(command));
+  await write((command) => client.call(command));
   assert.ok(stage.node(1).hints().count > 0);
   await stage.cluster.startAll(10 * second);
 }
 
-function hasNoHints({ cluster }: Stage, withinMs: number): Promise<boolean> {
+function hasNoHints({ cluster }: SimHarness, withinMs: number): Promise<boolean> {
   return cluster.waitUntil(
     () => cluster.nodes.every(({ api }) => api?.hints().count === 0),
     withinMs * 1_000,
@@ -40,7 +40,7 @@ function hasNoHints({ cluster }: Stage, withinMs: number): Promise<boolean> {
 }
 
 test('the hint of a large collection that the cache has evicted is dropped at once', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 100_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 100_000 }] }, async (stage) => {
     await withoutThird(stage, async (ask) => {
       await ask(`HSET cache:page ${fields}`);
       for (let at = 0; at < 60; at++) {
@@ -54,12 +54,12 @@ test('the hint of a large collection that the cache has evicted is dropped at on
 
 test('the hint of a consensus version whose pages no node can supply is dropped in the end', async () => {
   let arePagesLost = false;
-  const aroundStore = (store: Store): Store => {
+  const wrapStore = (store: Store): Store => {
     const get = store.pages.get.bind(store.pages);
     store.pages.get = (tree, name) => (arePagesLost ? undefined : get(tree, name));
     return store;
   };
-  await playOnStage({ aroundStore }, async (stage) => {
+  await withSimCluster({ wrapStore }, async (stage) => {
     await withoutThird(stage, async (ask) => {
       await ask(`HSET page ${fields}`);
       await stage.world.sleep(second);
@@ -73,7 +73,7 @@ test('the hint of a consensus version whose pages no node can supply is dropped 
 });
 
 test('status names the key of a hint that its target keeps refusing, and a remedy', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { disk } = stage.machine(3);
     const endFault = disk.failNext({
       operation: 'write',

@@ -10,7 +10,7 @@ import { ClosedTimestamp, InFlightWrites } from './closed-timestamp.ts';
 
 const wallMs = 1_000_000;
 
-interface Made {
+interface Harness {
   readonly clock: ManualClock;
   readonly nodeClock: NodeClock;
   readonly inFlightWrites: InFlightWrites;
@@ -19,7 +19,7 @@ interface Made {
   readonly boundMs: () => number;
 }
 
-async function make(
+async function createHarness(
   options: {
     readonly boundMs?: number;
     readonly floorMaxMs?: number;
@@ -27,7 +27,7 @@ async function make(
     readonly floorLagMs?: number;
     readonly members?: number;
   } = {},
-): Promise<Made> {
+): Promise<Harness> {
   const { boundMs = 0, floorMaxMs = 0, clock = new ManualClock(wallMs), floorLagMs = 3_000 } = options;
   let saved = boundMs;
   const nodeClock = new NodeClock({
@@ -65,7 +65,7 @@ function isRefused(closedTimestamp: ClosedTimestamp, timestamp: number): boolean
 
 describe('the closed timestamp', () => {
   test('stays below the timestamps of imported values, whatever the nodes file says', async () => {
-    const { clock, closedTimestamp } = await make({ floorLagMs: 1 });
+    const { clock, closedTimestamp } = await createHarness({ floorLagMs: 1 });
     for (let round = 0; round < 20; round++) {
       await closedTimestamp.advance();
       const beforeMs = clock.wallNow() - 2 * 100 - 50;
@@ -79,7 +79,7 @@ describe('the closed timestamp', () => {
   });
 
   test('trails the wall clock, and is enforced', async () => {
-    const { clock, closedTimestamp } = await make();
+    const { clock, closedTimestamp } = await createHarness();
     assert.equal(isRefused(closedTimestamp, 1), false);
     assert.equal(await closedTimestamp.advance(), wallMs - 3_000);
     assert.equal(isRefused(closedTimestamp, wallMs - 3_000), true);
@@ -89,7 +89,7 @@ describe('the closed timestamp', () => {
   });
 
   test('stays below every write in flight', async () => {
-    const { clock, closedTimestamp, inFlightWrites } = await make();
+    const { clock, closedTimestamp, inFlightWrites } = await createHarness();
     inFlightWrites.begin(wallMs);
     inFlightWrites.begin(wallMs + 5);
     inFlightWrites.begin(wallMs);
@@ -104,7 +104,7 @@ describe('the closed timestamp', () => {
   });
 
   test('takes no reading from a clock that no majority has checked', async () => {
-    const { nodeClock, closedTimestamp, boundMs } = await make({
+    const { nodeClock, closedTimestamp, boundMs } = await createHarness({
       members: 3,
       clock: new ManualClock(wallMs + 7_200_000),
     });
@@ -114,7 +114,7 @@ describe('the closed timestamp', () => {
   });
 
   test('never decreases, even if the wall clock does', async () => {
-    const { clock, closedTimestamp } = await make();
+    const { clock, closedTimestamp } = await createHarness();
     clock.advance(5_000);
     const closed = await closedTimestamp.advance();
     clock.setWall(wallMs - 60_000);
@@ -127,21 +127,21 @@ describe('the closed timestamp', () => {
   });
 
   test('is enforced after a restart, from the clock bound alone', async () => {
-    const first = await make();
+    const first = await createHarness();
     first.clock.advance(7_777);
     const closed = await first.closedTimestamp.advance();
     first.clock.advance(2_000);
-    const next = await make({ boundMs: first.boundMs(), clock: first.clock });
+    const next = await createHarness({ boundMs: first.boundMs(), clock: first.clock });
     assert.equal(isRefused(next.closedTimestamp, closed), true);
   });
 
   test('is never below a floor that was derived from it', async () => {
-    const { closedTimestamp } = await make({ floorMaxMs: 12_345 });
+    const { closedTimestamp } = await createHarness({ floorMaxMs: 12_345 });
     assert.equal(closedTimestamp.closedMs, 12_345);
   });
 
   test('is below every later write', async () => {
-    const { nodeClock, closedTimestamp, clock } = await make();
+    const { nodeClock, closedTimestamp, clock } = await createHarness();
     clock.advance(100);
     const closed = await closedTimestamp.advance();
     clock.setWall(wallMs - 400);

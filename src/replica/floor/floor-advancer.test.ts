@@ -6,11 +6,11 @@ import { describe, test } from 'node:test';
 import type { NodeApi } from '../node-api.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 /** Floors that rise every second, three seconds behind the wall clock. */
 const timing = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
@@ -29,7 +29,7 @@ async function deleteAll(node: NodeApi, w = 3): Promise<void> {
 }
 
 /** Keys, tombstones included, on the disks of all nodes together. */
-function keysHeld({ cluster }: Stage): number {
+function storedKeys({ cluster }: SimHarness): number {
   return cluster.nodes.reduce((sum, { store }) => sum + (store?.status().keys ?? 0), 0);
 }
 
@@ -52,30 +52,30 @@ function reasonsOf(node: NodeApi): Set<string> {
 
 describe('a tombstone', () => {
   test('is purged by all replicas once it is below the floor, and the key stays deleted', () =>
-    playOnStage({ timing }, async (stage) => {
+    withSimCluster({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       await deleteAll(stage.node(2));
-      assert.equal(keysHeld(stage), 3 * keys, 'tombstones, for now');
+      assert.equal(storedKeys(stage), 3 * keys, 'tombstones, for now');
       await stage.world.sleep(8 * second);
-      assert.equal(keysHeld(stage), 0);
+      assert.equal(storedKeys(stage), 0);
       await assertAllMissing(stage.node(3));
       assert.ok(stage.node(1).floor().collectedKeys >= keys);
       assert.equal(stage.node(1).floor().straysRefused, 0);
       await writeAll(stage.node(1));
-      assert.equal(keysHeld(stage), 3 * keys, 'the keys can be written again');
+      assert.equal(storedKeys(stage), 3 * keys, 'the keys can be written again');
     }));
 
   test('is purged without touching live values', () =>
-    playOnStage({ timing }, async (stage) => {
+    withSimCluster({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       await stage.node(2).delete({ key: keyOf(0), w: 3 });
       await stage.world.sleep(10 * second);
-      assert.equal(keysHeld(stage), 3 * (keys - 1));
+      assert.equal(storedKeys(stage), 3 * (keys - 1));
       assert.equal((await stage.node(2).get({ key: keyOf(1) })).kind, 'found');
     }));
 
   test('is kept while a node is down, however long, and the operator is told why', () =>
-    playOnStage({ timing }, async (stage) => {
+    withSimCluster({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
       await deleteAll(stage.node(2), 2);
@@ -92,13 +92,13 @@ describe('a tombstone', () => {
       // While the floor rises, a tombstone may be purged between a read's digest and its record.
       await assertNoneFound(stage.node(3));
       await stage.world.sleep(20 * second);
-      assert.equal(keysHeld(stage), 0);
+      assert.equal(storedKeys(stage), 0);
       await assertAllMissing(stage.node(3));
       assert.deepEqual([...reasonsOf(stage.node(1))], ['']);
     }));
 
   test('raises no warning once the last member of a new cluster has started', () =>
-    playOnStage({ timing: { ...timing, floorMs: 60 * second } }, async (stage) => {
+    withSimCluster({ timing: { ...timing, floorMs: 60 * second } }, async (stage) => {
       stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
       await stage.world.sleep(70 * second);
       assert.match([...reasonsOf(stage.node(1))].join(), /blocked by n3/);
@@ -108,7 +108,7 @@ describe('a tombstone', () => {
     }));
 
   test('keeps its key deleted even if a node returns with an older disk', () =>
-    playOnStage({ timing }, async (stage) => {
+    withSimCluster({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       await stage.world.sleep(second);
       const old = stage.machine(3).snapshotDisk();
@@ -119,7 +119,7 @@ describe('a tombstone', () => {
       const kept = keyOf(1_000);
       await stage.node(2).put({ key: kept, value: someValue, w: 3 });
       await stage.world.sleep(10 * second);
-      assert.equal(keysHeld(stage), 3, 'one value, and no tombstone');
+      assert.equal(storedKeys(stage), 3, 'one value, and no tombstone');
       stage.machine(3).rollBackDisk(old);
       await stage.cluster.startAll(10 * second);
       for (let attempt = 0; attempt < 20; attempt++) {
@@ -129,7 +129,7 @@ describe('a tombstone', () => {
         await stage.world.sleep(second / 2);
       }
       await assertAllMissing(stage.node(3));
-      assert.equal(keysHeld(stage), 3, 'and the old values are dropped');
+      assert.equal(storedKeys(stage), 3, 'and the old values are dropped');
       assert.ok(
         (await stage.node(3).local.get(kept)) !== undefined,
         'what lies below the floor is fetched again',
@@ -138,7 +138,7 @@ describe('a tombstone', () => {
     }));
 
   test('is kept while a hint for it is pending', () =>
-    playOnStage({ nodes: 4, timing }, async (stage) => {
+    withSimCluster({ nodes: 4, timing }, async (stage) => {
       const [owner = 'n1'] = stage.node(1).placementOf(keyOf(0)).owners;
       const down = Number(owner.slice(1));
       const up = [1, 2, 3, 4].filter((number) => number !== down);
@@ -152,7 +152,7 @@ describe('a tombstone', () => {
       assert.equal(oldest?.target, owner);
       await stage.cluster.startAll(10 * second);
       await stage.world.sleep(20 * second);
-      assert.equal(keysHeld(stage), 0);
+      assert.equal(storedKeys(stage), 0);
       for (const number of [1, 2, 3, 4])
         assert.equal((await stage.node(number).get({ key: keyOf(0) })).kind, 'missing');
     }));
@@ -160,7 +160,7 @@ describe('a tombstone', () => {
 
 describe('a replica', () => {
   test('that missed a floor raises it when it compares with a replica that has it', () =>
-    playOnStage({ timing: { ...timing, floorMs: 3_600_000 } }, async (stage) => {
+    withSimCluster({ timing: { ...timing, floorMs: 3_600_000 } }, async (stage) => {
       await writeAll(stage.node(1));
       await deleteAll(stage.node(2));
       const floorMs = stage.node(1).floor().closedTimestampMs + Date.UTC(2100, 0);
@@ -176,7 +176,7 @@ describe('a replica', () => {
     }));
 
   test('that refuses a version as stale makes a read treat it as absent', () =>
-    playOnStage({ timing: { ...timing, floorMs: 3_600_000 }, antiEntropy: false }, async (stage) => {
+    withSimCluster({ timing: { ...timing, floorMs: 3_600_000 }, antiEntropy: false }, async (stage) => {
       const wallMs = Date.UTC(2020, 0);
       const fields = { key: keyOf(0), value: someValue, wallMs, counter: 0, writerId: 'n2', deleted: false };
       await stage.node(3).local.put(fields);
@@ -195,7 +195,7 @@ describe('a replica', () => {
     }));
 
   test('refuses a new hint at or below its closed timestamp', () =>
-    playOnStage({ timing }, async (stage) => {
+    withSimCluster({ timing }, async (stage) => {
       await stage.world.sleep(6 * second);
       const { closedTimestampMs } = stage.node(1).floor();
       assert.ok(closedTimestampMs > 0);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -16,11 +16,11 @@ type Failure = 'scan' | 'migration' | 'unreadable' | 'settings';
 
 const pages = 10;
 const members = [{ id: 'n1' as NodeId, weight: 1, zone: '', address: '', clients: '' }];
-const founded = createInitialRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
+const initialRecord = createInitialRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
 
 /** Migrates one key per page. The failure lasts for twenty iterations. Resolves to the number of pages read. */
 async function pagesReadWith(failure: Failure): Promise<number> {
-  let record = withSettings(founded, { groups: ['{}'] });
+  let record = withSettings(initialRecord, { groups: ['{}'] });
   let [isFailing, read] = [true, 0];
   const fails = (kind: Failure): boolean => isFailing && failure === kind;
   const refusal = { code: 'QUORUM_NOT_MET', message: 'too few replicas' } as const;
@@ -30,7 +30,7 @@ async function pagesReadWith(failure: Failure): Promise<number> {
   const scan = (page: number): ScanOutcome => {
     if (page === 5 && fails('scan')) return { kind: 'unavailable', answered: 1, required: 2, ...refusal };
     read++;
-    const { key, version: fingerprint } = recordOf({ key: `{shop}${page}` });
+    const { key, version: fingerprint } = createRecord({ key: `{shop}${page}` });
     const entries = outside.has(`{shop}${page}`) ? [{ key, fingerprint }] : [];
     return { kind: 'page', entries, next: page + 1 < pages ? { high: page + 1, low: 0 } : undefined };
   };

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import {
-  textOf,
-  playOnStage,
+  readText,
+  withSimCluster,
   second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 import { noPages, BTree } from '../../core/btree/btree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
@@ -35,7 +35,7 @@ async function put(node: NodeApi, key: string, value: string): Promise<Dot> {
 }
 
 async function textAt(node: NodeApi, key: string): Promise<string | undefined> {
-  return textOf(await node.get({ key: bytes(key) }));
+  return readText(await node.get({ key: bytes(key) }));
 }
 
 /** Moves an amount from one key to another, if there is enough. */
@@ -80,7 +80,7 @@ async function keysAt(node: NodeApi, limit: number): Promise<string[]> {
 }
 
 /** During a migration, groups also have tombstones. */
-function playedAfterMigration(story: (stage: Stage) => Promise<void>): () => Promise<void> {
+function playedAfterMigration(story: (stage: SimHarness) => Promise<void>): () => Promise<void> {
   return played(async (stage) => {
     const isWhole = (at: number): boolean => stage.node(at).members.settings.wholeGroups.length > 0;
     assert.ok(await stage.cluster.waitUntil(() => [1, 2, 3].every(isWhole), 60 * second));
@@ -88,8 +88,8 @@ function playedAfterMigration(story: (stage: Stage) => Promise<void>): () => Pro
   });
 }
 
-function played(story: (stage: Stage) => Promise<void>): () => Promise<void> {
-  return () => playOnStage({ groups }, story);
+function played(story: (stage: SimHarness) => Promise<void>): () => Promise<void> {
+  return () => withSimCluster({ groups }, story);
 }
 
 test(
@@ -98,7 +98,7 @@ test(
     const dot = await put(node(1), '{shop}:stock', '7');
     const read = await node(2).get({ key: bytes('{shop}:stock') });
     assert.ok(read.kind === 'found');
-    assert.equal(textOf(read), '7');
+    assert.equal(readText(read), '7');
     assert.equal(compareDots(read.version.dot, dot), 0);
     await put(node(3), '{shop}:sold', '1');
     const again = await node(1).get({ key: bytes('{shop}:stock') });
@@ -140,7 +140,7 @@ test(
 );
 
 test('a read that fetches pages from peers continues during a membership change', () =>
-  playOnStage({ nodes: 4, groups }, async ({ node, cluster, world }) => {
+  withSimCluster({ nodes: 4, groups }, async ({ node, cluster, world }) => {
     const isWhole = (): boolean => node(1).members.settings.wholeGroups.length > 0;
     assert.ok(await cluster.waitUntil(isWhole, 60 * second));
     const value = 'x'.repeat(2_000);
@@ -209,7 +209,7 @@ test(
 );
 
 /** Enables key groups in a cluster that has keys. */
-async function beginGroups({ node, cluster }: Stage): Promise<void> {
+async function enableGroups({ node, cluster }: SimHarness): Promise<void> {
   await node(1).members.set({ groups });
   assert.ok(
     await cluster.waitUntil(
@@ -220,7 +220,7 @@ async function beginGroups({ node, cluster }: Stage): Promise<void> {
 }
 
 test('keys from before their group was configured stay available, and are migrated', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { node, cluster, machine } = stage;
     const names = ['{shop}', '{shop}a', '{shop}b', '{shop}c', '{shop}d', 'bull:1', 'plain'];
     for (const name of names) await put(node(1), name, `old ${name}`);
@@ -234,7 +234,7 @@ test('keys from before their group was configured stay available, and are migrat
     );
     const mutation = { kind: 'put-trees', trees: [long], contentType: 'list' } as const;
     await node(1).update({ key: bytes('{shop}long'), decide: () => ({ mutation, result: 0 }) });
-    await beginGroups(stage);
+    await enableGroups(stage);
     assert.equal(await textAt(node(2), '{shop}a'), 'old {shop}a');
     await put(node(3), '{shop}b', 'new');
     assert.equal((await node(1).delete({ key: bytes('{shop}b') })).kind, 'stored');
@@ -271,7 +271,7 @@ test('keys from before their group was configured stay available, and are migrat
   }));
 
 test('a collection that exceeds one update is still migrated into its group', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { node } = stage;
     const key = bytes('{shop}log');
     const items = Array.from({ length: 12_000 }, (_, number) => `${number} ${'x'.repeat(40)}`);
@@ -289,7 +289,7 @@ test('a collection that exceeds one update is still migrated into its group', ()
       });
       assert.equal(outcome.kind, 'done');
     }
-    await beginGroups(stage);
+    await enableGroups(stage);
     const [read] = await Promise.all([node(2).get({ key }), node(3).get({ key }), node(1).get({ key })]);
     assert.equal(read.kind, 'found');
     const pages = node(2).pagesOf(read);
@@ -301,7 +301,7 @@ test('a collection that exceeds one update is still migrated into its group', ()
   }));
 
 test('updates in flight while their keys join a group are applied once', () =>
-  playOnStage({ seed: 3 }, async (stage) => {
+  withSimCluster({ seed: 3 }, async (stage) => {
     const { node, world } = stage;
     const increment = (
       at: number,
@@ -344,7 +344,7 @@ test('updates in flight while their keys join a group are applied once', () =>
     };
     const working = keys.flatMap((key) => [1, 2, 3].map((at) => work(at, key)));
     await world.sleep(second / 10);
-    await beginGroups(stage);
+    await enableGroups(stage);
     await world.sleep(second / 5);
     isOver = true;
     await Promise.all(working);
@@ -420,10 +420,10 @@ test(
 );
 
 test('at level 4, a group expires with its last key, and no older value reappears, while the migration is still running', () =>
-  playOnStage({ foundingLevel: 4, upgrade: 'manual' }, async (stage) => {
+  withSimCluster({ foundingLevel: 4, upgrade: 'manual' }, async (stage) => {
     const { node, world, machine } = stage;
     await put(node(1), '{a}1', 'old');
-    await beginGroups(stage);
+    await enableGroups(stage);
     const expiresAtMs = node(1).wallNow() + 1_000;
     for (const key of ['{a}1', '{a}2'])
       assert.equal((await node(2).put({ key: bytes(key), value: bytes('new'), expiresAtMs })).kind, 'stored');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { playOnStage, second } from '../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second } from '../../../test/support/replica/sim-harness.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -17,7 +17,7 @@ function textIn(bytes: Uint8Array | undefined): string | undefined {
 }
 
 test('no key is lost when the sibling prefixes change after groups were enabled', () =>
-  playOnStage({ groups: ['{}'], siblings: [cart] }, async ({ world, node, cluster }) => {
+  withSimCluster({ groups: ['{}'], siblings: [cart] }, async ({ world, node, cluster }) => {
     const textOf = async (key: Uint8Array): Promise<string | undefined> => {
       const read = await node(3).get({ key });
       return read.kind === 'found' ? Buffer.from(read.version.value).toString() : read.kind;
@@ -47,7 +47,7 @@ test('no key is lost when the sibling prefixes change after groups were enabled'
   }));
 
 test('a scan for keys outside of their groups counts only under the settings with which it started', () =>
-  playOnStage({ groups: ['{}'], siblings: [cart] }, async ({ node }) => {
+  withSimCluster({ groups: ['{}'], siblings: [cart] }, async ({ node }) => {
     const keys = new GroupKeys({ has: () => false });
     keys.configure(['{}'], []);
     let looks = 0;
@@ -76,7 +76,7 @@ test('a scan for keys outside of their groups counts only under the settings wit
   }));
 
 test('the migration is not complete while keys are unreadable, or a removed member may bring some', () =>
-  playOnStage({ groups: ['{}'] }, async ({ node }) => {
+  withSimCluster({ groups: ['{}'] }, async ({ node }) => {
     const keys = new GroupKeys({ has: () => false });
     keys.configure(['{}'], []);
     let [isReadable, isAwaited] = [false, false];
@@ -113,7 +113,7 @@ test('the migration is not complete while keys are unreadable, or a removed memb
   }));
 
 test('a key that no longer keeps siblings shows its newest value, also in a multi-key read', () =>
-  playOnStage({ siblings: [cart] }, async ({ node, world }) => {
+  withSimCluster({ siblings: [cart] }, async ({ node, world }) => {
     await node(1).siblings.write({ key: inCart, value: Buffer.from('apples') });
     await node(1).members.set({ siblings: [] });
     await world.sleep(second / 10);

@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { expire, hintsAt, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import { expire, countHints, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
 import {
   apiOf,
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  textOf,
-  type Stage,
-  type StageOptions,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  readText,
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../../test/support/replica/sim-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { originalWriteTime } from '../../core/record/imported-dot.ts';
@@ -23,10 +23,10 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { toPutMutation, type Mutation } from '../requests/api/update-request.ts';
 
-type Story = (key: SplitReplicas, stage: Stage) => Promise<void>;
+type Story = (key: SplitReplicas, stage: SimHarness) => Promise<void>;
 
-function play(story: Story, options: StageOptions = {}): Promise<void> {
-  return playOnStage({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
+function play(story: Story, options: SimHarnessOptions = {}): Promise<void> {
+  return withSimCluster({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
 }
 
 /** The first of these keys whose replicas have a quorum without the hint holders. */
@@ -58,7 +58,7 @@ async function hintThenGroup(key: SplitReplicas, value: string | undefined, name
 }
 
 async function textAt(node: SimNode, key: string): Promise<string | undefined> {
-  return textOf(await apiOf(node).get({ key: bytes(key) }));
+  return readText(await apiOf(node).get({ key: bytes(key) }));
 }
 
 describe('a hinted write of a key that has joined a group since', () => {
@@ -68,7 +68,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.write(a, 'old');
       await hintThenGroup(key, 'new');
       await key.update(a, () => ({ kind: 'keep' }));
-      assert.equal(await key.settled(), 'new');
+      assert.equal(await key.healAndRead(), 'new');
     }));
 
   test('deletes the moved value', () =>
@@ -77,7 +77,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.write(a, 'old');
       await hintThenGroup(key, undefined);
       await key.update(a, () => ({ kind: 'keep' }));
-      assert.equal(await key.settled(), 'missing');
+      assert.equal(await key.healAndRead(), 'missing');
     }));
 
   test('wins over a moved value that was rewritten after it', () =>
@@ -92,7 +92,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       const moved = await apiOf(a).get({ key: key.key });
       assert.ok(before.kind === 'found' && moved.kind === 'found');
       assert.ok(compareDots(moved.version.dot, before.version.dot) >= 0, 'its version does not go back');
-      assert.equal(await key.settled(), 'new');
+      assert.equal(await key.healAndRead(), 'new');
     }));
 
   test('wins over a moved value that was rewritten after it, and then renewed as in a cache', () =>
@@ -106,7 +106,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.update(a, (held) =>
         held ? toPutMutation(held, originalWriteTime(held.dot)) : { kind: 'keep' },
       );
-      assert.equal(await key.settled(), 'new');
+      assert.equal(await key.healAndRead(), 'new');
     }));
 
   for (const level of [levelFor.lateWrites - 1, latestLevel]) {
@@ -118,10 +118,10 @@ describe('a hinted write of a key that has joined a group since', () => {
           await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
           await hintThenGroup(key, 'new');
           if (neighbours > 0) await key.write(a, 'other', { key: bytes('session2') });
-          assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
+          assert.equal(readText(await apiOf(a).get({ key: key.key })), 'old');
           await world.sleep(30 * second);
-          assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'missing');
-          assert.equal(await key.settled(), 'new');
+          assert.equal(readText(await apiOf(a).get({ key: key.key })), 'missing');
+          assert.equal(await key.healAndRead(), 'new');
         }, options));
     }
 
@@ -131,7 +131,7 @@ describe('a hinted write of a key that has joined a group since', () => {
         await hintThenGroup(key, 'new');
         await key.update(a, set('later'));
         await key.write(a, undefined);
-        assert.equal(await key.settled(), 'missing');
+        assert.equal(await key.healAndRead(), 'missing');
       }, options));
 
     for (const later of ['later', undefined]) {
@@ -141,7 +141,7 @@ describe('a hinted write of a key that has joined a group since', () => {
           await key.write(a, 'old');
           await hintThenGroup(key, 'new');
           await key.write(a, later);
-          assert.equal(await key.settled(), later ?? 'missing');
+          assert.equal(await key.healAndRead(), later ?? 'missing');
         }, options));
     }
 
@@ -151,17 +151,17 @@ describe('a hinted write of a key that has joined a group since', () => {
         await hintThenGroup(key, 'new');
         await key.update(a, set('later'));
         cluster.network.heal();
-        const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
+        const isReplayed = (): boolean => key.others.some((node) => countHints(node) === 0);
         assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
         await key.write(a, undefined);
-        assert.equal(await key.settled(), 'missing');
+        assert.equal(await key.healAndRead(), 'missing');
       }, options));
 
     test(`does not undo the delete of an absent key in the group, at level ${level}`, () =>
       play(async (key) => {
         await hintThenGroup(key, 'new');
         await key.write(key.replicas[0], undefined);
-        assert.equal(await key.settled(), 'missing');
+        assert.equal(await key.healAndRead(), 'missing');
       }, options));
   }
 
@@ -186,7 +186,7 @@ describe('a hinted write of a key that has joined a group since', () => {
         assert.notEqual(outcome.kind, 'done');
         kill(a);
         cluster.start(a);
-        assert.equal(await key.settled(), 'new');
+        assert.equal(await key.healAndRead(), 'new');
       }));
   }
 
@@ -198,7 +198,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.write(a, 'old', { expiresAtMs: 2 ** 44 });
       await key.write(key.other(0), 'hinted');
       await key.write(a, undefined);
-      assert.equal(await key.settled(), 'missing');
+      assert.equal(await key.healAndRead(), 'missing');
     }));
 
   test('loses to a later write that has expired', () =>
@@ -207,7 +207,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await hintThenGroup(key, 'new');
       await key.write(a, 'later', { expiresAtMs: apiOf(a).wallNow() + 1_000 });
       await world.sleep(2 * second);
-      assert.equal(await key.settled(), 'missing');
+      assert.equal(await key.healAndRead(), 'missing');
     }));
 
   test('leaves no copy for scans to list if it loses', () =>
@@ -216,7 +216,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       await hintThenGroup(key, 'new');
       await key.write(a, undefined);
       cluster.network.heal();
-      const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
+      const isReplayed = (): boolean => key.others.some((node) => countHints(node) === 0);
       assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
       const copies = await Promise.all(
         key.replicas.map(async ({ store }) => await store?.get(key.key, murmurHash(key.key))),
@@ -244,7 +244,7 @@ for (const [what, name] of [
             await key.write(a, 'other', { key: bytes('session2') });
             assert.equal(await textAt(a, 'session'), 'old');
             if (when === 'after') for (const node of [a, b]) await key.update(node, expire);
-            assert.equal(await key.settled(), value === undefined ? 'missing' : 'old');
+            assert.equal(await key.healAndRead(), value === undefined ? 'missing' : 'old');
           }));
       }
     }
@@ -255,7 +255,7 @@ for (const [what, name] of [
         await key.write(a, 'old');
         await hintThenGroup(key, undefined, name);
         for (const change of [expire, set('again'), expire]) await key.update(a, change);
-        assert.equal(await key.settled(), 'again');
+        assert.equal(await key.healAndRead(), 'again');
       }));
   });
 }
@@ -273,7 +273,7 @@ describe('a hinted write of the key with the name of a new group', () => {
           await key.rewrite(a);
           await defineGroup(key, 'session');
           await key.write(a, other === 'write' ? 'other' : undefined, { key: bytes(neighbour) });
-          assert.equal(await key.settled(), 'new');
+          assert.equal(await key.healAndRead(), 'new');
           assert.equal(await textAt(a, neighbour), other === 'write' ? 'other' : 'missing');
         }));
     }
@@ -289,7 +289,7 @@ describe('a hinted write of the key with the name of a new group', () => {
         await defineGroup(key, 'session');
         await key.write(a, 'other', { key: bytes('session2') });
         if (when === 'after') await key.write(a, undefined);
-        assert.equal(await key.settled(), 'missing');
+        assert.equal(await key.healAndRead(), 'missing');
       }));
   }
 
@@ -303,7 +303,7 @@ describe('a hinted write of the key with the name of a new group', () => {
       await key.write(c, 'new');
       // Every quorum now includes the replica `c`.
       await key.split([b, key.other(0)]);
-      assert.equal(await key.settled(), 'new');
+      assert.equal(await key.healAndRead(), 'new');
       assert.equal(await textAt(a, 'session2'), 'other');
     }));
 
@@ -366,7 +366,7 @@ test('once the migration is complete, a group without live keys is deleted', () 
       const record = await a.store?.get(key.key, murmurHash(key.key));
       return record === undefined || readsAsDeleted(record, apiOf(a).wallNow());
     };
-    assert.equal(await key.settled(), 'missing');
+    assert.equal(await key.healAndRead(), 'missing');
     assert.ok(await cluster.waitUntil(() => apiOf(a).members.settings.wholeGroups.length > 0, 40 * second));
     assert.deepEqual([await isGone(), await textAt(a, neighbour)], [false, 'other']);
     await world.sleep(60 * second);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
@@ -21,7 +21,7 @@ const group = Buffer.from('{shop}');
 const key = Buffer.from('{shop}a');
 
 test('a slow attempt to migrate a key does not restore an old value', async () => {
-  const record = recordOf({ key: '{shop}a', value: 'old', wallMs: 1_000 });
+  const record = createRecord({ key: '{shop}a', value: 'old', wallMs: 1_000 });
   const asked = { answered: 2, required: 2 };
   let outside = { kind: 'found', version: record.version, record, ...asked } as ReadOutcome;
   let held: CurrentValue | undefined;

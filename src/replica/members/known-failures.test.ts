@@ -7,45 +7,40 @@ import { countOwnedPartitions, type ClusterRecord } from '../../core/ring/cluste
 import {
   apply,
   assertAllFound,
-  heldBy,
+  countKeysByNode,
   id,
   join,
   keys,
   newMember,
-  playJoined,
-  playWritten,
+  withJoinedNode,
+  withPopulatedCluster,
   until,
-} from '../../../test/support/replica/members-stage.ts';
-import {
-  keyOf,
-  playOnStage,
-  second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+} from '../../../test/support/replica/membership-helpers.ts';
+import { keyOf, withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 
 const killed = { kind: 'killed', unsynced: 'lose' } as const;
 const powerLost = { kind: 'powerLost', unsynced: 'lose' } as const;
 
 /** Starts the current plan, and returns while the new owners are still fetching. */
-async function begin(stage: Stage, through = 1): Promise<void> {
+async function begin(stage: SimHarness, through = 1): Promise<void> {
   const { members } = stage.node(through);
   const record = await members.apply({ version: members.plan().version, acceptLoss: false });
   assert.ok(record.next !== undefined, 'it is under way');
 }
 
-async function untilMoved(stage: Stage, through = 1): Promise<void> {
+async function untilMoved(stage: SimHarness, through = 1): Promise<void> {
   await until(stage, () => stage.node(through).members.record.next === undefined);
 }
 
 /** Starts a node, and waits until it can serve every key. */
-async function restart(stage: Stage, number: number): Promise<void> {
+async function restart(stage: SimHarness, number: number): Promise<void> {
   const machine = stage.machine(number);
   stage.cluster.start(machine);
   await until(stage, () => machine.api?.readiness().ready === true);
 }
 
-function copiesIn(stage: Stage): number {
-  return Object.values(heldBy(stage)).reduce((sum, held) => sum + held, 0);
+function copiesIn(stage: SimHarness): number {
+  return Object.values(countKeysByNode(stage)).reduce((sum, held) => sum + held, 0);
 }
 
 function membersOf({ members }: ClusterRecord): readonly string[] {
@@ -53,7 +48,7 @@ function membersOf({ members }: ClusterRecord): readonly string[] {
 }
 
 /** All nodes serve one version of the record, and it has these members. */
-async function assertOneCluster(stage: Stage, members: readonly string[]): Promise<void> {
+async function assertOneCluster(stage: SimHarness, members: readonly string[]): Promise<void> {
   const records = (): readonly (ClusterRecord | undefined)[] =>
     stage.cluster.nodes.map(({ api }) => api?.members.record);
   await until(stage, () => new Set(records().map((record) => record?.version)).size === 1);
@@ -62,7 +57,7 @@ async function assertOneCluster(stage: Stage, members: readonly string[]): Promi
 
 // scylladb/scylladb#14823
 test('a partition that is given away and regained brings back nothing from the old log', () =>
-  playJoined({ timing: { floorMs: 1_000, floorLagMs: 5_000 } }, async (stage) => {
+  withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 5_000 } }, async (stage) => {
     await apply(stage);
     await until(stage, () => copiesIn(stage) === 3 * keys);
     for (let index = 0; index < keys; index++) {
@@ -85,7 +80,7 @@ test('a partition that is given away and regained brings back nothing from the o
 
 // scylladb/scylladb#18850
 test('a node whose first attempt to join failed joins with the next one', () =>
-  playWritten({}, async (stage) => {
+  withPopulatedCluster({}, async (stage) => {
     for (const number of [2, 3]) stage.machine(number).crash(killed);
     await assert.rejects(
       stage.node(1).members.join([newMember(4)]),
@@ -106,7 +101,7 @@ test('a node whose first attempt to join failed joins with the next one', () =>
 
 // scylladb/scylladb#17380
 test('a healthy node whose removal is cancelled remains a member', () =>
-  playWritten({ nodes: 4 }, async (stage) => {
+  withPopulatedCluster({ nodes: 4 }, async (stage) => {
     const { network } = stage.cluster;
     network.partition([id(4)], [1, 2, 3].map(id));
     await stage.world.sleep(10 * second);
@@ -125,7 +120,7 @@ test('a healthy node whose removal is cancelled remains a member', () =>
 
 // scylladb/scylladb#3818
 test('a joining node that restarts does not conflict with itself, and continues fetching', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     await begin(stage);
     for (const manner of [killed, powerLost]) {
       stage.machine(4).crash(manner);
@@ -138,7 +133,7 @@ test('a joining node that restarts does not conflict with itself, and continues 
 
 // basho/riak_core#208
 test('a joining node may leave before it has everything', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     await begin(stage);
     const { members } = stage.node(4);
     const leave = new Map([[id(4), { go: 'leave' as const }]]);
@@ -149,12 +144,12 @@ test('a joining node may leave before it has everything', () =>
     await until(stage, () => !stage.machine(4).isRunning);
     stage.cluster.removeMachine(id(4));
     await assertOneCluster(stage, ['n1', 'n2', 'n3']);
-    assert.deepEqual(heldBy(stage), { n1: keys, n2: keys, n3: keys });
+    assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys });
   }));
 
 // basho/riak_core#996
 test('a node that asks to join during a move waits, and the move continues', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     await begin(stage);
     await assert.rejects(
       stage.node(2).members.join([newMember(5)]),
@@ -168,7 +163,7 @@ test('a node that asks to join during a move waits, and the move continues', () 
 
 // k8ssandra/k8ssandra#732
 test('nodes that join at the same time get different partitions', () =>
-  playWritten({}, async (stage) => {
+  withPopulatedCluster({}, async (stage) => {
     await Promise.all([join(stage, 4, 1), join(stage, 5, 2)]);
     await apply(stage, 3);
     const { owners } = stage.node(3).members.record;
@@ -180,7 +175,7 @@ test('nodes that join at the same time get different partitions', () =>
 
 // scylladb/scylladb#11355
 test('a node that leaves under a new address is no member under the old one', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const at = (address: string) => ({ ...newMember(4), address });
     const { members } = stage.node(1);
     stage.cluster.start(stage.cluster.addJoinedMember(newMember(4), await members.join([at('old:9001')])));
@@ -204,7 +199,7 @@ test('a node that leaves under a new address is no member under the old one', ()
 
 // Deuxfleurs/garage#841
 test('a node that missed many changes continues under the newest record', () =>
-  playWritten({}, async (stage) => {
+  withPopulatedCluster({}, async (stage) => {
     stage.machine(3).crash(killed);
     for (const number of [4, 5]) {
       await join(stage, number);
@@ -224,7 +219,7 @@ test('a node that missed many changes continues under the newest record', () =>
 
 // saturnism/akka-kubernetes-example#2
 test('the first founder that restarts, with its disk or an empty one, founds no second cluster', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     await apply(stage);
     for (const isEmpty of [false, true]) {
       if (isEmpty) stage.machine(1).replaceDisk();
@@ -237,7 +232,7 @@ test('the first founder that restarts, with its disk or an empty one, founds no 
 
 // etcd-io/etcd#6114
 test('a mistyped new member has no vote, and can be removed', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { members } = stage.node(1);
     for (const mistyped of [8, 9]) await members.join([newMember(mistyped)]);
     stage.machine(3).crash(killed);
@@ -250,7 +245,7 @@ test('a mistyped new member has no vote, and can be removed', () =>
 
 // hashicorp/consul#4879
 test('a dead node is replaced by one of the same name', () =>
-  playWritten({ nodes: 4 }, async (stage) => {
+  withPopulatedCluster({ nodes: 4 }, async (stage) => {
     stage.machine(4).crash(powerLost);
     stage.cluster.removeMachine(id(4));
     await stage.world.sleep(4 * second);
@@ -265,7 +260,7 @@ test('a dead node is replaced by one of the same name', () =>
 
 // rajsinghtech/garage-operator#249
 test('a node that lost its disk has a vote again before the next one dies', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await join(stage, 4);
     await apply(stage);
     for (const number of [1, 2]) {
@@ -284,7 +279,7 @@ test('a node that lost its disk has a vote again before the next one dies', () =
 
 // CorfuDB/CorfuDB#1708
 test('former owners delete nothing that a new owner lacks, across restarts and with one node down', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     await apply(stage);
     stage.cluster.powerLoss('lose');
     for (const number of [1, 2, 3]) stage.cluster.start(stage.machine(number));

@@ -10,47 +10,47 @@ import {
   newMember,
   until,
   writeAll,
-} from '../../../test/support/replica/members-stage.ts';
-import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
+} from '../../../test/support/replica/membership-helpers.ts';
+import { withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 
 /** Version and level of the record that each running node serves. */
-function heads({ cluster }: Stage): string[] {
+function heads({ cluster }: SimHarness): string[] {
   return cluster.nodes.flatMap(({ api }) => {
     const record = api?.members.record;
     return record === undefined ? [] : [`${record.version} at level ${record.level}`];
   });
 }
 
-function haveAll(stage: Stage, head: string): () => boolean {
+function allHave(stage: SimHarness, head: string): () => boolean {
   return () => heads(stage).every((each) => each === head);
 }
 
 test('after a rise of the level alone, the nodes file can still change the members', () =>
-  playOnStage({ foundingLevel: firstLevel }, async (stage) => {
+  withSimCluster({ foundingLevel: firstLevel }, async (stage) => {
     const { cluster } = stage;
-    await until(stage, haveAll(stage, `2 at level ${latestLevel}`));
+    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
     await writeAll(stage, 1);
     await Promise.all(cluster.nodes.map((node) => node.stop()));
     cluster.changeMembers([1, 2, 3, 4].map(newMember));
     assert.equal(await cluster.startAll(10 * second), true);
     await until(stage, () => stage.node(4).readiness().read && heads(stage).length === 4);
-    await until(stage, haveAll(stage, `2 at level ${latestLevel}`));
+    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
     assert.equal(stage.node(4).members.record.members.length, 4);
     await stage.world.sleep(30 * second);
     await assertAllFound(stage, [1, 2, 3, 4]);
     await join(stage, 5);
-    await until(stage, haveAll(stage, `3 at level ${latestLevel}`));
+    await until(stage, allHave(stage, `3 at level ${latestLevel}`));
   }));
 
 test('a node that was down, or has lost its disk, learns that the level has risen', () =>
-  playOnStage({ foundingLevel: firstLevel }, async (stage) => {
+  withSimCluster({ foundingLevel: firstLevel }, async (stage) => {
     const { cluster } = stage;
-    await until(stage, haveAll(stage, `2 at level ${latestLevel}`));
+    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
     await writeAll(stage, 1);
     stage.machine(3).replaceDisk();
     cluster.start(stage.machine(3));
     await until(stage, () => heads(stage).length === 3);
-    await until(stage, haveAll(stage, `2 at level ${latestLevel}`));
+    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
     // With an empty disk, the node needs both other replicas for a read.
     await until(stage, () => stage.node(3).readiness().read);
     await assertAllFound(stage, [1, 2, 3]);

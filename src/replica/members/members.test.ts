@@ -11,32 +11,32 @@ import type { Store } from '../../storage/store.ts';
 import {
   apply,
   assertAllFound,
-  heldBy,
+  countKeysByNode,
   id,
   join,
   keys,
   newMember,
-  playJoined,
-  playWritten,
+  withJoinedNode,
+  withPopulatedCluster,
   until,
   writeAll,
-} from '../../../test/support/replica/members-stage.ts';
+} from '../../../test/support/replica/membership-helpers.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 test('a node joins, gets its share with all records, and leaves again', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     assert.equal(stage.node(1).members.record.version, 2);
     await assertAllFound(stage, [1, 4]);
     await apply(stage, 2);
     await assertAllFound(stage, [1, 2, 3, 4]);
     await stage.world.sleep(30 * second);
-    const held = heldBy(stage);
+    const held = countKeysByNode(stage);
     assert.equal(
       Object.values(held).reduce((sum, count) => sum + count, 0),
       3 * keys,
@@ -47,7 +47,7 @@ test('a node joins, gets its share with all records, and leaves again', () =>
     await apply(stage, 3);
     await until(stage, () => stage.node(1).members.record.members.length === 3);
     await assertAllFound(stage, [1, 2, 3]);
-    assert.deepEqual(heldBy(stage), { n1: keys, n2: keys, n3: keys });
+    assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys });
     await until(stage, () => !stage.machine(4).isRunning);
     await assert.rejects(
       stage.machine(4).start(),
@@ -56,7 +56,7 @@ test('a node joins, gets its share with all records, and leaves again', () =>
   }));
 
 test('a member that may leave at any moment acknowledges no write by a hint', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     const leaving = stage.node(4);
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(3 * second);
@@ -72,7 +72,7 @@ test('a member that may leave at any moment acknowledges no write by a hint', ()
   }));
 
 test('a plan that is out of date is refused, and without a majority nothing changes', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await join(stage, 4);
     const { members } = stage.node(1);
     const { version } = members.plan();
@@ -86,7 +86,7 @@ test('a plan that is out of date is refused, and without a majority nothing chan
   }));
 
 test('a change that would leave the members without a majority waits for those that are down', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await join(stage, 4);
     await apply(stage);
     stage.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
@@ -103,7 +103,7 @@ test('a change that would leave the members without a majority waits for those t
   }));
 
 test('a rebalance does not finish before the new owners have a majority', () =>
-  playJoined({}, async (stage) => {
+  withJoinedNode({}, async (stage) => {
     const { members } = stage.node(2);
     // n4 fetches everything from n2 and n3, and n1 lacks nothing.
     await members.wish(new Map([2, 3].map((number) => [id(number), { go: 'leave' }])));
@@ -117,7 +117,7 @@ test('a rebalance does not finish before the new owners have a majority', () =>
   }));
 
 test('a node that has left joins again under its name with an empty disk', () =>
-  playWritten({}, async (stage) => {
+  withPopulatedCluster({}, async (stage) => {
     for (const round of [1, 2]) {
       await join(stage, 4);
       await apply(stage);
@@ -127,12 +127,12 @@ test('a node that has left joins again under its name with an empty disk', () =>
       await until(stage, () => stage.node(1).members.record.members.length === 3);
       stage.machine(4).crash({ kind: 'killed', unsynced: 'lose' });
       stage.cluster.removeMachine(id(4));
-      assert.deepEqual(heldBy(stage), { n1: keys, n2: keys, n3: keys }, `round ${round}`);
+      assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys }, `round ${round}`);
     }
   }));
 
 test('a member that never started gets no partitions', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { members } = stage.node(1);
     await members.join([newMember(4)]);
     const change = (): Promise<unknown> =>
@@ -169,7 +169,7 @@ function noting(merges: Map<Store | undefined, Merging>): (store: Store, clock: 
 
 test('a write in flight during a placement change is stored first, and sent again', () => {
   const merges = new Map<Store | undefined, Merging>();
-  return playOnStage({ aroundStore: noting(merges) }, async (stage) => {
+  return withSimCluster({ wrapStore: noting(merges) }, async (stage) => {
     const nodes = [1, 2, 3].flatMap((number) => merges.get(stage.machine(number).store) ?? []);
     // n2 has acknowledged the write when the owners change, and n1 itself does so later.
     for (const [index, node] of nodes.entries()) node.ms = index === 1 ? 0 : 150;
@@ -202,7 +202,7 @@ test('a write in flight during a placement change is stored first, and sent agai
 });
 
 test('after most members are permanently lost, the rest continue with the data that they have', () =>
-  playWritten({ nodes: 5 }, async (stage) => {
+  withPopulatedCluster({ nodes: 5 }, async (stage) => {
     const { members } = stage.node(4);
     const lost = [1, 2, 3].map(id);
     await assert.rejects(members.forceRemove(lost), /still reachable: n1, n2, n3/);
@@ -234,7 +234,7 @@ test('after most members are permanently lost, the rest continue with the data t
   }));
 
 test('dead members are removed, unless writes may be lost with them', () =>
-  playWritten({ nodes: 5 }, async (stage) => {
+  withPopulatedCluster({ nodes: 5 }, async (stage) => {
     for (const number of [4, 5]) stage.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
     const { members } = stage.node(1);
     const remove = new Map([4, 5].map((number) => [id(number), { go: 'remove' as const }]));
@@ -249,7 +249,7 @@ test('dead members are removed, unless writes may be lost with them', () =>
   }));
 
 test('a node that was removed while it was cut off learns that on its return, and exits', () =>
-  playWritten({}, async (stage) => {
+  withPopulatedCluster({}, async (stage) => {
     const { network } = stage.cluster;
     network.partition([id(3)], [id(1), id(2)]);
     await stage.world.sleep(10 * second);
@@ -266,7 +266,7 @@ test('a node that was removed while it was cut off learns that on its return, an
   }));
 
 test('nodes that join at the same moment all get in, however slow the members are', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     for (const number of [1, 2, 3]) stage.slowDown(number, 150);
     const joining = Array.from({ length: 15 }, async (_, index) => {
       await stage.node((index % 3) + 1).members.join([newMember(10 + index)]);
@@ -282,8 +282,8 @@ test('a failure to save the vouched partitions stops neither a membership change
       clearLoss: () =>
         refusals++ < 8 ? Promise.reject(new StoreError('DISK_FULL', 'no space left')) : store.clearLoss(),
     });
-  const options = { nodes: 1, quorum: { n: 1, r: 1, w: 1 }, aroundStore: refusing };
-  return playOnStage(options, async (stage) => {
+  const options = { nodes: 1, quorum: { n: 1, r: 1, w: 1 }, wrapStore: refusing };
+  return withSimCluster(options, async (stage) => {
     await join(stage, 2);
     assert.ok(refusals > 1 && stage.machine(1).isServing);
     assert.deepEqual(stage.cluster.failedStarts, []);
@@ -292,7 +292,7 @@ test('a failure to save the vouched partitions stops neither a membership change
 });
 
 /** Nodes 4 and 5 are cut off, and acknowledge writes among themselves. The others remove them. */
-async function removeCutOff(stage: Stage): Promise<void> {
+async function removeCutOff(stage: SimHarness): Promise<void> {
   const { network } = stage.cluster;
   network.partition([4, 5].map(id), [1, 2, 3].map(id));
   await stage.world.sleep(4 * second);
@@ -303,27 +303,27 @@ async function removeCutOff(stage: Stage): Promise<void> {
   assert.equal(stage.node(1).members.record.members.length, 3);
 }
 
-function copiesIn(stage: Stage, numbers: readonly number[]): number {
+function copiesIn(stage: SimHarness, numbers: readonly number[]): number {
   return numbers.reduce((sum, number) => sum + (stage.machine(number).store?.status().keys ?? 0), 0);
 }
 
 const fastFloors = { floorMs: 1_000, floorLagMs: 5_000 };
 
 test('writes that removed members acknowledged while they were cut off are handed over when they return', () =>
-  playOnStage({ nodes: 5, timing: fastFloors }, async (stage) => {
+  withSimCluster({ nodes: 5, timing: fastFloors }, async (stage) => {
     await removeCutOff(stage);
     await stage.world.sleep(60 * second);
     assert.equal((await stage.node(1).get({ key: keyOf(0) })).kind, 'missing');
     stage.cluster.network.heal();
     await until(stage, () => [4, 5].every((number) => !stage.machine(number).isRunning));
     await assertAllFound(stage, [1, 2, 3]);
-    assert.deepEqual(heldBy(stage), { n1: keys, n2: keys, n3: keys });
+    assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys });
     assert.equal(stage.node(1).members.record.removed, undefined);
     await assert.rejects(stage.machine(4).start(), /was removed while it was cut off, and has handed over/);
   }));
 
 /** Node 3 is cut off, and is removed although some writes exist only there. */
-async function removeOnlyOwner(stage: Stage): Promise<void> {
+async function removeOnlyReplica(stage: SimHarness): Promise<void> {
   stage.cluster.network.partition([id(3)], [1, 2].map(id));
   await stage.world.sleep(4 * second);
   await stage.node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
@@ -331,13 +331,13 @@ async function removeOnlyOwner(stage: Stage): Promise<void> {
   await stage.world.sleep(10 * second);
 }
 
-const oneOwner = { quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors };
+const oneReplica = { quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors };
 
 test('a removed member hands over old data, even if none of its replicas is left', () =>
-  playOnStage(oneOwner, async (stage) => {
+  withSimCluster(oneReplica, async (stage) => {
     await writeAll(stage, 1);
     await stage.world.sleep(20 * second);
-    await removeOnlyOwner(stage);
+    await removeOnlyReplica(stage);
     assert.ok(copiesIn(stage, [1, 2]) < keys);
     stage.cluster.network.heal();
     await until(stage, () => !stage.machine(3).isRunning);
@@ -345,13 +345,13 @@ test('a removed member hands over old data, even if none of its replicas is left
   }));
 
 test('a removed member with an old disk exits, and creates no versions of the record', () =>
-  playOnStage(oneOwner, async (stage) => {
+  withSimCluster(oneReplica, async (stage) => {
     await writeAll(stage, 1);
     const old = stage.machine(3).snapshotDisk();
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.cluster.startAll(10 * second);
     await stage.world.sleep(2 * second);
-    await removeOnlyOwner(stage);
+    await removeOnlyReplica(stage);
     const { version } = stage.node(1).members.record;
     stage.machine(3).rollBackDisk(old);
     stage.cluster.start(stage.machine(3));
@@ -362,7 +362,7 @@ test('a removed member with an old disk exits, and creates no versions of the re
   }));
 
 test('a delete on the remaining members wins over what a removed member brings, however late', () =>
-  playWritten({ nodes: 5, timing: fastFloors }, async (stage) => {
+  withPopulatedCluster({ nodes: 5, timing: fastFloors }, async (stage) => {
     await removeCutOff(stage);
     for (let index = 0; index < keys; index++) {
       assert.equal((await stage.node(2).delete({ key: keyOf(index) })).kind, 'stored');
@@ -370,12 +370,12 @@ test('a delete on the remaining members wins over what a removed member brings, 
     await stage.world.sleep(60 * second);
     stage.cluster.network.heal();
     await until(stage, () => [4, 5].every((number) => !stage.machine(number).isRunning));
-    await until(stage, () => Object.values(heldBy(stage)).every((held) => held === 0));
+    await until(stage, () => Object.values(countKeysByNode(stage)).every((held) => held === 0));
     assert.equal((await stage.node(3).get({ key: keyOf(0) })).kind, 'missing');
   }));
 
 test('a removed member is awaited for a while, or until it is removed again, and deletes are kept until then', () =>
-  playOnStage({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (stage) => {
+  withSimCluster({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (stage) => {
     await removeCutOff(stage);
     const { members } = stage.node(1);
     const awaited = (): readonly string[] => (members.record.removed ?? []).map((member) => member.id);

@@ -26,8 +26,8 @@ import { Membership } from './membership.ts';
 const ids = ['n1', 'n2', 'n3'] as NodeId[];
 const [n1, n2, n3] = ids as [NodeId, NodeId, NodeId];
 const quorum = { n: 3, r: 2, w: 2 };
-const founders = ids.map((id) => ({ id, weight: 1, zone: '', address: '', clients: '' }));
-const founded = createInitialRecord(founders, { partitions: 4, replicas: 3 });
+const initialMembers = ids.map((id) => ({ id, weight: 1, zone: '', address: '', clients: '' }));
+const initialRecord = createInitialRecord(initialMembers, { partitions: 4, replicas: 3 });
 
 class Cluster {
   readonly clock = new ManualClock(0);
@@ -60,7 +60,7 @@ class Cluster {
     const config: NodeConfig = {
       id,
       ...(this.manual.has(id) ? { upgrade: 'manual' } : {}),
-      members: founders,
+      members: initialMembers,
       clusterName: 'test',
       partitions: 4,
       quorum,
@@ -71,7 +71,7 @@ class Cluster {
     const membership = new Membership({
       adoptedId: () => undefined,
       config,
-      initialRecord: createInitialRecord(founders, { partitions: 4, replicas: 3, ...file.state?.head }),
+      initialRecord: createInitialRecord(initialMembers, { partitions: 4, replicas: 3, ...file.state?.head }),
       clock: this.clock,
       random: new SimRandom(1),
       observer: silentObserver,
@@ -260,11 +260,11 @@ test('a stop while the disk is full causes no unhandled rejection', async () => 
   const rejections: unknown[] = [];
   const note = (error: unknown): void => void rejections.push(error);
   process.on('unhandledRejection', note);
-  const record = weigh(2)(founded);
+  const record = weigh(2)(initialRecord);
   cluster.disks.get(n1)?.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
   await cluster.of(n1).handle({ step: 'tell', record });
   await turns();
-  assert.deepEqual(cluster.of(n1).record, founded, 'it waits for the disk');
+  assert.deepEqual(cluster.of(n1).record, initialRecord, 'it waits for the disk');
   cluster.of(n1).stop();
   await turns();
   process.off('unhandledRejection', note);

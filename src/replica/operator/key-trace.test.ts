@@ -8,7 +8,7 @@ import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { isInSync, findNewest, type KeyTrace } from './key-trace.ts';
-import { apiOf, kill, playOnStage, second } from '../../../test/support/replica/stage-harness-contract.ts';
+import { apiOf, kill, withSimCluster, second } from '../../../test/support/replica/sim-harness.ts';
 
 const key = new TextEncoder().encode('cart');
 
@@ -27,7 +27,7 @@ const ways = (trace: KeyTrace): Record<string, string | undefined> =>
 
 describe('why', () => {
   test('a write shows its coordinator at every owner, from any node', () =>
-    playOnStage({ nodes: 5 }, async ({ world, nodes }) => {
+    withSimCluster({ nodes: 5 }, async ({ world, nodes }) => {
       await put(nodes[0]);
       await world.sleep(second);
       for (const node of nodes) {
@@ -43,7 +43,7 @@ describe('why', () => {
     }));
 
   test('a hint shows its keeper and its target, and later its handoff', () =>
-    playOnStage({ antiEntropy: false }, async ({ world, cluster, nodes }) => {
+    withSimCluster({ antiEntropy: false }, async ({ world, cluster, nodes }) => {
       kill(nodes[2]);
       await world.sleep(3 * second);
       await put(nodes[0]);
@@ -65,7 +65,7 @@ describe('why', () => {
     }));
 
   test('a version fetched by anti-entropy says so until the node restarts', () =>
-    playOnStage({ hintedHandoff: false }, async ({ world, cluster, nodes }) => {
+    withSimCluster({ hintedHandoff: false }, async ({ world, cluster, nodes }) => {
       const [, , n3] = nodes;
       kill(n3);
       await world.sleep(3 * second);
@@ -82,7 +82,7 @@ describe('why', () => {
     }));
 
   test('a version from a read repair names the node that read it', () =>
-    playOnStage({ hintedHandoff: false, antiEntropy: false }, async ({ world, cluster, nodes }) => {
+    withSimCluster({ hintedHandoff: false, antiEntropy: false }, async ({ world, cluster, nodes }) => {
       const [, , n3] = nodes;
       kill(n3);
       await world.sleep(3 * second);
@@ -98,7 +98,7 @@ describe('why', () => {
     }));
 
   test('a key that no node has is in sync, and has no newest version', () =>
-    playOnStage({}, async ({ nodes }) => {
+    withSimCluster({}, async ({ nodes }) => {
       const trace = await apiOf(nodes[0]).operator.traceKey(key);
       assert.equal(trace.newest, undefined);
       assert.equal(trace.isInSync, true);
@@ -107,7 +107,7 @@ describe('why', () => {
 
 test('the siblings of a key are listed, with how each arrived', () => {
   const siblings = [{ prefix: 'ca', redis: 'refuse' }] as const;
-  return playOnStage({ siblings }, async ({ nodes, world }) => {
+  return withSimCluster({ siblings }, async ({ nodes, world }) => {
     await apiOf(nodes[0]).siblings.write({ key, value: new Uint8Array(3) });
     await apiOf(nodes[1]).siblings.write({ key, value: new Uint8Array(4) });
     await world.sleep(second);

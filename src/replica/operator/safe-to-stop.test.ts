@@ -5,16 +5,16 @@ import { test } from 'node:test';
 
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 /**
  * Writes one key after the other, trying each node until one accepts the write, and reads acknowledged writes back.
  */
-async function writeSteadily({ cluster, world }: Stage, isOver: () => boolean): Promise<number> {
+async function writeSteadily({ cluster, world }: SimHarness, isOver: () => boolean): Promise<number> {
   let written = 0;
   for (; !isOver(); written++) {
     const key = keyOf(written % 50);
@@ -41,7 +41,7 @@ async function writeSteadily({ cluster, world }: Stage, isOver: () => boolean): 
 
 test('a rolling restart under steady writes loses no write and refuses none', () =>
   // With a sloppy quorum a read may miss a write that is still in a hint.
-  playOnStage({ nodes: 4, quorumMode: 'strict' }, async (stage) => {
+  withSimCluster({ nodes: 4, quorumMode: 'strict' }, async (stage) => {
     const { cluster, world } = stage;
     let isOver = false;
     const writing = writeSteadily(stage, () => isOver);
@@ -61,7 +61,7 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
   }));
 
 test('a node may stop only when all others are up and have received their hints', () =>
-  playOnStage({}, async ({ cluster, machine, node, slowDown, world }) => {
+  withSimCluster({}, async ({ cluster, machine, node, slowDown, world }) => {
     const everybody = { spare: true, possible: true, waitingFor: [] };
     assert.deepEqual(await node(1).operator.checkSafeToStop(), everybody);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -87,7 +87,7 @@ test('a node may stop only when all others are up and have received their hints'
   }));
 
 test('a node may not stop while the disk of another node is full or slow', () =>
-  playOnStage({}, async ({ machine, node, world }) => {
+  withSimCluster({}, async ({ machine, node, world }) => {
     const { disk } = machine(1);
     disk.capacityBytes = disk.usedBytes;
     const longValue = new Uint8Array(90_000);
@@ -116,7 +116,7 @@ test('a node may not stop while the disk of another node is full or slow', () =>
   }));
 
 test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
-  playOnStage({}, async ({ machine, node, world }) => {
+  withSimCluster({}, async ({ machine, node, world }) => {
     const slow = machine(3);
     const usual = slow.latency;
     const writeSome = async (): Promise<void> => {
@@ -139,7 +139,7 @@ test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
   }));
 
 test('a node whose disk was lost keeps other nodes from stopping until it is in sync', () =>
-  playOnStage({}, async ({ cluster, machine, node, world }) => {
+  withSimCluster({}, async ({ cluster, machine, node, world }) => {
     for (let index = 0; index < 100; index++) await node(1).put({ key: keyOf(index), value: someValue });
     machine(3).replaceDisk();
     cluster.start(machine(3));
@@ -159,13 +159,13 @@ test('a node whose disk was lost keeps other nodes from stopping until it is in 
   }));
 
 test('if quorums need every node, none may ever stop, and the reason says so', () =>
-  playOnStage({ quorum: { n: 3, r: 1, w: 3 } }, async ({ node }) => {
+  withSimCluster({ quorum: { n: 3, r: 1, w: 3 } }, async ({ node }) => {
     const status = { spare: false, possible: false, waitingFor: ['writes (w = 3 of 3) need every node'] };
     assert.deepEqual(await node(1).operator.checkSafeToStop(), status);
   }));
 
 test('a node may not stop while the other nodes cannot reach each other', () =>
-  playOnStage({}, async ({ cluster, node, world }) => {
+  withSimCluster({}, async ({ cluster, node, world }) => {
     const [, n2, n3] = cluster.nodes.map(({ id }) => [id]);
     cluster.network.partition(n2 ?? [], n3 ?? []);
     await world.sleep(10 * second);

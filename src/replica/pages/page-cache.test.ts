@@ -32,7 +32,7 @@ function read(cache: PageCache, name: PageId): number {
   return value.length;
 }
 
-function heldBytes(): number {
+function retainedBytes(): number {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   for (let round = 0; round < 3; round++) collect();
@@ -48,10 +48,10 @@ test('a page that is read again takes little more memory than its bytes', () => 
     read(cache, name);
     return name;
   });
-  const before = heldBytes();
+  const before = retainedBytes();
   let bytes = 0;
   for (let count = 0; count < 1_900; count++) bytes += read(cache, names.add(new Uint8Array(0)));
-  const grown = heldBytes() - before;
+  const grown = retainedBytes() - before;
   assert.ok(grown < 2 * bytes, `${grown} bytes for pages of ${bytes}`);
   const page = first && cache.get(tree, first);
   assert.equal(page?.kind === 'inner' && page.branches.length, branches.length);

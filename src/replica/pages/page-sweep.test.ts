@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore } from '../../../test/support/storage/log-store-harness.ts';
 import { countReads } from '../../../test/support/storage/store-listing.ts';
 import { defaultTiming } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -19,7 +19,7 @@ import type { CancelTimer } from '../../ports/clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import type { LogStore } from '../../storage/log-store.ts';
-import { replicaOn } from '../../../test/support/replica/replica-harness-contract.ts';
+import { createReplica } from '../../../test/support/replica/replica-harness.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { Replica } from '../replica.ts';
 import { PageSweep } from './page-sweep.ts';
@@ -159,7 +159,7 @@ test('pages from below the stability floor are kept while their version comes', 
     },
     checksum: crc32,
   });
-  const replica: Replica = replicaOn(store, { trees });
+  const replica: Replica = createReplica(store, { trees });
   assert.deepEqual(await replica.putDurably(buildRun([root], crc32), { origin: 0, path: 'hand-back' }), []);
   assert.ok(sweeps > 0);
   assert.deepEqual(store.pages.stored(), giver.pages.stored());

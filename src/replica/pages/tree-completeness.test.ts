@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore } from '../../../test/support/storage/log-store-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { NewPages, encodeVersionId, type PageId } from '../../core/btree/page-id.ts';
 import { noPages, BTree } from '../../core/btree/btree.ts';
@@ -17,20 +17,20 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import { TreeCompleteness } from './tree-completeness.ts';
-import { textOfName } from '../../../test/support/pages/stored-pages.ts';
+import { formatPageName } from '../../../test/support/pages/stored-pages.ts';
 
 const key = new TextEncoder().encode('board');
 const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
 const began = encodeVersionId(dot);
 const limits = { pageBytesMax: 96, inlineBytesMax: 12 };
 
-interface LongValue {
+interface LargeValue {
   readonly root: StoredRecord;
   readonly pages: ReadonlyMap<string, StoredRecord>;
 }
 
 /** A version that is a tree of several levels, and its pages as other replicas have them. */
-function longValue(): LongValue {
+function largeValue(): LargeValue {
   const entries = Array.from({ length: 60 }, (_, number) => {
     const value = new TextEncoder().encode(`${number}`.repeat(12));
     return { key: new Uint8Array(0), value, expiresAtMs: 0 };
@@ -38,7 +38,7 @@ function longValue(): LongValue {
   return written(BTree.of(entries, noPages, limits), dot);
 }
 
-function written(tree: BTree, dot: Dot, before?: StoredRecord): LongValue {
+function written(tree: BTree, dot: Dot, before?: StoredRecord): LargeValue {
   const added = new NewPages(dot);
   const value = encodeTreeValue(began, [tree.write(added)]);
   const pages = added.pages.map(({ id, bytes }) =>
@@ -46,16 +46,16 @@ function written(tree: BTree, dot: Dot, before?: StoredRecord): LongValue {
   );
   return {
     root: encodeRecord({ key, dot, value, history: nextHistory(before), isTree: true }, crc32, murmur3),
-    pages: new Map(pages.map((page) => [textOfName(page.key), page])),
+    pages: new Map(pages.map((page) => [formatPageName(page.key), page])),
   };
 }
 
 /** The next version, with some more lines at the end, and the pages that it adds. */
-function appended({ root, pages }: LongValue, wallMs: number): LongValue {
+function appended({ root, pages }: LargeValue, wallMs: number): LargeValue {
   const [top] = decodeTreeValue(root.version.value).roots;
   assert.ok(top !== undefined);
   const page = (name: PageId): Page | undefined => {
-    const record = pages.get(textOfName(name));
+    const record = pages.get(formatPageName(name));
     return record && decodePage(record.version.value);
   };
   const tree = new BTree(top, { page }, limits);
@@ -71,7 +71,8 @@ function fetchingFrom(
   answers: number,
 ): (tree: TreeName, names: readonly PageId[]) => Promise<readonly StoredRecord[]> {
   let left = answers;
-  return async (_, names) => (left-- > 0 ? names.flatMap((name) => pages.get(textOfName(name)) ?? []) : []);
+  return async (_, names) =>
+    left-- > 0 ? names.flatMap((name) => pages.get(formatPageName(name)) ?? []) : [];
 }
 
 /** The pages that a store has although it lacks some of their children. */
@@ -82,7 +83,7 @@ function torn(store: PageStore, name: TreeName, pages: ReadonlyMap<string, Store
 }
 
 test('wherever a fetch is interrupted, no page is stored without the pages below it', async () => {
-  const { root, pages } = longValue();
+  const { root, pages } = largeValue();
   const name = formatTreeName(root.token, began);
   for (let answers = 0; ; answers++) {
     const { pages: store } = await openTestStore(new SimDisk().session());
@@ -101,7 +102,7 @@ test('wherever a fetch is interrupted, no page is stored without the pages below
 });
 
 test('versions of one tree that come at once fetch the pages that they share once', async () => {
-  const first = longValue();
+  const first = largeValue();
   const second = appended(first, 2_000);
   const all = new Map([...first.pages, ...second.pages]);
   const { pages: store } = await openTestStore(new SimDisk().session());
@@ -111,7 +112,7 @@ test('versions of one tree that come at once fetch the pages that they share onc
     exchange: {
       store,
       fetch: (tree, names) => {
-        fetched.push(...names.map(textOfName));
+        fetched.push(...names.map(formatPageName));
         return fetch(tree, names);
       },
     },
@@ -123,7 +124,7 @@ test('versions of one tree that come at once fetch the pages that they share onc
 });
 
 test('pages that came with a version count, unless pages below them are missing', async () => {
-  const { root, pages } = longValue();
+  const { root, pages } = largeValue();
   const tree = formatTreeName(root.token, began);
   const { pages: store } = await openTestStore(new SimDisk().session());
   const trees = new TreeCompleteness({ exchange: { store, fetch: fetchingFrom(pages, 0) }, checksum: crc32 });
@@ -136,17 +137,17 @@ test('pages that came with a version count, unless pages below them are missing'
 });
 
 test('a replica that has stored a version does not check older pages of versions derived from it', async () => {
-  const first = longValue();
+  const first = largeValue();
   const second = appended(first, 2_000);
   const all = new Map([...first.pages, ...second.pages]);
   const third = appended({ root: second.root, pages: all }, 3_000);
   const tree = formatTreeName(first.root.token, began);
-  const given = ({ pages }: LongValue): RunPage[] => [...pages.values()].map((record) => ({ tree, record }));
+  const given = ({ pages }: LargeValue): RunPage[] => [...pages.values()].map((record) => ({ tree, record }));
   const { pages: store } = await openTestStore(new SimDisk().session());
   const looked: string[] = [];
   const has = store.has.bind(store);
   store.has = (name, page) => {
-    looked.push(textOfName(page));
+    looked.push(formatPageName(page));
     return has(name, page);
   };
   const trees = new TreeCompleteness({ exchange: { store, fetch: fetchingFrom(all, 0) }, checksum: crc32 });
@@ -172,7 +173,7 @@ test('a replica that has stored a version does not check older pages of versions
 });
 
 test('a partition is whole only once the versions that were accepted without pages are whole', async () => {
-  const first = longValue();
+  const first = largeValue();
   const second = appended(first, 2_000);
   const store = await openTestStore(new SimDisk().session());
   const fetch = fetchingFrom(new Map([...first.pages, ...second.pages]), Infinity);

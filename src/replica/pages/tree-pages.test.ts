@@ -12,7 +12,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { PageCache } from './page-cache.ts';
 import { TreePages, withPages } from './tree-pages.ts';
-import { textOfName } from '../../../test/support/pages/stored-pages.ts';
+import { formatPageName } from '../../../test/support/pages/stored-pages.ts';
 
 test('pages that were just written are available, although the disk may not have them yet', () => {
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
@@ -50,7 +50,7 @@ test('a command that reads entry after entry reruns a few times, not once for ea
   const began = encodeVersionId(dot);
   const held = new Map(
     written.pages.map(({ id: key, bytes }) => [
-      textOfName(key),
+      formatPageName(key),
       encodeRecord({ key, dot, value: bytes }, crc32, murmur3),
     ]),
   );
@@ -62,7 +62,7 @@ test('a command that reads entry after entry reruns a few times, not once for ea
       store: { get: () => undefined },
       cache: new PageCache(),
       limits: pageLimits,
-      fetch: (_, names) => Promise.resolve(names.flatMap((name) => held.get(textOfName(name)) ?? [])),
+      fetch: (_, names) => Promise.resolve(names.flatMap((name) => held.get(formatPageName(name)) ?? [])),
     },
   });
   const load = pages.load.bind(pages);

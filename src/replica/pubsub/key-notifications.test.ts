@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { NodeId } from '../../core/config.ts';
 import { KeyNotifications } from './key-notifications.ts';
@@ -12,7 +12,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Listens at a node, and returns the list that collects its notifications. */
-async function listen(stage: Stage, node: number): Promise<string[]> {
+async function listen(stage: SimHarness, node: number): Promise<string[]> {
   const heard: string[] = [];
   await stage.node(node).messages.keyNotifications.listen({
     onChange: (key, expiresAtMs) => heard.push(`${decoder.decode(key)} ${expiresAtMs ?? 'deleted'}`),
@@ -22,7 +22,7 @@ async function listen(stage: Stage, node: number): Promise<string[]> {
 }
 
 test('a node is notified of each change at any node, for single keys and for keys in groups', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const heard = await listen(stage, 1);
     const value = encoder.encode('1');
     for (const number of [1, 2, 3]) {
@@ -50,7 +50,7 @@ test('a node is notified of each change at any node, for single keys and for key
   }));
 
 test('a node detects that it may have missed notifications: a peer was down, or it stalled itself', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const heard = await listen(stage, 1);
     await stage.world.sleep(10 * second);
     assert.deepEqual(heard, []);
@@ -77,7 +77,7 @@ test('a node detects that it may have missed notifications: a peer was down, or 
   }));
 
 test('records from another region cause notifications, and the record of a group causes a gap', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const key = encoder.encode('far');
     await stage.node(2).put({ key, value: encoder.encode('1') });
     const record = await stage.node(2).local.get(key);

@@ -2,13 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  keyOf,
-  playOnStage,
-  second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
-import { apply, id, join } from '../../../test/support/replica/members-stage.ts';
+import { keyOf, withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
+import { apply, id, join } from '../../../test/support/replica/membership-helpers.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { KeyWatch } from './key-watch.ts';
@@ -17,14 +12,14 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 const key = keyOf(1);
 const value = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-async function valueAt(stage: Stage, node: number): Promise<string | undefined> {
+async function valueAt(stage: SimHarness, node: number): Promise<string | undefined> {
   const outcome = await stage.node(node).get({ key });
   return outcome.kind === 'found' ? new TextDecoder().decode(outcome.version.value) : undefined;
 }
 
 /** Reads the key and watches it, and records the value that it finds at each notification. */
 async function follow(
-  stage: Stage,
+  stage: SimHarness,
   node: number,
 ): Promise<{ readonly seen: string[]; looks: number; end: () => void }> {
   const outcome = await stage.node(node).get({ key });
@@ -40,12 +35,12 @@ async function follow(
   return following;
 }
 
-async function put(stage: Stage, node: number, text: string): Promise<void> {
+async function put(stage: SimHarness, node: number, text: string): Promise<void> {
   assert.equal((await stage.node(node).put({ key, value: value(text) })).kind, 'stored');
 }
 
 test('a watcher is notified immediately of each change through any node, and of nothing else', () =>
-  playOnStage({ nodes: 5 }, async (stage) => {
+  withSimCluster({ nodes: 5 }, async (stage) => {
     await put(stage, 1, 'before');
     await stage.world.sleep(second);
     const all = await Promise.all([1, 2, 3, 4, 5].map((node) => follow(stage, node)));
@@ -70,7 +65,7 @@ test('a watcher is notified immediately of each change through any node, and of 
   }));
 
 test('a change between the read and the watch is noticed', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await put(stage, 1, 'before');
     const outcome = await stage.node(2).get({ key });
     assert.ok(outcome.kind === 'found');
@@ -88,7 +83,7 @@ test('a change between the read and the watch is noticed', () =>
   }));
 
 test('a watch continues while nodes exit, return, stall and are cut off', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { cluster, world, machine } = stage;
     const following = await follow(stage, 1);
     const heard = async (text: string): Promise<void> => {
@@ -121,7 +116,7 @@ test('a watch continues while nodes exit, return, stall and are cut off', () =>
   }));
 
 test('a watch follows the key to its new owners', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     for (const number of [4, 5]) await join(stage, number);
     const following = await follow(stage, 4);
     await stage.node(1).members.wish(new Map([2, 3].map((number) => [id(number), { go: 'leave' }])));
@@ -160,7 +155,7 @@ test('clients poll the key while a replica does not support watches, like nodes 
 });
 
 test('short watches are forgotten after ten seconds, however many there were', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     for (let index = 0; index < 2_000; index++) node.watch(keyOf(index), undefined, () => {})();
     assert.equal(node.watchedKeyCount(), 2_000);

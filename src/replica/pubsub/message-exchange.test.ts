@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
-import { apply, join } from '../../../test/support/replica/members-stage.ts';
+import { withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
+import { apply, join } from '../../../test/support/replica/membership-helpers.ts';
 import type { SubscriptionKind } from '../../protocol/pubsub-messages.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
 
@@ -11,7 +11,12 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Subscribes at a node, and returns the list in which its messages arrive. */
-function listen(stage: Stage, node: number, name: string, kind: SubscriptionKind = 'channels'): string[] {
+function listen(
+  stage: SimHarness,
+  node: number,
+  name: string,
+  kind: SubscriptionKind = 'channels',
+): string[] {
   const heard: string[] = [];
   stage.node(node).messages.subscribe(kind, encoder.encode(name), {
     receive: ({ channel, content }, pattern) => {
@@ -22,7 +27,7 @@ function listen(stage: Stage, node: number, name: string, kind: SubscriptionKind
   return heard;
 }
 
-function publish(stage: Stage, node: number, content: string, isSharded = false): Promise<number> {
+function publish(stage: SimHarness, node: number, content: string, isSharded = false): Promise<number> {
   const message = { channel: encoder.encode('news'), content: encoder.encode(content), isSharded };
   return stage.node(node).messages.publish(message);
 }
@@ -31,7 +36,7 @@ const numbers = (count: number): string[] =>
   Array.from({ length: count }, (_, index) => `news: ${index + 1}`);
 
 test('a message reaches all subscriptions at all nodes once, and its publisher learns how many', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const [here, there] = [listen(stage, 1, 'news'), listen(stage, 2, 'news')];
     const [byPattern, shard] = [listen(stage, 3, 'n*s', 'patterns'), listen(stage, 3, 'news', 'shards')];
     listen(stage, 3, 'new');
@@ -44,7 +49,7 @@ test('a message reaches all subscriptions at all nodes once, and its publisher l
   }));
 
 test('messages keep their order although small ones overtake a large one in transit', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     const { network } = stage.cluster;
     const [from, to] = [stage.machine(1).id, stage.machine(2).id];
@@ -56,7 +61,7 @@ test('messages keep their order although small ones overtake a large one in tran
   }));
 
 test('a lost message holds up the others for some seconds at most', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     const { network } = stage.cluster;
     const [from, to] = [stage.machine(1).id, stage.machine(2).id];
@@ -71,7 +76,7 @@ test('a lost message holds up the others for some seconds at most', () =>
   }));
 
 test('pub/sub continues during a rebalance, and after a node returns', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     await join(stage, 4);
     let isDone = false;
@@ -97,7 +102,7 @@ test('pub/sub continues during a rebalance, and after a node returns', () =>
   }));
 
 test('a stalled node keeps no publisher waiting, and catches up in order', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     const { scope } = stage.machine(2);
     assert.ok(scope !== undefined);

@@ -21,8 +21,8 @@ const ids = ['e1', 'e2', 'e3'] as NodeId[];
 const members = ids.map((id) => ({ id, weight: 1, zone: '', address: '', clients: '' }));
 const other = { name: 'us', founding: 7, nodes: [{ id: 'u1' as NodeId, address: '' }] };
 const regions = { here: 'eu', home: 'eu', others: [other] };
-const founded = createInitialRecord(members, { partitions: 4, replicas: 3, level: latestLevel });
-const met = withRegions(founded, regions);
+const initialRecord = createInitialRecord(members, { partitions: 4, replicas: 3, level: latestLevel });
+const met = withRegions(initialRecord, regions);
 const giving = withHomes(met, startTransfers(regions, new Map([['session:', anyRegion]]), []));
 
 interface Told {

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { bytes } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { bytes } from '../../../test/support/replica/sim-harness.ts';
+import { areInSync, first, withTwoRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { UpdateOutcome } from '../requests/api/update-request.ts';
@@ -56,7 +56,7 @@ function homeIn({ nodes }: SimCluster, prefix: string): string | undefined {
 
 describe('a home region', () => {
   test('moves with all its chosen versions, there and back', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
       await until(() => areInSync(regions));
@@ -82,7 +82,7 @@ describe('a home region', () => {
     }));
 
   test('that is lost is replaced by force, and its unreplicated writes are adopted for keys that have not changed', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
       const [changed, unchanged] = [bytes('order:1'), bytes('order:2')];
@@ -91,7 +91,7 @@ describe('a home region', () => {
       const { regions: api } = first(us).members;
       const taken = new Map([['order:', 'us']]);
       await assert.rejects(api.moveKeys(taken, { acceptLoss: true }), /eu is reachable/);
-      regions.cut();
+      regions.partition();
       await until(() => api.status()[0]?.up.length === 0);
       await api.moveKeys(taken, { acceptLoss: true });
       await until(() => homeIn(us, 'order:') === 'us');
@@ -100,7 +100,7 @@ describe('a home region', () => {
       for (const sum of [2, 3, 4]) assert.equal(await sumIn(us, changed), sum);
       await world.sleep(5 * second);
       assert.equal(await sumIn(eu, changed), 3);
-      regions.mend();
+      regions.heal();
       await until(() => homeIn(eu, 'order:') === 'us' && areInSync(regions));
       assert.equal(await sumIn(us, changed), 5, 'its own changes stay');
       assert.equal(await sumIn(us, unchanged), 3, 'what only the former home had is there');
@@ -108,7 +108,7 @@ describe('a home region', () => {
     }));
 
   test('that is lost leaves no partial transaction', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
       const keys = ['order:1', 'order:2', 'order:3', 'order:4', 'order:5'].map(bytes);
@@ -124,7 +124,7 @@ describe('a home region', () => {
       assert.equal(await move(eu, [from, late]), 'done');
       await until(() => areInSync(regions));
       await world.sleep(15 * second);
-      regions.cut();
+      regions.partition();
       // Once before the failover, and once after it.
       assert.equal(await move(eu, [from, to, fresh]), 'done');
       assert.equal(await sumIn(eu, to), 12);
@@ -135,13 +135,13 @@ describe('a home region', () => {
       assert.equal(await sumIn(us, from), 12);
       for (const key of [lone, late]) assert.equal(await sumIn(eu, key), key === lone ? 2 : 12);
       await world.sleep(5 * second);
-      regions.mend();
+      regions.heal();
       await until(() => homeIn(eu, 'order:') === 'us' && areInSync(regions));
       assert.deepEqual(await Promise.all(keys.map((key) => sumIn(us, key))), [13, 2, 3, 13, 1]);
     }));
 
   test('that is lost overwrites nothing, even through a node that has joined it since', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
       assert.equal(await sumIn(eu), 1);
@@ -153,7 +153,7 @@ describe('a home region', () => {
         [joining.id],
         us.nodes.map((node) => node.id),
       );
-      regions.cut();
+      regions.partition();
       const { regions: ofUs } = first(us).members;
       await until(() => ofUs.status()[0]?.up.length === 0);
       await ofUs.moveKeys(new Map([['order:', 'us']]), { acceptLoss: true });

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
-import { bytes } from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes } from '../../../test/support/replica/sim-harness.ts';
 import {
   areInSync,
   first,
-  playInRegions,
+  withTwoRegions,
   second,
   type TwoRegions,
 } from '../../../test/support/sim/two-regions.ts';
@@ -23,7 +23,7 @@ async function linked(regions: TwoRegions): Promise<Ask> {
   const ask: Ask = async (node, ...commands) => {
     const client = (node && redis.connect(node)) ?? assert.fail('the node serves');
     let reply: unknown;
-    for (const command of commands) reply = await client.ask(command);
+    for (const command of commands) reply = await client.call(command);
     return reply;
   };
   for (const node of [...regions.eu.nodes, ...regions.us.nodes]) await ask(node, 'PING');
@@ -42,7 +42,7 @@ async function takeOver({ us, until }: TwoRegions, prefix: string): Promise<void
 }
 
 async function reconcile(regions: TwoRegions): Promise<void> {
-  regions.mend();
+  regions.heal();
   const isDone = ({ api }: SimNode): boolean =>
     api?.members.record.regions?.homes?.every(({ isReconciling }) => isReconciling !== true) === true;
   await regions.until(() => [...regions.eu.nodes, ...regions.us.nodes].every(isDone) && areInSync(regions));
@@ -50,10 +50,10 @@ async function reconcile(regions: TwoRegions): Promise<void> {
 
 for (const nodes of [3, 5]) {
   test(`a list that only the former home's clients write keeps every entry, on ${nodes} nodes`, () =>
-    playInRegions({ nodes }, async (regions) => {
+    withTwoRegions({ nodes }, async (regions) => {
       const { eu, us, world } = regions;
       const ask = await linked(regions);
-      regions.cut();
+      regions.partition();
       await takeOver(regions, 'order:');
       const run = { isOver: false, acknowledged: 0 };
       const writing = (async (): Promise<void> => {
@@ -63,7 +63,7 @@ for (const nodes of [3, 5]) {
       })();
       await world.sleep(5 * second);
       const duringPartition = run.acknowledged;
-      regions.mend();
+      regions.heal();
       await world.sleep(25 * second);
       run.isOver = true;
       await writing;
@@ -74,7 +74,7 @@ for (const nodes of [3, 5]) {
 
 for (const nodes of [3, 5]) {
   test(`collections that one update could not copy are applied whole, on ${nodes} nodes`, () =>
-    playInRegions({ nodes, valueBytesMax: 20_000 }, async (regions) => {
+    withTwoRegions({ nodes, valueBytesMax: 20_000 }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await linked(regions);
       const keys = ['order:new', 'order:recreated', 'order:extended'];
@@ -83,14 +83,14 @@ for (const nodes of [3, 5]) {
         ask(eu.nodes[0], ...Array.from({ length: times }, () => `RPUSH ${key}${` ${entry}`.repeat(50)}`));
       for (const key of keys.slice(1)) await push(key, 2);
       await until(() => areInSync(regions));
-      regions.cut();
+      regions.partition();
       await ask(eu.nodes[0], 'DEL order:recreated');
       for (const key of keys) await push(key, 12);
       await takeOver(regions, 'order:');
       await reconcile(regions);
       for (const key of keys) await ask(us.nodes[0], `RPUSH ${key} ${entry}`);
       // The pages must be in the new home region, and survive its garbage collection.
-      regions.cut();
+      regions.partition();
       await world.sleep(30 * second);
       for (const [index, key] of keys.entries()) {
         const expected = Array.from({ length: index === 2 ? 701 : 601 }, () => entry);
@@ -100,13 +100,13 @@ for (const nodes of [3, 5]) {
 }
 
 test('a write of the former home is applied although the new home has rewritten the older value', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
     const keys = ['order:early', 'order:late', 'order:new'];
     await ask(eu.nodes[0], 'INCR order:early', 'INCR order:late');
     await until(() => areInSync(regions));
-    regions.cut();
+    regions.partition();
     await ask(eu.nodes[0], 'INCR order:early');
     await takeOver(regions, 'order:');
     await ask(eu.nodes[0], 'INCR order:late', 'INCR order:new');
@@ -121,13 +121,13 @@ test('a write of the former home is applied although the new home has rewritten 
   }));
 
 test('a second failover keeps the writes to keys whose transactions had been replicated', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
     await ask(eu.nodes[0], 'MULTI', 'INCR cart:a', 'INCR cart:b', 'EXEC');
     await until(() => areInSync(regions));
     await world.sleep(second);
-    regions.cut();
+    regions.partition();
     for (const prefix of ['order:', 'cart:']) await takeOver(regions, prefix);
     await ask(eu.nodes[0], 'INCR cart:a', 'MULTI', 'INCR cart:b', 'INCR cart:c', 'EXEC');
     await reconcile(regions);
@@ -135,7 +135,7 @@ test('a second failover keeps the writes to keys whose transactions had been rep
   }));
 
 test('the follower forwards nothing to a home node that is cut off from its own region', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
     const ids = eu.nodes.map(({ id }) => id);
@@ -145,7 +145,7 @@ test('the follower forwards nothing to a home node that is cut off from its own 
   }));
 
 test('EXPIRE on an active-active key succeeds at any age of the value, and loses to later writes in both regions', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
     await first(eu).members.regions.moveKeys(new Map([['session:', 'any']]));

@@ -6,12 +6,12 @@ import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import { linkRegions } from '../../sim/region-clusters.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
-import { bytes, keyOf, someValue, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areInSync, first, playInRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
+import { bytes, keyOf, someValue, readText } from '../../../test/support/replica/sim-harness.ts';
+import { areInSync, first, withTwoRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
 
 describe('a region that follows, while things change', () => {
   test('never shows a partial transaction, and learns of nodes that join its home region', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();
@@ -50,7 +50,7 @@ describe('a region that follows, while things change', () => {
     }));
 
   test('takes the writes once its home region is removed, and fills that region when it is re-created', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));
       await regions.join();
@@ -68,9 +68,9 @@ describe('a region that follows, while things change', () => {
       // By then they have reported to each other that they are in sync.
       await regions.world.sleep(second);
       await linkRegions(us, eu, ['us', 'eu']);
-      await regions.filled(eu);
+      await regions.waitForInitialSync(eu);
       await until(() => areInSync(regions));
-      assert.equal(textOf(await first(eu).get({ key: keyOf(3) })), 'new');
+      assert.equal(readText(await first(eu).get({ key: keyOf(3) })), 'new');
       assert.equal((await first(eu).get({ key: keyOf(4) })).kind, 'missing');
       const write = await first(eu).put({ key: keyOf(3), value: someValue });
       assert.equal(write.kind === 'refused' && write.code, 'HOME_AWAY');

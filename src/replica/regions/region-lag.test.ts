@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { bytes, keyOf, someValue } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { bytes, keyOf, someValue } from '../../../test/support/replica/sim-harness.ts';
+import { areInSync, first, withTwoRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { RegionReport } from './regions-api.ts';
 
@@ -12,7 +12,7 @@ function told({ nodes }: SimCluster): readonly RegionReport[] {
 
 describe('the replication lag of a region', () => {
   test('is known in both regions, even under continuous writes and during a network partition', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
       await until(() => areInSync(regions));
@@ -25,7 +25,7 @@ describe('the replication lag of a region', () => {
           assert.ok(localLag !== undefined && localLag.ms < 4_000, JSON.stringify(localLag));
         }
       }
-      regions.cut();
+      regions.partition();
       await world.sleep(60 * second);
       const { partitions } = eu.placement;
       for (const { lag, localLag, up } of [...told(eu), ...told(us)]) {
@@ -35,12 +35,12 @@ describe('the replication lag of a region', () => {
           assert.equal(each.partitions, partitions);
         }
       }
-      regions.mend();
+      regions.heal();
       await until(() => [...told(eu), ...told(us)].every(({ lag }) => lag !== undefined && lag.ms < 4_000));
     }));
 
   test('reflects clocks that are hours behind, and then no keys can move to that region', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
       await until(() => areInSync(regions));

@@ -15,15 +15,15 @@ import { RegionPeers } from './region-peers.ts';
 
 const [e1, u1] = ['e1', 'u1'] as [NodeId, NodeId];
 const members = [{ id: e1, weight: 1, zone: '', address: '', clients: '' }];
-const founded = createInitialRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
+const initialRecord = createInitialRecord(members, { partitions: 1, replicas: 1, level: latestLevel });
 const other = { name: 'us', founding: 7, nodes: [{ id: u1, address: '' }], metAt: 3 };
 const regions = { here: 'eu', home: 'eu', others: [other] };
-const record = withRegions(founded, regions);
+const record = withRegions(initialRecord, regions);
 
 const peer = { id: u1, incarnation: 1, life: 1 };
 
 /** The other regions of e1, which sends its messages to a function. */
-function peersOf(
+function createPeers(
   onMessage: (message: Message) => void,
   onRegionRemoved: (by: string) => void = () => undefined,
 ): RegionPeers {
@@ -53,9 +53,9 @@ function peersOf(
 }
 
 /** The answer of e1 to u1, which asks with this epoch. */
-async function answerTo(request: Request, epoch: number): Promise<Reply | undefined> {
+async function replyTo(request: Request, epoch: number): Promise<Reply | undefined> {
   const replies: Reply[] = [];
-  const peers = peersOf((message) => {
+  const peers = createPeers((message) => {
     if (message.type === 'reply') replies.push(message.reply);
   });
   const clock = { wallMs: 1, counter: 0 };
@@ -68,8 +68,8 @@ async function answerTo(request: Request, epoch: number): Promise<Reply | undefi
 const question = { kind: 'range-sums', timeoutMs: 9, upToMs: undefined, ranges: [] } as const;
 
 test('a request under another cluster record of this region is refused', async () => {
-  assert.equal((await answerTo(question, regionConfigChecksum(record)))?.kind, 'range-sums');
-  const stale = await answerTo(question, regionConfigChecksum({ ...record, version: record.version - 1 }));
+  assert.equal((await replyTo(question, regionConfigChecksum(record)))?.kind, 'range-sums');
+  const stale = await replyTo(question, regionConfigChecksum({ ...record, version: record.version - 1 }));
   assert.equal(stale?.kind === 'refused' && stale.code, 'PLACEMENT_MISMATCH');
   const settings = { siblings: [{ prefix: 'cart/', redis: 'refuse' as const }] };
   assert.notEqual(regionConfigChecksum({ ...record, settings }), regionConfigChecksum(record));
@@ -86,14 +86,14 @@ test('another region changes no record here, and has no vote', async () => {
     { kind: 'raise-floors', timeoutMs: 9, floors: [{ partition: 0, floorMs: 9 }] },
     { kind: 'record', step: 'prepare', timeoutMs: 9, version: 3, ballot },
   ] as const) {
-    const reply = await answerTo(request, regionConfigChecksum(record));
+    const reply = await replyTo(request, regionConfigChecksum(record));
     assert.equal(reply?.kind === 'refused' && reply.code, 'BAD_REQUEST', request.kind);
   }
 });
 
 test('a node asks for the record of another region again if its own has changed meanwhile', () => {
   const asked: string[] = [];
-  const peers = peersOf((message) => {
+  const peers = createPeers((message) => {
     if (message.type === 'request') asked.push(message.request.kind);
   });
   peers.onConnected(peer);
@@ -106,7 +106,7 @@ test('a node asks for the record of another region again if its own has changed 
 
 test('a region that another region has removed since they connected shuts down by its next record', () => {
   const told: string[] = [];
-  const peers = peersOf(
+  const peers = createPeers(
     () => undefined,
     (by) => told.push(by),
   );

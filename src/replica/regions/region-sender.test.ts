@@ -6,7 +6,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from './region-limits.ts';
@@ -53,7 +53,7 @@ function sendingToOne(): {
 
 test('a silent region delays no write, and its queue is bounded', () => {
   const { clock, asked, sending } = sendingToOne();
-  const record = recordOf({ key: 'a', wallMs: 5, value: new Uint8Array(100_000) });
+  const record = createRecord({ key: 'a', wallMs: 5, value: new Uint8Array(100_000) });
   for (let sent = 0; sent < 1_000; sent++) {
     sending.send(record);
     clock.advance(1);
@@ -73,7 +73,7 @@ test('a silent region delays no write, and its queue is bounded', () => {
 test('even the largest value is sent immediately if nothing else is in flight', () => {
   const { clock, asked, sending } = sendingToOne();
   const value = new Uint8Array(regionLimits.inFlightBytesMax);
-  for (const key of ['a', 'b']) sending.send(recordOf({ key, wallMs: 5, value }));
+  for (const key of ['a', 'b']) sending.send(createRecord({ key, wallMs: 5, value }));
   clock.advance(1);
   assert.deepEqual(
     asked.map(({ records }) => records),

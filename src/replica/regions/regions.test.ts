@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { SimCluster } from '../../sim/sim-cluster.ts';
-import { bytes, keyOf, someValue, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes, keyOf, someValue, readText } from '../../../test/support/replica/sim-harness.ts';
 import {
   areInSync,
   first,
   keys,
-  playInRegions,
+  withTwoRegions,
   second,
   writeAll,
 } from '../../../test/support/sim/two-regions.ts';
@@ -19,15 +19,15 @@ const fastFloors = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
 
 describe('a region that follows', () => {
   test('gets the earlier and later writes of its home region, and takes no writes itself', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));
       await regions.join();
       await until(() => areInSync(regions));
-      assert.equal(textOf(await first(us).get({ key: keyOf(3) })), 'a value');
+      assert.equal(readText(await first(us).get({ key: keyOf(3) })), 'a value');
       await first(eu).put({ key: keyOf(3), value: bytes('another') });
       await until(() => areInSync(regions));
-      assert.equal(textOf(await first(us).get({ key: keyOf(3) })), 'another');
+      assert.equal(readText(await first(us).get({ key: keyOf(3) })), 'another');
       for (const write of [
         await first(us).put({ key: keyOf(3), value: someValue }),
         await first(us).delete({ key: keyOf(3) }),
@@ -41,16 +41,16 @@ describe('a region that follows', () => {
     }));
 
   test('serves reads while it is cut off, keeps keys that are deleted meanwhile, and then catches up', () =>
-    playInRegions({ timing: fastFloors }, async (regions) => {
+    withTwoRegions({ timing: fastFloors }, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();
       await until(() => areInSync(regions));
-      regions.cut();
+      regions.partition();
       await world.sleep(10 * second);
       for (let index = 0; index < keys; index++) await first(eu).delete({ key: keyOf(index) });
       await world.sleep(60 * second);
-      assert.equal(keysHeld(eu), 3 * keys, 'the deletes wait for the region that is cut off');
+      assert.equal(storedKeys(eu), 3 * keys, 'the deletes wait for the region that is cut off');
       const reasons = eu.nodes.flatMap(
         ({ api }) => api?.floor().partitions.map(({ reason }) => reason) ?? [],
       );
@@ -58,14 +58,14 @@ describe('a region that follows', () => {
         reasons.every((reason) => reason === '' || /^blocked by u\d: down/.test(reason)),
         reasons.join(' '),
       );
-      assert.equal(textOf(await first(us).get({ key: keyOf(3) })), 'a value');
-      regions.mend();
-      await until(() => keysHeld(eu) + keysHeld(us) === 0);
+      assert.equal(readText(await first(us).get({ key: keyOf(3) })), 'a value');
+      regions.heal();
+      await until(() => storedKeys(eu) + storedKeys(us) === 0);
       assert.equal((await first(us).get({ key: keyOf(3) })).kind, 'missing');
     }));
 
   test('is filled again after it has lost its disks, and answers nothing before', () =>
-    playInRegions({}, async (regions) => {
+    withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();
@@ -74,20 +74,20 @@ describe('a region that follows', () => {
       whole?.crash({ kind: 'killed', unsynced: 'lose' });
       await first(eu).put({ key: bytes('late'), value: someValue });
       await until(() => others.every(({ store }) => store?.status().keys === keys + 1));
-      regions.cut();
+      regions.partition();
       // Two of three replicas have nothing, and the third never had the last write.
       for (const node of others) node.replaceDisk();
       assert.ok(await us.startAll(10 * second));
       await world.sleep(20 * second);
       assert.equal((await first(us).get({ key: bytes('late') })).kind, 'unavailable');
-      regions.mend();
+      regions.heal();
       await until(
         () => us.nodes.every(({ store }) => store?.status().lossReason === false) && areInSync(regions),
       );
-      assert.equal(textOf(await first(us).get({ key: bytes('late') })), 'a value');
+      assert.equal(readText(await first(us).get({ key: bytes('late') })), 'a value');
     }));
 });
 
-function keysHeld({ nodes }: SimCluster): number {
+function storedKeys({ nodes }: SimCluster): number {
   return nodes.reduce((sum, { store }) => sum + (store?.status().keys ?? 0), 0);
 }

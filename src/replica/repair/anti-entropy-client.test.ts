@@ -17,7 +17,7 @@ import type { CallResult } from '../peers/rpc/remote-calls.ts';
 const n2 = 'n2' as NodeId;
 
 /** An exchange whose peer gives these answers; undefined is silence. */
-function exchangeOf(
+function createClient(
   answer: CallResult | undefined,
   options: { isSameLife?: () => boolean; signal?: AbortSignal } = {},
 ): { readonly exchange: AntiEntropyClient; readonly asked: AntiEntropyRequest['kind'][] } {
@@ -57,23 +57,26 @@ describe('an invalid reply is rejected', () => {
     const hash = { high: 0, low: 0, count: 0 };
     const state = { authority: 'yes' as const, floorMs: 0, hash };
     const one = [{ partition: 1, floorMs: 0 }];
-    await assert.rejects(exchangeOf({ kind: 'pong' }).exchange.fetchPartitionHashes(one, undefined), refused);
     await assert.rejects(
-      exchangeOf({ kind: 'partition-sums', states: [state, state] }).exchange.fetchPartitionHashes(
+      createClient({ kind: 'pong' }).exchange.fetchPartitionHashes(one, undefined),
+      refused,
+    );
+    await assert.rejects(
+      createClient({ kind: 'partition-sums', states: [state, state] }).exchange.fetchPartitionHashes(
         one,
         undefined,
       ),
       refused,
     );
     await assert.rejects(
-      exchangeOf({ kind: 'range-sums', hashes: [] }).exchange.fetchRangeHashes([range(1, 2)], undefined),
+      createClient({ kind: 'range-sums', hashes: [] }).exchange.fetchRangeHashes([range(1, 2)], undefined),
       refused,
     );
     await assert.rejects(
-      exchangeOf({ kind: 'range-sums', hashes: [hash] }).exchange.compareNow(1, []),
+      createClient({ kind: 'range-sums', hashes: [hash] }).exchange.compareNow(1, []),
       refused,
     );
-    const { exchange } = exchangeOf({ kind: 'range-sums', hashes: [hash] });
+    const { exchange } = createClient({ kind: 'range-sums', hashes: [hash] });
     assert.deepEqual(await exchange.fetchRangeHashes([range(1, 2)], undefined), [hash]);
   });
 
@@ -92,10 +95,10 @@ describe('an invalid reply is rejected', () => {
       listed([12], 40),
     ];
     for (const reply of nonsense) {
-      await assert.rejects(exchangeOf(reply).exchange.listVersions(ranges), refused, JSON.stringify(reply));
+      await assert.rejects(createClient(reply).exchange.listVersions(ranges), refused, JSON.stringify(reply));
     }
     for (const reply of [listed([]), listed([10, 10, 19, 30, 39]), listed([12], 13), listed([], 30)]) {
-      assert.deepEqual(await exchangeOf(reply).exchange.listVersions(ranges), reply);
+      assert.deepEqual(await createClient(reply).exchange.listVersions(ranges), reply);
     }
   });
 
@@ -105,27 +108,27 @@ describe('an invalid reply is rejected', () => {
     const around: TokenRange = { first: { high, low: 0 }, last: { high, low: 0xffff_ffff } };
     const after = tokenAfter({ high, low });
     const reply = (next: Token | undefined): RecordsReply => ({ kind: 'records', records: [record], next });
-    await assert.rejects(exchangeOf(reply(undefined)).exchange.range(range(1, 2)), refused);
-    await assert.rejects(exchangeOf(reply(around.first)).exchange.range(around), refused);
-    await assert.rejects(exchangeOf(reply(tokenAfter(around.last))).exchange.range(around), refused);
-    assert.equal((await exchangeOf(reply(after)).exchange.range(around)).next, after);
+    await assert.rejects(createClient(reply(undefined)).exchange.range(range(1, 2)), refused);
+    await assert.rejects(createClient(reply(around.first)).exchange.range(around), refused);
+    await assert.rejects(createClient(reply(tokenAfter(around.last))).exchange.range(around), refused);
+    assert.equal((await createClient(reply(after)).exchange.range(around)).next, after);
   });
 
   test('records of other tokens, and a page that makes no progress', async () => {
     const [one, other] = [recordOf('a'), recordOf('b')];
     const reply = (next?: Token): RecordsReply => ({ kind: 'records', records: [one], next });
-    await assert.rejects(exchangeOf(reply()).exchange.tokens([other.token]), refused);
-    await assert.rejects(exchangeOf(reply(one.token)).exchange.tokens([one.token]), refused);
-    await assert.rejects(exchangeOf(reply(other.token)).exchange.tokens([one.token]), refused);
-    assert.deepEqual((await exchangeOf(reply()).exchange.tokens([one.token])).records, [one]);
+    await assert.rejects(createClient(reply()).exchange.tokens([other.token]), refused);
+    await assert.rejects(createClient(reply(one.token)).exchange.tokens([one.token]), refused);
+    await assert.rejects(createClient(reply(other.token)).exchange.tokens([one.token]), refused);
+    assert.deepEqual((await createClient(reply()).exchange.tokens([one.token])).records, [one]);
   });
 });
 
 test('a refusal keeps its error code, and a timeout is retryable', async () => {
   const refusal = { kind: 'refused', code: 'NOT_OWNER', message: 'no' } as const;
-  await assert.rejects(exchangeOf(refusal).exchange.compareNow(1, []), { code: 'NOT_OWNER' });
+  await assert.rejects(createClient(refusal).exchange.compareNow(1, []), { code: 'NOT_OWNER' });
   for (const kind of ['timeout', 'unreachable'] as const) {
-    await assert.rejects(exchangeOf({ kind }).exchange.compareNow(1, []), {
+    await assert.rejects(createClient({ kind }).exchange.compareNow(1, []), {
       code: 'NOT_READY',
       retryable: true,
     });
@@ -133,14 +136,14 @@ test('a refusal keeps its error code, and a timeout is retryable', async () => {
 });
 
 test('a peer that has restarted is asked nothing more, since it may hold less', async () => {
-  const { exchange, asked } = exchangeOf({ kind: 'range-sums', hashes: [] }, { isSameLife: () => false });
+  const { exchange, asked } = createClient({ kind: 'range-sums', hashes: [] }, { isSameLife: () => false });
   await assert.rejects(exchange.fetchRangeHashes([], undefined), { code: 'NOT_READY' });
   assert.deepEqual(asked, []);
 });
 
 test('a node that stops waits for no answer', async () => {
   const abort = new AbortController();
-  const { exchange, asked } = exchangeOf(undefined, { signal: abort.signal });
+  const { exchange, asked } = createClient(undefined, { signal: abort.signal });
   const answer = exchange.compareNow(1, []);
   abort.abort();
   await assert.rejects(answer, { code: 'NOT_READY' });
@@ -149,7 +152,7 @@ test('a node that stops waits for no answer', async () => {
 });
 
 test('the bytes on the wire are counted', async () => {
-  const { exchange } = exchangeOf({ kind: 'compare-progress', state: 'done', compared: 1, fetched: 0 });
+  const { exchange } = createClient({ kind: 'compare-progress', state: 'done', compared: 1, fetched: 0 });
   await exchange.compareNow(1, [3]);
   assert.deepEqual([exchange.sentBytes, exchange.receivedBytes], [24 + 12, 24 + 9]);
 });

@@ -17,15 +17,15 @@ import {
   areInSync,
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-  type StageOptions,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../../test/support/replica/sim-harness.ts';
 
 /** Plays a story on an idle cluster without hints. */
-function play(options: StageOptions, story: (stage: Stage) => Promise<void>): Promise<void> {
-  return playOnStage({ seed: 7, valueBytesMax: 1024 * 1024, hintedHandoff: false, ...options }, story);
+function play(options: SimHarnessOptions, story: (stage: SimHarness) => Promise<void>): Promise<void> {
+  return withSimCluster({ seed: 7, valueBytesMax: 1024 * 1024, hintedHandoff: false, ...options }, story);
 }
 
 async function writeAll(node: SimNode, keys: readonly string[], value: string): Promise<void> {

@@ -14,27 +14,27 @@ import { murmurHash } from '../../core/ring/token.ts';
 import { emptyRangeHash, RunningHash, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import { configWith } from '../../../test/support/replica/replica-harness-contract.ts';
-import { rot } from '../../../test/support/replica/rot.ts';
+import { createConfig } from '../../../test/support/replica/replica-harness.ts';
+import { corruptValue } from '../../../test/support/replica/corrupt-value.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { CorruptionRecovery, canDropCorrupt } from './corruption-recovery.ts';
 import { placementFor } from '../../../test/support/core/placement-for.ts';
 import {
   areInSync,
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 const key = bytes('the key');
 const partitions = 8;
 
-interface Story extends Stage {
+interface Story extends SimHarness {
   readonly n1: SimNode;
   readonly n2: SimNode;
   readonly n3: SimNode;
@@ -42,7 +42,7 @@ interface Story extends Stage {
 
 function play(story: (stage: Story) => Promise<void>): Promise<void> {
   const options = { seed: 3, partitions, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0 };
-  return playOnStage(options, async (stage) => {
+  return withSimCluster(options, async (stage) => {
     const [n1, n2, n3] = [stage.machine(1), stage.machine(2), stage.machine(3)];
     await story({ ...stage, n1, n2, n3 });
   });
@@ -66,12 +66,12 @@ async function valueAt(node: SimNode): Promise<string | undefined> {
 const replacedAt = (node: SimNode): number => node.api?.counters()['damage.replaced'] ?? 0;
 
 /** Only n1 stores a version, which is never acknowledged and is then corrupted. */
-async function rotAlone({ cluster, world, n1, n2, n3 }: Story): Promise<void> {
+async function corruptOnlyCopy({ cluster, world, n1, n2, n3 }: Story): Promise<void> {
   cluster.network.partition([n1.id], [n2.id, n3.id]);
   await world.sleep(3 * second);
   assert.notEqual(await put(n1, 'alone'), 'stored');
   assert.equal(await valueAt(n1), 'alone');
-  await rot(n1, 'alone');
+  await corruptValue(n1, 'alone');
 }
 
 describe('a corrupt version that was never acknowledged and has no other copy', () => {
@@ -79,7 +79,7 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
     play(async (stage) => {
       const { world, cluster, n1 } = stage;
       assert.equal(await put(n1, 'everywhere', 3), 'stored');
-      await rotAlone(stage);
+      await corruptOnlyCopy(stage);
       await world.sleep(20 * second);
       assert.equal(replacedAt(n1), 0, 'nobody can be asked');
       cluster.network.heal();
@@ -100,7 +100,7 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
   test('is dropped if no other replica has a version of its key', () =>
     play(async (stage) => {
       const { cluster, n1 } = stage;
-      await rotAlone(stage);
+      await corruptOnlyCopy(stage);
       cluster.network.heal();
       assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1, 30 * second), true);
       assert.equal(await valueAt(n1), undefined);
@@ -122,7 +122,7 @@ describe('a version that may have been acknowledged', () => {
       assert.equal(await put(n1, 'acknowledged'), 'stored');
       cluster.network.heal();
       cluster.network.partition([n1.id, n3.id], [n2.id]);
-      await rot(n1, 'acknowledged');
+      await corruptValue(n1, 'acknowledged');
       await world.sleep(60 * second);
       assert.equal(replacedAt(n1), 0);
       assert.equal(await valueAt(n1), 'unreadable');
@@ -139,8 +139,8 @@ describe('a version that may have been acknowledged', () => {
       cluster.network.partition([n1.id, n2.id], [n3.id]);
       await world.sleep(3 * second);
       assert.equal(await put(n1, 'acknowledged'), 'stored');
-      await rot(n1, 'acknowledged');
-      await rot(n2, 'acknowledged');
+      await corruptValue(n1, 'acknowledged');
+      await corruptValue(n2, 'acknowledged');
       cluster.network.heal();
       await world.sleep(60 * second);
       assert.ok((n1.api?.counters()['damage.inquiries'] ?? 0) > 3, 'they were asked');
@@ -166,8 +166,8 @@ describe('a version that may have been acknowledged', () => {
 });
 
 describe('an inquiry', () => {
-  const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
-  const rotten = recordOf({ key: 'k', value: 'rotten', wallMs: 1_600 });
+  const older = createRecord({ key: 'k', value: 'older', wallMs: 1_500 });
+  const rotten = createRecord({ key: 'k', value: 'rotten', wallMs: 1_600 });
   const sum = new RunningHash();
   sum.add({ token: older.token, wallMs: 1_500, counter: 0, checksum: older.version.checksum });
 
@@ -186,9 +186,9 @@ describe('an inquiry', () => {
   ): Promise<void> {
     const harness = new LogStoreHarness();
     await (await harness.open()).merge(rotten);
-    const store = await harness.rot(rotten);
+    const store = await harness.corrupt(rotten);
     assert.equal((await store.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
-    const config = configWith({ n: 3, r: 2, w: 2 });
+    const config = createConfig({ n: 3, r: 2, w: 2 });
     const clock = new ManualClock();
     const asked: NodeId[] = [];
     const newest = { wallMs: says.sum.count === 0 ? 0 : 1_500, counter: 0 };

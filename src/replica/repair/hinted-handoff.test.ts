@@ -8,16 +8,16 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 
 const value = someValue;
 
 /** The third node is away while these keys are written through the first. */
-async function writeWithoutThird({ node, machine, world }: Stage, keys: number): Promise<void> {
+async function writeWithoutThird({ node, machine, world }: SimHarness, keys: number): Promise<void> {
   machine(3).crash({ kind: 'killed', unsynced: 'lose' });
   await world.sleep(second);
   const writes = Array.from({ length: keys }, (_, index) => node(1).put({ key: keyOf(index), value }));
@@ -26,55 +26,55 @@ async function writeWithoutThird({ node, machine, world }: Stage, keys: number):
   assert.equal(node(1).hints().count, keys);
 }
 
-async function heldByThird({ node }: Stage, keys: number): Promise<number> {
+async function storedOnThird({ node }: SimHarness, keys: number): Promise<number> {
   const records = await Promise.all(
     Array.from({ length: keys }, (_, index) => node(3).local.get(keyOf(index))),
   );
   return records.filter((record) => record !== undefined).length;
 }
 
-async function startThird({ cluster, machine }: Stage): Promise<void> {
+async function startThird({ cluster, machine }: SimHarness): Promise<void> {
   cluster.start(machine(3));
   assert.equal(await cluster.waitUntil(() => machine(3).isServing, 5 * second), true);
 }
 
 test('51 writes that a replica missed reach it within two seconds of its return', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await writeWithoutThird(stage, 51);
     await startThird(stage);
     await stage.world.sleep(2 * second);
-    assert.equal(await heldByThird(stage, 51), 51);
+    assert.equal(await storedOnThird(stage, 51), 51);
     const { count, delivered } = stage.node(1).hints();
     assert.deepEqual({ count, delivered }, { count: 0, delivered: 51 });
   }));
 
 test('hints are sent in batches', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await writeWithoutThird(stage, 600);
     await startThird(stage);
     const { network } = stage.cluster;
     const framesBefore = network.framesSent;
     assert.equal(await stage.cluster.waitUntil(() => stage.node(1).hints().count === 0, 5 * second), true);
-    assert.equal(await heldByThird(stage, 600), 600);
+    assert.equal(await storedOnThird(stage, 600), 600);
     const frames = network.framesSent - framesBefore;
     assert.ok(frames < 150, `${frames} frames, heartbeats included`);
   }));
 
 test('a holder that dies in the middle of a handover later delivers the remaining hints', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await writeWithoutThird(stage, 1_000);
     await startThird(stage);
     const isUnderWay = (): boolean => stage.node(1).hints().delivered > 0;
     assert.equal(await stage.cluster.waitUntil(isUnderWay, 5 * second), true);
     stage.machine(1).crash({ kind: 'powerLost', unsynced: 'lose' });
-    assert.ok((await heldByThird(stage, 1_000)) < 1_000);
+    assert.ok((await storedOnThird(stage, 1_000)) < 1_000);
     assert.equal(await stage.cluster.startAll(5 * second), true);
     assert.equal(await stage.cluster.waitUntil(() => stage.node(1).hints().count === 0, 15 * second), true);
-    assert.equal(await heldByThird(stage, 1_000), 1_000);
+    assert.equal(await storedOnThird(stage, 1_000), 1_000);
   }));
 
 test('a slow target gets smaller batches', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await writeWithoutThird(stage, 300);
     stage.slowDown(3, 400);
     await startThird(stage);
@@ -89,11 +89,11 @@ test('a slow target gets smaller batches', () =>
       largestAtOnce = Math.max(largestAtOnce, leftBefore - before);
     }
     assert.ok(largestAtOnce <= replicaLimits.hintReplayBatchStart, String(largestAtOnce));
-    assert.equal(await heldByThird(stage, 300), 300);
+    assert.equal(await storedOnThird(stage, 300), 300);
   }));
 
 test('a hint that its target refuses stays, although others of its batch are delivered', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { node, machine, world } = stage;
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(second);
@@ -103,15 +103,15 @@ test('a hint that its target refuses stays, although others of its batch are del
     await machine(1).store?.putHint(machine(3).id, ahead);
     await startThird(stage);
     await world.sleep(3 * second);
-    assert.equal(await heldByThird(stage, 2), 1);
+    assert.equal(await storedOnThird(stage, 2), 1);
     assert.equal(node(1).hints().count, 1);
     await world.sleep(60 * second);
     assert.equal(await stage.cluster.waitUntil(() => node(1).hints().count === 0, 15 * second), true);
-    assert.equal(await heldByThird(stage, 2), 2);
+    assert.equal(await storedOnThird(stage, 2), 2);
   }));
 
 test('only the newest version of a key is kept as a hint', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     await writeWithoutThird(stage, 1);
     for (let write = 0; write < 10; write++) await stage.node(1).put({ key: keyOf(0), value });
     await stage.world.sleep(second / 10);
@@ -120,7 +120,7 @@ test('only the newest version of a key is kept as a hint', () =>
   }));
 
 test('reaching the size limit of hints is counted, and the writes are still acknowledged', () =>
-  playOnStage({ hintBytesPerTargetMax: 2_000 }, async ({ machine, node, world }) => {
+  withSimCluster({ hintBytesPerTargetMax: 2_000 }, async ({ machine, node, world }) => {
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(second);
     for (let index = 0; index < 50; index++) {

@@ -11,7 +11,7 @@ import { emptyRangeHash } from '../../core/merkle/range-hash.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { LogStoreHarness, openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { LogStoreHarness, openTestStore } from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../../storage/log-store.ts';
 import type { LossReason } from '../../storage/store.ts';
 import { ownedPartitions, sharedPartitions } from '../../core/ring/owned-partitions.ts';
@@ -152,7 +152,7 @@ test('a replica testifies to its readable versions, but not where it may have lo
     (await ask(healing.trees)).map(({ isAuthoritative }) => isAuthoritative),
     [false, false],
   );
-  const rotten = await harness.rot(record);
+  const rotten = await harness.corrupt(record);
   assert.equal((await rotten.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
   const after = await ask(trees);
   assert.deepEqual(
@@ -174,7 +174,7 @@ test('an unreadable version blocks the floor of its partition, but not compariso
     return reply.kind === 'partition-sums' ? reply.states[0]?.authority : reply.kind;
   };
   assert.equal(await ask(100), 'yes');
-  await (await harness.rot(record)).scrub({ bytesPerSecond: 1e12 });
+  await (await harness.corrupt(record)).scrub({ bytesPerSecond: 1e12 });
   assert.deepEqual([await ask(100), await ask(undefined)], ['no', 'yes']);
 });
 

@@ -11,12 +11,12 @@ import { createMember } from '../../sim/plans/planned-cluster.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { World } from '../../sim/kernel/simulation.ts';
-import { playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster } from '../../../test/support/replica/sim-harness.ts';
 
 const second = 1_000_000;
 const partition = 5;
 
-interface Stage {
+interface Harness {
   readonly world: World;
   readonly cluster: SimCluster;
   /** A node whose store has records that it does not own. */
@@ -30,11 +30,11 @@ interface Stage {
  * partition that it does not own.
  */
 function play(
-  story: (stage: Stage) => Promise<void>,
+  story: (stage: Harness) => Promise<void>,
   put: (stranger: SimNode, record: StoredRecord) => Promise<unknown> | undefined = ({ store }, record) =>
     store?.merge(record),
 ): Promise<void> {
-  return playOnStage({ nodes: 5 }, async ({ world, cluster }) => {
+  return withSimCluster({ nodes: 5 }, async ({ world, cluster }) => {
     const ids = cluster.placement.replicaIds(partition);
     const owners = cluster.nodes.filter(({ id }) => ids.includes(id));
     const stranger = cluster.nodes.find(({ id }) => !ids.includes(id));
@@ -60,20 +60,20 @@ function recordsIn(partitions: number, wallMs: number): StoredRecord[] {
   return records;
 }
 
-async function heldBy(node: SimNode, records: readonly StoredRecord[]): Promise<number> {
+async function storedOn(node: SimNode, records: readonly StoredRecord[]): Promise<number> {
   const held = await Promise.all(records.map((record) => node.store?.get(record.key, record.token)));
   return held.filter((record) => record !== undefined).length;
 }
 
-const hygieneOf = (node: SimNode) => node.api?.antiEntropy().misplaced;
+const misplacedStatusOf = (node: SimNode) => node.api?.antiEntropy().misplaced;
 
 test('misplaced records go to all their replicas, and only then are deleted here', () =>
   play(async ({ world, cluster, stranger, records, owners }) => {
-    assert.equal(hygieneOf(stranger)?.foreignRecords, 10);
+    assert.equal(misplacedStatusOf(stranger)?.foreignRecords, 10);
     const isGone = (): boolean => stranger.store?.status().keys === 0;
     assert.equal(await cluster.waitUntil(isGone, 30 * second), true);
-    for (const owner of owners) assert.equal(await heldBy(owner, records), 10);
-    assert.deepEqual(hygieneOf(stranger), {
+    for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
+    assert.deepEqual(misplacedStatusOf(stranger), {
       foreignPartitions: 0,
       foreignRecords: 0,
       strandedHints: 0,
@@ -83,22 +83,22 @@ test('misplaced records go to all their replicas, and only then are deleted here
     cluster.powerLoss('lose');
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(5 * second);
-    assert.equal(await heldBy(stranger, records), 0);
-    for (const owner of owners) assert.equal(await heldBy(owner, records), 10);
+    assert.equal(await storedOn(stranger, records), 0);
+    for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
   }));
 
 test('nothing is deleted while one replica is down, and the reason is shown', () =>
   play(async ({ world, cluster, stranger, records, owners }) => {
     owners[2]?.crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(40 * second);
-    assert.equal(await heldBy(stranger, records), 10);
+    assert.equal(await storedOn(stranger, records), 10);
     assert.match(
-      hygieneOf(stranger)?.lastError ?? '',
+      misplacedStatusOf(stranger)?.lastError ?? '',
       /partition 5: at least one of its replicas .* is down/,
     );
     assert.equal(await cluster.startAll(10 * second), true);
     assert.equal(await cluster.waitUntil(() => stranger.store?.status().keys === 0, 30 * second), true);
-    for (const owner of owners) assert.equal(await heldBy(owner, records), 10);
+    for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
   }));
 
 test('a deleted record is on every replica by then, even on one that stalls', () =>
@@ -132,8 +132,8 @@ test('hints for nodes that do not own the key go to all its replicas, and only t
   play(async ({ cluster, stranger, records, owners }) => {
     assert.equal(stranger.api?.hints().count, 10);
     assert.equal(await cluster.waitUntil(() => stranger.api?.hints().count === 0, 30 * second), true);
-    for (const owner of owners) assert.equal(await heldBy(owner, records), 10);
-    assert.equal(hygieneOf(stranger)?.handedOver, 10);
+    for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
+    assert.equal(misplacedStatusOf(stranger)?.handedOver, 10);
   }, keepStrandedHints));
 
 test('a replica that is down gets readdressed hints when it returns, and the others immediately', () =>
@@ -142,18 +142,18 @@ test('a replica that is down gets readdressed hints when it returns, and the oth
     assert.ok(first !== undefined && other !== undefined && away !== undefined);
     away.crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(20 * second);
-    for (const owner of [first, other]) assert.equal(await heldBy(owner, records), 10);
+    for (const owner of [first, other]) assert.equal(await storedOn(owner, records), 10);
     assert.deepEqual(
       stranger.api?.hints().targets.map(({ target, count }) => [target, count]),
       [[away.id, 10]],
     );
     assert.equal(await cluster.startAll(10 * second), true);
     assert.equal(await cluster.waitUntil(() => stranger.api?.hints().count === 0, 30 * second), true);
-    assert.equal(await heldBy(away, records), 10);
+    assert.equal(await storedOn(away, records), 10);
   }, keepStrandedHints));
 
 test('a promise at a remaining owner does not keep new owners from voting for ever', () =>
-  playOnStage({ nodes: 3, hintedHandoff: false }, async ({ world, cluster, node, machine }) => {
+  withSimCluster({ nodes: 3, hintedHandoff: false }, async ({ world, cluster, node, machine }) => {
     const keys = Array.from({ length: 30 }, (_, at) => new TextEncoder().encode(`key-${at}`));
     // n1 misses these writes, so that it will refuse them below its promises.
     machine(1).crash({ kind: 'killed', unsynced: 'lose' });

@@ -9,20 +9,15 @@ import type { NodeContext } from '../node-context.ts';
 import { ReadRepair } from './read-repair.ts';
 import type { OnResult, RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Replica } from '../replica.ts';
-import {
-  keyOf,
-  playOnStage,
-  second,
-  someValue,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+import { keyOf, withSimCluster, second, someValue } from '../../../test/support/replica/sim-harness.ts';
 
 const key = keyOf(1);
 
 /** Enough reads that one of them asks all three replicas, and so also compares the replica outside the quorum. */
-const readsUntilAllAreAsked = 300;
+const readsUntilAllAreQueried = 300;
 
 test('an owner that missed a delete gets the tombstone by being read', () =>
-  playOnStage({ hintedHandoff: false, antiEntropy: false }, async ({ cluster, world, node, machine }) => {
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async ({ cluster, world, node, machine }) => {
     await node(1).put({ key, value: someValue });
     await world.sleep(second);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -31,13 +26,13 @@ test('an owner that missed a delete gets the tombstone by being read', () =>
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(3 * second);
     assert.equal((await node(3).local.get(key))?.version.tombstone, false);
-    for (let read = 0; read < readsUntilAllAreAsked; read++) await node(1).get({ key });
+    for (let read = 0; read < readsUntilAllAreQueried; read++) await node(1).get({ key });
     await world.sleep(second);
     assert.equal((await node(3).local.get(key))?.version.tombstone, true);
   }));
 
 test('a read does not wait for the repair of an owner that no quorum needs', () =>
-  playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { cluster, world, node, machine } = stage;
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(second);
@@ -46,7 +41,7 @@ test('a read does not wait for the repair of an owner that no quorum needs', () 
     await world.sleep(3 * second);
     stage.slowDown(3, 1_000);
     let slowestMs = 0;
-    for (let read = 0; read < readsUntilAllAreAsked; read++) {
+    for (let read = 0; read < readsUntilAllAreQueried; read++) {
       slowestMs = Math.max(slowestMs, await stage.timeMs(() => node(1).get({ key })));
     }
     assert.ok(slowestMs < 100, `${slowestMs} ms`);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
-import { bytes, kill, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes, kill, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
 import { checkRepair } from '../../core/consensus/acceptor.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -30,7 +30,7 @@ test('a replica that is being rebuilt takes a later plain version over a consens
 
 for (const [obstacle, put] of Object.entries(obstacles)) {
   test(`two restarted founders that hold ${obstacle} vote again, although a third has a plain version`, () =>
-    playOnStage({ nodes: 5 }, async (stage) => {
+    withSimCluster({ nodes: 5 }, async (stage) => {
       const replicas = new SplitReplicas(stage);
       const [a, b, c] = replicas.replicas;
       const nowMs = stage.node(1).wallNow();
@@ -51,8 +51,8 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
       }
       await c.store?.merge(versionAt(10));
       for (const node of [a, b]) stage.cluster.start(node);
-      await replicas.settled();
+      await replicas.healAndRead();
       await replicas.update(a, set('new'));
-      assert.equal(await replicas.settled(), 'new');
+      assert.equal(await replicas.healAndRead(), 'new');
     }));
 }

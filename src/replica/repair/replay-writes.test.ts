@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { expire, hintsAt, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import { expire, countHints, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
 import {
   apiOf,
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  textOf,
-  type Stage,
-  type StageOptions,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+  readText,
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../../test/support/replica/sim-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -20,10 +20,10 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 
 function play(
-  options: StageOptions,
-  story: (key: SplitReplicas, stage: Stage) => Promise<void>,
+  options: SimHarnessOptions,
+  story: (key: SplitReplicas, stage: SimHarness) => Promise<void>,
 ): Promise<void> {
-  return playOnStage({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
+  return withSimCluster({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
 }
 
 function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
@@ -50,7 +50,7 @@ for (const [name, options] of [
           await key.split(key.replicas);
           await key.write(key.other(0), value);
           for (let count = 0; count < 12; count++) await key.rewrite(a);
-          assert.equal(await key.settled(), value ?? 'missing');
+          assert.equal(await key.healAndRead(), value ?? 'missing');
         }));
     }
 
@@ -59,7 +59,7 @@ for (const [name, options] of [
         await key.split(key.replicas);
         await key.write(key.other(0), 'new');
         await key.rewrite(key.replicas[0]);
-        assert.equal(await key.settled(), 'new');
+        assert.equal(await key.healAndRead(), 'new');
       }));
 
     test('loses to a later atomic update', () =>
@@ -68,7 +68,7 @@ for (const [name, options] of [
         await key.write(key.other(0), 'hinted');
         await key.update(key.replicas[0], set('later'));
         await key.rewrite(key.replicas[1]);
-        assert.equal(await key.settled(), 'later');
+        assert.equal(await key.healAndRead(), 'later');
       }));
   });
 }
@@ -81,8 +81,8 @@ test('of two hinted writes the later one wins, although the earlier one was adop
     await key.write(key.other(0), 'first');
     await key.write(key.other(2), 'second');
     await key.split(late);
-    assert.equal(textOf(await apiOf(key.replicas[0]).get({ key: key.key })), 'first');
-    assert.equal(await key.settled(), 'second');
+    assert.equal(readText(await apiOf(key.replicas[0]).get({ key: key.key })), 'first');
+    assert.equal(await key.healAndRead(), 'second');
   }));
 
 test('a hinted write takes effect once, however many holders replay it', () =>
@@ -96,7 +96,7 @@ test('a hinted write takes effect once, however many holders replay it', () =>
       kind: 'put',
       value: bytes(`${new TextDecoder().decode(held?.value)}+1`),
     }));
-    assert.equal(await key.settled(), 'new+1');
+    assert.equal(await key.healAndRead(), 'new+1');
   }));
 
 test('an adopted write keeps the version under which it was acknowledged', () =>
@@ -105,9 +105,9 @@ test('an adopted write keeps the version under which it was acknowledged', () =>
     await key.split(key.replicas);
     const written = await apiOf(key.other(0)).put({ key: key.key, value: bytes('new') });
     assert.ok(written.kind === 'stored');
-    await key.settled();
+    await key.healAndRead();
     await key.update(key.replicas[0], (held) => set(`${held?.isVersion(written.dot)}`)());
-    assert.equal(await key.settled(), 'true');
+    assert.equal(await key.healAndRead(), 'true');
   }));
 
 test('a hint stays while only one replica has its write', () =>
@@ -119,9 +119,9 @@ test('a hint stays while only one replica has its write', () =>
     await key.rewrite(a);
     await key.split([a, b]);
     await key.split([a, b]);
-    assert.equal(hintsAt(key.other(0)) + hintsAt(key.other(1)), 3);
-    assert.equal(await key.settled(), 'new');
-    assert.equal(hintsAt(c), 0);
+    assert.equal(countHints(key.other(0)) + countHints(key.other(1)), 3);
+    assert.equal(await key.healAndRead(), 'new');
+    assert.equal(countHints(c), 0);
   }));
 
 for (const hintedHandoff of [true, false]) {
@@ -134,7 +134,7 @@ for (const hintedHandoff of [true, false]) {
       await key.rewrite(a);
       kill(c);
       cluster.start(c);
-      assert.equal(await key.settled(), 'new');
+      assert.equal(await key.healAndRead(), 'new');
     }));
 }
 
@@ -160,7 +160,7 @@ test('a write at one replica and one fallback survives the loss of the fallbackâ
     kill(holder);
     holder.replaceDisk();
     cluster.start(holder);
-    assert.equal(await key.settled(), 'new');
+    assert.equal(await key.healAndRead(), 'new');
   }));
 
 test('with one replica down, writes that the other two take get one hint each', () =>
@@ -187,8 +187,8 @@ test('a replica that has lost its disk does not settle a replayed write', () =>
     cluster.start(b);
     await key.split([a]);
     await key.split([a]);
-    assert.equal(hintsAt(key.other(0)) + hintsAt(key.other(1)), 3);
-    assert.equal(await key.settled(), 'new');
+    assert.equal(countHints(key.other(0)) + countHints(key.other(1)), 3);
+    assert.equal(await key.healAndRead(), 'new');
   }));
 
 test('the hint of a rewrite does not replace the hint of a write that it lacks', () =>
@@ -201,7 +201,7 @@ test('the hint of a rewrite does not replace the hint of a write that it lacks',
     await key.split([c]);
     await store.putHint(c.id, plainWrite(key, rewritten.wallMs + 1));
     await key.rewrite(a);
-    assert.equal(await key.settled(), 'new');
+    assert.equal(await key.healAndRead(), 'new');
 
     await key.split([c]);
     await key.rewrite(a);
@@ -215,7 +215,7 @@ test('a hinted write survives when its target is no replica of the key any more'
     await key.other(0).store?.putHint(key.other(1).id, plainWrite(key, apiOf(a).wallNow()));
     await stage.world.sleep(second / 10);
     await key.rewrite(a);
-    assert.equal(await key.settled(), 'new');
+    assert.equal(await key.healAndRead(), 'new');
   }));
 
 describe('beside a sliding expiry', () => {
@@ -233,7 +233,7 @@ describe('beside a sliding expiry', () => {
   test('a hinted delete wins', () =>
     play(
       {},
-      story(undefined, async (key) => assert.equal(await key.settled(), 'missing')),
+      story(undefined, async (key) => assert.equal(await key.healAndRead(), 'missing')),
     ));
 
   test('a hinted delete loses once the value is written again', () =>
@@ -242,13 +242,13 @@ describe('beside a sliding expiry', () => {
       story(undefined, async (key) => {
         await key.update(key.replicas[0], set('old'));
         await key.update(key.replicas[0], expire);
-        assert.equal(await key.settled(), 'old');
+        assert.equal(await key.healAndRead(), 'old');
       }),
     ));
 
   test('a hinted value loses', () =>
     play(
       {},
-      story('new', async (key) => assert.equal(await key.settled(), 'old')),
+      story('new', async (key) => assert.equal(await key.healAndRead(), 'old')),
     ));
 });

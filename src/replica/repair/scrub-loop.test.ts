@@ -11,7 +11,7 @@ const clean: ScrubReport = { records: 10, bytes: 1_000, corrupt: 0, sumMismatche
 const hour = 3_600_000;
 
 /** A store whose scrubs run until the test finishes them. */
-class Stage {
+class Harness {
   readonly clock = new ManualClock();
   readonly scrubs: (ScrubOptions & Deferred<ScrubReport>)[] = [];
   readonly logged: string[] = [];
@@ -46,7 +46,7 @@ async function pass(clock: ManualClock, durationMs: number): Promise<void> {
 }
 
 test('a node scrubs slowly, first an hour after its start and then once in every period', async () => {
-  const { loop, clock, scrubs } = new Stage(2 * hour);
+  const { loop, clock, scrubs } = new Harness(2 * hour);
   loop.start();
   await settle();
   await pass(clock, replicaLimits.scrubDelayMs - 1);
@@ -69,7 +69,7 @@ test('a node scrubs slowly, first an hour after its start and then once in every
 });
 
 test('a failed automatic scrub is retried after an hour', async () => {
-  const { loop, clock, scrubs, logged } = new Stage(100 * hour);
+  const { loop, clock, scrubs, logged } = new Harness(100 * hour);
   loop.start();
   await settle();
   await pass(clock, hour);
@@ -84,7 +84,7 @@ test('a failed automatic scrub is retried after an hour', async () => {
 });
 
 test('with a period of 0 a node scrubs only when it is asked to', async () => {
-  const { loop, clock, scrubs } = new Stage(0);
+  const { loop, clock, scrubs } = new Harness(0);
   loop.start();
   await settle();
   await pass(clock, 5 * hour);
@@ -98,7 +98,7 @@ test('with a period of 0 a node scrubs only when it is asked to', async () => {
 });
 
 test('a second scrub is refused while one is running, and allowed afterwards', async () => {
-  const { loop, scrubs } = new Stage(0);
+  const { loop, scrubs } = new Harness(0);
   const first = loop.runNow();
   await assert.rejects(loop.runNow(), { code: 'OVERLOADED' });
   scrubs[0]?.resolve(clean);
@@ -114,7 +114,7 @@ test('a second scrub is refused while one is running, and allowed afterwards', a
 });
 
 test('a scrub reports its progress, and logs corruption as an error', async () => {
-  const { loop, scrubs, logged } = new Stage(0);
+  const { loop, scrubs, logged } = new Harness(0);
   const shown: number[] = [];
   const asked = loop.runNow(({ records }) => void shown.push(records));
   scrubs[0]?.onProgress?.({ ...clean, records: 4 });
@@ -126,7 +126,7 @@ test('a scrub reports its progress, and logs corruption as an error', async () =
 });
 
 test('a stopping node aborts its scrub and waits for it', async () => {
-  const { loop, scrubs } = new Stage(0);
+  const { loop, scrubs } = new Harness(0);
   const asked = loop.runNow();
   const stopped = loop.stop();
   assert.equal(scrubs[0]?.signal?.aborted, true);

@@ -1,27 +1,27 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 
 const siblings: readonly SiblingPrefix[] = [{ prefix: 'cart/', redis: 'refuse' }];
 const encoder = new TextEncoder();
 const [cart, gone] = [encoder.encode('cart/1'), encoder.encode('cart/gone')];
 /** Only requests repair the writes that a node has missed. */
-const unhealed = { hintedHandoff: false, antiEntropy: false };
+const unrepaired = { hintedHandoff: false, antiEntropy: false };
 
-async function put({ node }: Stage, value: string, at = 1): Promise<void> {
+async function put({ node }: SimHarness, value: string, at = 1): Promise<void> {
   assert.equal((await node(at).put({ key: cart, value: encoder.encode(value) })).kind, 'stored');
 }
 
-async function valuesAt({ node }: Stage, at: number, key = cart): Promise<readonly string[]> {
+async function valuesAt({ node }: SimHarness, at: number, key = cart): Promise<readonly string[]> {
   const outcome = await node(at).siblings.read({ key });
   if (outcome.kind !== 'found') return [outcome.kind];
   return outcome.siblings.map(({ value }) => new TextDecoder().decode(value));
 }
 
 /** While n3 is down, a value is overwritten and another one deleted. */
-async function missNewest(stage: Stage): Promise<void> {
+async function missNewest(stage: SimHarness): Promise<void> {
   await put(stage, 'old');
   assert.equal((await stage.node(1).put({ key: gone, value: encoder.encode('deleted') })).kind, 'stored');
   await stage.world.sleep(second);
@@ -31,7 +31,10 @@ async function missNewest(stage: Stage): Promise<void> {
   assert.equal((await stage.node(1).delete({ key: gone })).kind, 'stored');
 }
 
-async function restartWith({ cluster }: Stage, settings: { readonly siblings: readonly SiblingPrefix[] }) {
+async function restartWith(
+  { cluster }: SimHarness,
+  settings: { readonly siblings: readonly SiblingPrefix[] },
+) {
   for (const node of cluster.nodes) if (node.isRunning) await node.stop();
   cluster.changeMembers(
     cluster.nodes.map(({ id }) => ({ id, weight: 1, zone: '' })),
@@ -42,7 +45,7 @@ async function restartWith({ cluster }: Stage, settings: { readonly siblings: re
 }
 
 test('when keys begin to keep siblings, nothing comes back that was overwritten or deleted before', async () => {
-  await playOnStage(unhealed, async (stage) => {
+  await withSimCluster(unrepaired, async (stage) => {
     await missNewest(stage);
     await restartWith(stage, { siblings });
     // This holds whichever two replicas answer.
@@ -63,7 +66,7 @@ test('when keys begin to keep siblings, nothing comes back that was overwritten 
 });
 
 test('keys begin to keep siblings while nodes serve, and one that was down then learns it', async () => {
-  await playOnStage(unhealed, async (stage) => {
+  await withSimCluster(unrepaired, async (stage) => {
     await missNewest(stage);
     const { members } = stage.node(1);
     assert.deepEqual(members.settings.siblings, []);
@@ -87,7 +90,7 @@ test('keys begin to keep siblings while nodes serve, and one that was down then 
 });
 
 test('keys that no longer keep siblings show the newest value, and do not lose a value that only one replica has', async () => {
-  await playOnStage({ ...unhealed, siblings }, async (stage) => {
+  await withSimCluster({ ...unrepaired, siblings }, async (stage) => {
     const { network } = stage.cluster;
     const write = async (at: number, value: string): Promise<void> => {
       await stage.node(at).siblings.write({ key: cart, value: encoder.encode(value), w: 1 });
@@ -132,7 +135,7 @@ test('keys that no longer keep siblings show the newest value, and do not lose a
 });
 
 test('a node does not treat its own intervening plain write as one that it has replaced', async () => {
-  await playOnStage({ siblings }, async (stage) => {
+  await withSimCluster({ siblings }, async (stage) => {
     const { members, siblings: requests } = stage.node(1);
     const write = async (value: string): Promise<void> => {
       assert.equal((await requests.write({ key: cart, value: encoder.encode(value) })).kind, 'stored');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { playOnStage, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 import type { SiblingWriteOutcome } from './siblings-api.ts';
 
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
@@ -10,14 +10,14 @@ const reason =
   /^this key would have 2 siblings totalling \d+ bytes, but the limits are 16383 siblings and \d+ bytes: read the siblings, /;
 
 /** Writes without reading, which leaves one more sibling. */
-async function write(stage: Stage, bytes: number): Promise<SiblingWriteOutcome> {
+async function write(stage: SimHarness, bytes: number): Promise<SiblingWriteOutcome> {
   const outcome = await stage.node(1).siblings.write({ key, value: new Uint8Array(bytes) });
   assert.ok(outcome !== undefined);
   return outcome;
 }
 
 test('a write that makes the siblings of a key too large is refused with the reason', async () => {
-  await playOnStage({ siblings }, async (stage) => {
+  await withSimCluster({ siblings }, async (stage) => {
     assert.equal((await write(stage, 20_000)).kind, 'stored');
     const refused = await write(stage, 20_000);
     assert.ok(refused.kind === 'refused');
@@ -27,7 +27,7 @@ test('a write that makes the siblings of a key too large is refused with the rea
 });
 
 test('if a replica may still get an oversized sibling write, its outcome is unknown, with the reason', async () => {
-  await playOnStage({ siblings }, async (stage) => {
+  await withSimCluster({ siblings }, async (stage) => {
     assert.equal((await write(stage, 20_000)).kind, 'stored');
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(5_000_000);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes, withSimCluster, second, readText } from '../../../test/support/replica/sim-harness.ts';
 import type { MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import { supportsCoordinatedBackup } from './ledger-freeze.ts';
 
@@ -10,7 +10,7 @@ for (const quorum of [
   { n: 1, r: 1, w: 1 },
 ])
   test(`while all nodes freeze their ledgers no transaction commits, and none is lost (N = ${quorum.n})`, () =>
-    playOnStage({ quorum }, async ({ node, world }) => {
+    withSimCluster({ quorum }, async ({ node, world }) => {
       const keys = [bytes('a'), bytes('b')] as const;
       const request = (text: string): MultiKeyUpdateRequest<undefined> => ({
         key: keys[0],
@@ -35,13 +35,13 @@ for (const quorum of [
       const changing = node(Number(owner.slice(1))).updateKeys(request('2'));
       await world.sleep(second / 10);
       const held = await Promise.all(keys.map((key) => node(3).get({ key })));
-      assert.deepEqual(held.map(textOf), ['1', '1']);
+      assert.deepEqual(held.map(readText), ['1', '1']);
       assert.deepEqual(
         releases.map((release) => release()),
         [true, true, true],
       );
       assert.equal((await changing).kind, 'done');
-      assert.equal(textOf(await node(3).get({ key: keys[1] })), '2');
+      assert.equal(readText(await node(3).get({ key: keys[1] })), '2');
       // The node that froze the ledgers may have crashed.
       const [late] = await freeze(100);
       await world.sleep(second / 5);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
+import { bytes, withSimCluster, second, readText } from '../../../test/support/replica/sim-harness.ts';
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
@@ -35,7 +35,7 @@ function add(
 const letters = 'bcdefghijklmnopqrst'.split('');
 
 test('transactions that wait for the same keys run in order in one round, and each has its own version', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     const outcomes = await Promise.all(letters.map((letter) => add(node(1), 'xy', letter)));
     const done = outcomes.flatMap((outcome) => (outcome.kind === 'done' ? [outcome] : []));
     const texts = letters.map((_, index) => letters.slice(0, index + 1).join(''));
@@ -44,13 +44,13 @@ test('transactions that wait for the same keys run in order in one round, and ea
       texts.map((text) => `${text} ${text}`),
     );
     assert.equal(new Set(done.map(({ dot }) => dot && formatDot(dot))).size, letters.length);
-    assert.equal(textOf(await node(2).get({ key: bytes('y') })), letters.join(''));
+    assert.equal(readText(await node(2).get({ key: bytes('y') })), letters.join(''));
     const { 'steps.shared': shared = 0, 'agreement.rounds': rounds = 0 } = node(1).counters();
     assert.ok(shared >= letters.length - 1, `${shared} steps were made with others, in ${rounds} rounds`);
   }));
 
 test('transactions that join a fast-path batch get later versions than the previous values', () =>
-  playOnStage({}, async ({ node, world }) => {
+  withSimCluster({}, async ({ node, world }) => {
     await add(node(1), 'xy', 'a');
     await world.sleep(second / 10);
     for (const joining of [1, 2, 3]) {
@@ -68,7 +68,7 @@ test('transactions that join a fast-path batch get later versions than the previ
   }));
 
 test('the version that a transaction returns is that of all its keys until their next update', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     const [, first, second] = await Promise.all([
       add(node(1), 'xyz', 'a'),
       add(node(1), 'xy', 'b'),
@@ -93,10 +93,10 @@ test('the version that a transaction returns is that of all its keys until their
 
 test('each request finds its own transaction after a round with an unknown outcome', () => {
   let delayMs = 0;
-  return playOnStage(
+  return withSimCluster(
     {
       timing: { requestTimeoutMs: 1_000 },
-      aroundStore: (store, clock) =>
+      wrapStore: (store, clock) =>
         withOverrides(store, {
           mergeRun: async (run, path) => {
             const results = await store.mergeRun(run, path);
@@ -118,13 +118,13 @@ test('each request finds its own transaction after a round with an unknown outco
         assert.equal((await add(node(2), names[index] ?? '', String(index), { retryOf })).kind, 'repeated');
       }
       const held = await Promise.all(['x', 'y', 'z'].map((name) => node(3).get({ key: bytes(name) })));
-      assert.deepEqual(held.map(textOf), ['013', '012', '023']);
+      assert.deepEqual(held.map(readText), ['013', '012', '023']);
     },
   );
 });
 
 test('a slow change function continues while other requests wait for its keys', () =>
-  playOnStage({}, async ({ node, world }) => {
+  withSimCluster({}, async ({ node, world }) => {
     let [begun, version, untilMs] = [0, '', 0];
     const long = add(node(1), 'xy', 'L', {
       decide: (held) => {

@@ -3,12 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import {
-  keyOf,
-  playOnStage,
-  second,
-  type Stage,
-} from '../../../test/support/replica/stage-harness-contract.ts';
+import { keyOf, withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
@@ -25,7 +20,7 @@ const ledger = ledgerKey('n9', 0);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Leaves a transaction that sets both keys to `new`, and resolves to its dot. */
-async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): Promise<Dot> {
+async function leaveTransaction({ node, nodes }: SimHarness, isCommitted: boolean): Promise<Dot> {
   const history = { ancestors: [], isComplete: true, isRewrite: false };
   for (const key of keys) {
     const decide = (): object => ({ mutation: { kind: 'put', value: bytes('old') }, result: undefined });
@@ -47,7 +42,7 @@ async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): P
   return dot;
 }
 
-async function valuesAt({ node }: Stage, number: number): Promise<readonly string[]> {
+async function valuesAt({ node }: SimHarness, number: number): Promise<readonly string[]> {
   const reads = await Promise.all(keys.map((key) => node(number).get({ key })));
   return reads.map((read) =>
     read.kind === 'found' ? new TextDecoder().decode(read.version.value) : read.kind,
@@ -59,7 +54,7 @@ for (const [isCommitted, value] of [
   [false, 'old'],
 ] as const) {
   test(`${isCommitted ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
-    playOnStage({}, async (stage) => {
+    withSimCluster({}, async (stage) => {
       await leaveTransaction(stage, isCommitted);
       const { node, nodes, world } = stage;
       assert.deepEqual(await valuesAt(stage, 2), [value, value]);
@@ -89,14 +84,14 @@ for (const [isCommitted, value] of [
 for (const isAborted of [false, true])
   test(`a read that finds ${isAborted ? 'an abort' : 'no record'} in the ledger may be late, and reads the key again`, () => {
     let onLedger: (() => Promise<void>) | undefined;
-    const aroundStore = (store: Store): Store =>
+    const wrapStore = (store: Store): Store =>
       withOverrides(store, {
         get: async (key, token) => {
           if (isLedgerKey(keyBytes(key))) await onLedger?.();
           return await store.get(key, token);
         },
       });
-    return playOnStage({ aroundStore }, async ({ node, nodes, ...stage }) => {
+    return withSimCluster({ wrapStore }, async ({ node, nodes, ...stage }) => {
       const left = await leaveTransaction({ node, nodes, ...stage }, true);
       const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
       const history = { ancestors: [], isComplete: false, isRewrite: false };

@@ -10,10 +10,10 @@ import { formatDot } from '../../core/record/dot.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { silentObserver } from '../../ports/observer.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
-import { openTestStore, testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore, testClock } from '../../../test/support/storage/log-store-harness.ts';
 import { loadNodeState } from '../../storage/node-files/node-state.ts';
 import type { Store } from '../../storage/store.ts';
 import { classicLevelFolder, convertClassicLevel } from './conversion.ts';
@@ -21,15 +21,15 @@ import { classicLevelFolder, convertClassicLevel } from './conversion.ts';
 const fixture = join(import.meta.dirname, '../../../test/fixtures/classic-level');
 
 /** A record as its node reported it: a line with the key in base64, the timestamp, and the checksum of the version. */
-interface Held {
+interface StoredState {
   readonly records: readonly string[];
   readonly hints: Readonly<Record<string, number>>;
   readonly floors: readonly number[];
 }
 
-const held = JSON.parse(await readFile(join(fixture, 'held.json'), 'utf8')) as {
-  readonly n1: Held;
-  readonly n2: { readonly log: Held; readonly database: Held };
+const expectedState = JSON.parse(await readFile(join(fixture, 'held.json'), 'utf8')) as {
+  readonly n1: StoredState;
+  readonly n2: { readonly log: StoredState; readonly database: StoredState };
 };
 
 async function diskOf(node: string): Promise<SimDisk> {
@@ -70,7 +70,7 @@ async function linesOf(store: Store, lines: readonly string[]): Promise<string[]
   return await Promise.all(found);
 }
 
-async function assertHolds(store: Store, expected: Held): Promise<void> {
+async function assertContains(store: Store, expected: StoredState): Promise<void> {
   assert.deepEqual(await linesOf(store, expected.records), expected.records);
   assert.equal(store.status().keys, expected.records.length);
   assert.deepEqual(
@@ -93,7 +93,7 @@ test('records, tombstones, hints, floors and known losses are converted from cla
   const disk = await diskOf('n1');
   const before = await loadNodeState(disk);
   const store = await openConverted(disk);
-  await assertHolds(store, held.n1);
+  await assertContains(store, expectedState.n1);
   await store.close();
   assert.deepEqual(await disk.list(classicLevelFolder), []);
   const after = await loadNodeState(disk);
@@ -112,9 +112,9 @@ test('a conversion that is cut short anywhere loses nothing and doubles nothing'
   for (let at = 0; at < whole.operations; at += 3) {
     const disk = await diskOf('n1');
     disk.unsyncedPolicy = at % 2 === 0 ? 'lose' : 'tear';
-    await endsBeforeCut(disk, at, () => openConverted(disk));
+    await finishesBeforePowerCut(disk, at, () => openConverted(disk));
     const store = await openConverted(disk);
-    await assertHolds(store, held.n1);
+    await assertContains(store, expectedState.n1);
     await store.close();
   }
 });
@@ -122,7 +122,7 @@ test('a conversion that is cut short anywhere loses nothing and doubles nothing'
 test('after two changes of the engine both halves are merged, and the later version wins', async () => {
   const disk = await diskOf('n2');
   const store = await openConverted(disk);
-  const { log, database } = held.n2;
+  const { log, database } = expectedState.n2;
   const newest = new Map<string, string>();
   for (const line of [...log.records, ...database.records]) {
     const [key = '', stamp = ''] = line.split(' ');
@@ -133,7 +133,7 @@ test('after two changes of the engine both halves are merged, and the later vers
     'each has what the other lacks',
   );
   const hints = { n1: 4, n3: 4 };
-  await assertHolds(store, { records: [...newest.values()], hints, floors: log.floors });
+  await assertContains(store, { records: [...newest.values()], hints, floors: log.floors });
   await store.close();
 });
 
@@ -142,9 +142,9 @@ test('corrupt data is reported and kept, and the rest is converted', async () =>
   disk.corrupt(`${classicLevelFolder}/000012.ldb`, 8_000, 1);
   const store = await openConverted(disk);
   assert.equal(store.status().lossReason, 'damaged');
-  const lines = await linesOf(store, held.n1.records);
-  const found = held.n1.records.filter((line) => lines.includes(line)).length;
-  assert.ok(found > 0 && found < held.n1.records.length);
+  const lines = await linesOf(store, expectedState.n1.records);
+  const found = expectedState.n1.records.filter((line) => lines.includes(line)).length;
+  assert.ok(found > 0 && found < expectedState.n1.records.length);
   await store.close();
   assert.equal(disk.paths().filter((path) => /^quarantine\/classic-level-\d+\//.test(path)).length, 6);
   assert.deepEqual(await disk.list(classicLevelFolder), []);

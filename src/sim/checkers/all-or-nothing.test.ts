@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { MarkingTransaction } from '../clients/marking-transactions.ts';
 import { checkAllOrNothing } from './all-or-nothing.ts';
 
-function judge(
+function check(
   outcome: MarkingTransaction['outcome'],
   marked: readonly string[],
   when: 'during' | 'after',
@@ -16,10 +16,10 @@ function judge(
 }
 
 test('a transaction is whole or absent, absent if it was refused, and whole in the end if it was acknowledged', () => {
-  assert.equal(judge('unknown', ['a', 'b'], 'after'), 'fine');
-  assert.equal(judge('unknown', [], 'after'), 'fine');
-  assert.equal(judge('acknowledged', [], 'during'), 'fine');
-  assert.equal(judge('unknown', ['a'], 'during'), 'is visible in a, but not in b');
-  assert.equal(judge('refused', ['a', 'b'], 'during'), 'has changed a, b');
-  assert.equal(judge('acknowledged', [], 'after'), 'is lost');
+  assert.equal(check('unknown', ['a', 'b'], 'after'), 'fine');
+  assert.equal(check('unknown', [], 'after'), 'fine');
+  assert.equal(check('acknowledged', [], 'during'), 'fine');
+  assert.equal(check('unknown', ['a'], 'during'), 'is visible in a, but not in b');
+  assert.equal(check('refused', ['a', 'b'], 'during'), 'has changed a, b');
+  assert.equal(check('acknowledged', [], 'after'), 'is lost');
 });

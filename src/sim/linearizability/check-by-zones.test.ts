@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { isLinearizableBySearch } from '../../../test/support/sim/judge-by-search.ts';
+import { isLinearizableBySearch } from '../../../test/support/sim/check-by-search.ts';
 import { checkByZones } from './check-by-zones.ts';
 import type { RegisterOperation } from './register.ts';
 

@@ -44,7 +44,7 @@ class Listener implements TransportHandler {
   }
 }
 
-interface Life {
+interface Incarnation {
   readonly transport: SimTransport;
   readonly listener: Listener;
   readonly scope: ProcessScope;
@@ -70,7 +70,7 @@ class World {
     this.network = new SimNetwork(options);
   }
 
-  live(id: NodeId, incarnation = 1): Life {
+  live(id: NodeId, incarnation = 1): Incarnation {
     const scope = new ProcessScope(id, this.scheduler);
     const listener = new Listener();
     const transport = this.network.attach({ self: { id, incarnation, life: 1, log: contractLog }, scope });
@@ -87,7 +87,7 @@ function withWorld(conditions: Partial<LinkConditions>, body: (world: World) => 
   return inMacrotask(() => body(new World({ ...healthyLink, ...conditions })));
 }
 
-function sendNumbers(from: Life, to: NodeId, count: number): void {
+function sendNumbers(from: Incarnation, to: NodeId, count: number): void {
   for (let index = 0; index < count; index++) {
     from.transport.send(to, Uint8Array.of(index >>> 8, index & 0xff));
   }

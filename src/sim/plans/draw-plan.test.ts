@@ -7,17 +7,23 @@ import { scenarios } from '../scenarios/scenario-list.ts';
 import { derivePlan } from './run-seed.ts';
 import { isSloppy, type SwarmPlan } from './swarm-plan.ts';
 
-type Wanted = readonly [what: string, isDrawn: (plan: SwarmPlan) => boolean];
+type Expectation = readonly [what: string, isDrawn: (plan: SwarmPlan) => boolean];
 
 const hasMixedWrites = (plan: SwarmPlan): boolean =>
   plan.mixedKeys > 0 && mixedCacheConfig(plan).caches !== undefined;
 
 const changingMembers = ['members-change', 'owners-move', 'settings-change'];
 
-const wanted: readonly Wanted[] = [
-  ...[1, 2, 3, 4, 5, 6, 7, 8, 9].map((count): Wanted => [`${count} nodes`, ({ nodes }) => nodes === count]),
+const expectations: readonly Expectation[] = [
+  ...[1, 2, 3, 4, 5, 6, 7, 8, 9].map((count): Expectation => [
+    `${count} nodes`,
+    ({ nodes }) => nodes === count,
+  ]),
   ['more than 9 nodes', ({ nodes }) => nodes > 9],
-  ...[1, 2].map((n): Wanted => [`N=${n} on more nodes`, ({ nodes, quorum }) => quorum.n === n && nodes > n]),
+  ...[1, 2].map((n): Expectation => [
+    `N=${n} on more nodes`,
+    ({ nodes, quorum }) => quorum.n === n && nodes > n,
+  ]),
   ['scarce memory', (plan) => plan.isMemoryScarce === true && plan.mixedKeys > 0],
   ['a small limit on hints', ({ hintBytesMax }) => hintBytesMax !== undefined],
   ['store errors in transactions', (plan) => plan.faults.storeErrors && plan.mixedKeys > 0],
@@ -40,7 +46,7 @@ const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with 1 to 20 nodes, workers, sloppy and strict, W=1, caches and mixed writes`, () => {
-    const missing = wanted.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
+    const missing = expectations.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),
       [],

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { atomicUpdates } from './atomic-updates.ts';
@@ -34,7 +34,7 @@ test('no fault loses, duplicates or reorders atomic updates', async () => {
     conditions: { ...benchmarkPlan.conditions, delayMicrosMax: 30_000 },
     workload: { ...benchmarkPlan.workload, pauseMicrosMax: 30_000 },
   });
-  await playRarePaths(plan, { paths: atomicUpdates.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: atomicUpdates.rarePaths, firstSeed: 1 });
 });
 
 test('with little contention between nodes, most atomic updates take the fast path', async () => {
@@ -56,7 +56,7 @@ test('with little contention between nodes, most atomic updates take the fast pa
     workload: { ...benchmarkPlan.workload, pauseMicrosMax: 3_000_000 },
   });
   // Three of these seeds violate a guarantee when a line that ensures it is removed (test/mutations).
-  const { sometimes, acknowledged } = await playRarePaths(plan, { paths: [], firstSeed: 5, seedsMin: 11 });
-  const quick = sometimes.read('agreement.quick');
+  const { coverage, acknowledged } = await coverRarePaths(plan, { paths: [], firstSeed: 5, seedsMin: 11 });
+  const quick = coverage.read('agreement.quick');
   assert.ok(quick > acknowledged / 2, `${quick} of ${acknowledged}, plain writes included`);
 });

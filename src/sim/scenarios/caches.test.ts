@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { caches } from './caches.ts';
@@ -10,5 +10,5 @@ import { caches } from './caches.ts';
 test('caches stay within their size, and evicted keys never come back, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, resets: true };
   const plan = caches.adaptPlan({ ...benchmarkPlan, nodes: 3, partitions: 4, faults });
-  await playRarePaths(plan, { paths: ['caches.trimmed', 'caches.kept'], firstSeed: 1 });
+  await coverRarePaths(plan, { paths: ['caches.trimmed', 'caches.kept'], firstSeed: 1 });
 });

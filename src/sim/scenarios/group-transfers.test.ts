@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { groupTransfers } from './group-transfers.ts';
@@ -29,5 +29,5 @@ test('transactions on the keys of a group are atomic under any faults', async ()
     conditions: { ...benchmarkPlan.conditions, delayMicrosMax: 20_000 },
     workload: { ...benchmarkPlan.workload, pauseMicrosMax: 300_000 },
   });
-  await playRarePaths(plan, { paths: groupTransfers.rarePaths, firstSeed: 71, seedsMin: 2 });
+  await coverRarePaths(plan, { paths: groupTransfers.rarePaths, firstSeed: 71, seedsMin: 2 });
 });

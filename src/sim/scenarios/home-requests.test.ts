@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { homeRequests } from './home-requests.ts';
@@ -18,5 +18,5 @@ test('an update that is forwarded to the home region takes effect at most once, 
     faultPauseMicros: 3_000_000,
     restartMicrosMax: 400_000,
   });
-  await playRarePaths(plan, { paths: homeRequests.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: homeRequests.rarePaths, firstSeed: 1 });
 });

@@ -1,7 +1,7 @@
 /** A few seeds of the scenario; `mini-dynamo simulate` plays it among others. */
 
 import { test } from 'node:test';
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { messages } from './messages.ts';
@@ -9,5 +9,5 @@ import { messages } from './messages.ts';
 test('no pub/sub message is delivered twice or out of order, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, partitions: true, slowLinks: true, resets: true, pauses: true };
   const plan = messages.adaptPlan({ ...benchmarkPlan, faults, faultPauseMicros: 1_000_000 });
-  await playRarePaths(plan, { paths: messages.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: messages.rarePaths, firstSeed: 1 });
 });

@@ -2,7 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { oneRegister, withTrueClocks, type WriteDiscipline } from '../../../test/support/sim/one-register.ts';
+import {
+  runRegisterScenario,
+  withPerfectClocks,
+  type WriteDiscipline,
+} from '../../../test/support/sim/one-register.ts';
 import { groupByKey } from '../checkers/violation.ts';
 import { checkKeysAreRegisters } from '../checkers/keys-are-registers.ts';
 import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
@@ -23,7 +27,7 @@ async function historyOf(
 ): Promise<readonly Operation[]> {
   const openStore = createStoreOpener(plan);
   const run = (): readonly Operation[] =>
-    runWorld({ seed }, (world) => oneRegister(world, { plan, discipline, openStore })).result;
+    runWorld({ seed }, (world) => runRegisterScenario(world, { plan, discipline, openStore })).result;
   return await inMacrotask(run);
 }
 
@@ -58,7 +62,7 @@ describe('a key under strict quorums', () => {
 
   test('has no write overtaken by more than a millisecond while all clocks are exact', async () => {
     for (let seed = 1; seed <= seeds; seed++) {
-      const history = await historyOf(seed, withTrueClocks(strictPlan(seed)), 'anywhere');
+      const history = await historyOf(seed, withPerfectClocks(strictPlan(seed)), 'anywhere');
       for (const operations of groupByKey(history).values()) {
         for (const { dot, by } of new KeyRegister(operations).overtakenWrites()) {
           assert.ok(by.dot.wallMs - dot.wallMs <= 1, `seed ${seed}`);

@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { regions } from './regions.ts';
@@ -19,5 +19,5 @@ test('two regions converge after partitions and crashes, and either may lose its
     workload: { ...benchmarkPlan.workload, pauseMicrosMax: 300_000 },
   });
   const paths = ['regions.follower-lost-all', 'regions.home-lost', 'regions.fetched'];
-  await playRarePaths(plan, { paths, firstSeed: 24 });
+  await coverRarePaths(plan, { paths, firstSeed: 24 });
 });

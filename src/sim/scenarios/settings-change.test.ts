@@ -2,10 +2,10 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { settingsChangePlan } from '../../../test/support/sim/settings-change-plan.ts';
 import { settingsChange } from './settings-change.ts';
 
 test('siblings are switched on and off while clients write a key, and no value is lost or comes back', async () => {
-  await playRarePaths(settingsChangePlan, { paths: settingsChange.rarePaths, firstSeed: 1, seedsMin: 3 });
+  await coverRarePaths(settingsChangePlan, { paths: settingsChange.rarePaths, firstSeed: 1, seedsMin: 3 });
 });

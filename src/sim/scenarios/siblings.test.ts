@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { siblings } from './siblings.ts';
@@ -21,5 +21,5 @@ test('no concurrent write of a key with siblings is lost, while a plain key lose
     emptyDisks: true,
   };
   const plan = siblings.adaptPlan({ ...benchmarkPlan, faults, frailNodes: 1, faultPauseMicros: 2_000_000 });
-  await playRarePaths(plan, { paths: siblings.rarePaths, firstSeed: 1, seedsMin: 6 });
+  await coverRarePaths(plan, { paths: siblings.rarePaths, firstSeed: 1, seedsMin: 6 });
 });

@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
@@ -13,11 +13,11 @@ test('tombstones are purged, and the keys stay deleted when old disks come back'
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
   const plan = withFastTombstoneGc({ ...benchmarkPlan, quorumMode: 'strict', faults });
   const paths = ['floor.forgotten', 'away.old-disk', 'floor.strays-dropped'];
-  await playRarePaths(plan, { paths, firstSeed: 4 });
+  await coverRarePaths(plan, { paths, firstSeed: 4 });
 });
 
 test('hints for former owners reach the new owners after the nodes file changes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true };
   const plan = membersChange.adaptPlan({ ...benchmarkPlan, nodes: 4, faults });
-  await playRarePaths(plan, { paths: membersChange.rarePaths, firstSeed: 4 });
+  await coverRarePaths(plan, { paths: membersChange.rarePaths, firstSeed: 4 });
 });

@@ -1,10 +1,14 @@
-/** Upgrades in which the current code plays the earlier release. `test/simulation/former-release.test.ts` uses the real releases. */
+/** Upgrades in which the current code plays the earlier release. `test/simulation/previous-release.test.ts` uses the real releases. */
 
 import { test } from 'node:test';
 
-import { consensusPaths, playMixedSeeds, upgradePlan } from '../../../test/support/releases/mixed-seeds.ts';
-import { movingOwnersPlan } from '../../../test/support/sim/moving-owners-plan.ts';
-import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import {
+  consensusPaths,
+  runMixedVersionSeeds,
+  upgradePlan,
+} from '../../../test/support/releases/mixed-seeds.ts';
+import { rebalancingPlan } from '../../../test/support/sim/rebalancing-plan.ts';
+import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { upgradeStartLevels, emulateRelease, supportedEarlierLevels } from '../other-release.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
@@ -12,15 +16,15 @@ import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 test('seeds draw upgrades from the first level and from the last two', async () => {
   const workload = { ...benchmarkPlan.workload, clients: 1, operationsPerClient: 5 };
   const plan = { ...benchmarkPlan, workload, upgradedAtMicros: 1_000_000 };
-  await playRarePaths(plan, {
+  await coverRarePaths(plan, {
     paths: upgradeStartLevels.map((level) => `starts.level-${level}`),
     firstSeed: 1,
   });
 });
 
 test('while members move, a release of the first level gets no message that it would misread', async () => {
-  const plan = { ...movingOwnersPlan, upgradedAtMicros: 60_000_000 };
-  await playMixedSeeds(emulateRelease(firstLevel), {
+  const plan = { ...rebalancingPlan, upgradedAtMicros: 60_000_000 };
+  await runMixedVersionSeeds(emulateRelease(firstLevel), {
     planOf: () => plan,
     paths: ['moves.removed'],
     firstSeed: 9,
@@ -30,7 +34,7 @@ test('while members move, a release of the first level gets no message that it w
 for (const level of supportedEarlierLevels) {
   test(`groups and transactions keep their guarantees during an upgrade from level ${level}`, async () => {
     const earlier = emulateRelease(level);
-    await playMixedSeeds(earlier, {
+    await runMixedVersionSeeds(earlier, {
       planOf: (seed) => upgradePlan(seed, 'group-transfers'),
       paths: consensusPaths(earlier),
     });

@@ -22,7 +22,7 @@ const plan: SwarmPlan = {
 };
 
 /** The guarantees that some seeds violate when the plan claims more durability than the stores provide. */
-async function brokenBy(claimed: SwarmPlan, actual = claimed): Promise<readonly Violation[]> {
+async function findViolations(claimed: SwarmPlan, actual = claimed): Promise<readonly Violation[]> {
   const violations: Violation[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
     const run = (): readonly Violation[] => {
@@ -41,12 +41,12 @@ function guaranteesOf(violations: readonly Violation[]): string[] {
 describe('a durability level', () => {
   test('of interval or never loses no more than it allows', async () => {
     const interval = { ...plan, durability: { mode: 'interval', intervalMs: 200 } } as const;
-    assert.deepEqual(await brokenBy(interval), []);
-    assert.deepEqual(await brokenBy({ ...plan, durability: { mode: 'never' } }), []);
+    assert.deepEqual(await findViolations(interval), []);
+    assert.deepEqual(await findViolations({ ...plan, durability: { mode: 'never' } }), []);
   });
 
   test('that is weaker than claimed loses acknowledged writes, which is detected', async () => {
-    const violations = await brokenBy(plan, { ...plan, durability: { mode: 'never' } });
+    const violations = await findViolations(plan, { ...plan, durability: { mode: 'never' } });
     assert.ok(
       guaranteesOf(violations).includes('acknowledged-writes-survive'),
       guaranteesOf(violations).join(),
@@ -55,7 +55,7 @@ describe('a durability level', () => {
 
   test('that fsyncs later than its interval is detected', async () => {
     const claimed = { ...plan, durability: { mode: 'interval', intervalMs: 20 } } as const;
-    const violations = await brokenBy(claimed, {
+    const violations = await findViolations(claimed, {
       ...plan,
       durability: { mode: 'interval', intervalMs: 2_000 },
     });
@@ -78,7 +78,7 @@ describe('a disk that lies about its fsyncs', () => {
   });
 
   test('loses acknowledged writes if all nodes have such a disk, which is detected', async () => {
-    const violations = await brokenBy({ ...lying, frailNodes: 3 });
+    const violations = await findViolations({ ...lying, frailNodes: 3 });
     assert.ok(
       guaranteesOf(violations).includes('acknowledged-writes-survive'),
       guaranteesOf(violations).join(),

@@ -10,17 +10,17 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { openTestStore, testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { openTestStore, testClock } from '../../../test/support/storage/log-store-harness.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { countReads } from '../../../test/support/storage/store-listing.ts';
 import type { LogStore } from '../log-store.ts';
 import { StoreCaches } from './store-caches.ts';
 
 const decoder = new TextDecoder();
 const everywhere = new Set(Array.from({ length: 16 }, (_, partition) => partition));
-const old = recordOf({ key: 'cache:old', value: 'x'.repeat(100), wallMs: 1_000 });
-const late = recordOf({ key: 'cache:late', value: 'y'.repeat(50), wallMs: 3_000, agreed: true });
-const other = recordOf({ key: 'cart', value: 'z', wallMs: 500 });
+const old = createRecord({ key: 'cache:old', value: 'x'.repeat(100), wallMs: 1_000 });
+const late = createRecord({ key: 'cache:late', value: 'y'.repeat(50), wallMs: 3_000, isConsensus: true });
+const other = createRecord({ key: 'cart', value: 'z', wallMs: 500 });
 
 /** A store with caches, which can be stopped and killed. */
 class CachingStore {
@@ -91,14 +91,14 @@ test('a key older than the cutoff of its cache is evicted, and does not come bac
     assert.deepEqual(await opened.stored(all), ['cache:late', 'cart']);
     assert.equal(store.status().keys, 2);
     await assert.rejects(store.merge(old), (error) => errorCodeOf(error) === 'STALE_VERSION');
-    await assert.rejects(store.merge(recordOf({ key: 'cache:old', wallMs: 2_000, tombstone: true })));
+    await assert.rejects(store.merge(createRecord({ key: 'cache:old', wallMs: 2_000, tombstone: true })));
     const [outcome] = await store.mergeRun(buildRun([old], crc32));
     assert.equal(errorCodeOf(outcome), 'STALE_VERSION');
   }
   await opened.store.backup('backup');
   const copy = opened.disk.readNow('backup/caches.json');
   assert.deepEqual(copy, opened.disk.readNow('caches.json'), 'a copy knows what has gone');
-  await opened.store.merge(recordOf({ key: 'cache:old', wallMs: 2_001 }));
+  await opened.store.merge(createRecord({ key: 'cache:old', wallMs: 2_001 }));
   assert.deepEqual(await opened.stored(all), ['cache:old', 'cache:late', 'cart']);
 });
 
@@ -130,7 +130,9 @@ test('the size of a cache counts its keys and values, including keys that predat
   await opened.store.checkpoint();
   await opened.reopen();
   assert.equal(await opened.bytesIn('cache:'), bytes, 'a checkpoint knows which keys are in the cache');
-  await opened.store.merge(recordOf({ key: 'cache:late', wallMs: 4_000, tombstone: true, agreed: true }));
+  await opened.store.merge(
+    createRecord({ key: 'cache:late', wallMs: 4_000, tombstone: true, isConsensus: true }),
+  );
   assert.equal(await opened.bytesIn('cache:'), 'cache:old'.length + 100);
   assert.equal(await opened.bytesIn(''), undefined);
   const { ages } = await opened.caches.measure(['cache:'], new Set());
@@ -152,7 +154,7 @@ test('a new cache finds all its existing keys, and reads no key with another fir
     const keys = [...sessions, ...others];
     await opened.store.mergeRun(
       buildRun(
-        keys.map((key) => recordOf({ key, wallMs: 1_000 })),
+        keys.map((key) => createRecord({ key, wallMs: 1_000 })),
         crc32,
       ),
     );
@@ -195,7 +197,7 @@ test('a key is evicted by the latest cutoff among its prefixes, unless its prefi
     { prefix: 'bull:', cutMs: 0, isApart: true },
     { prefix: '', cutMs: 700 },
   ]);
-  const cutFor = (key: string): number | undefined => caches.cutoffFor(recordOf({ key }));
+  const cutFor = (key: string): number | undefined => caches.cutoffFor(createRecord({ key }));
   assert.deepEqual(['cache:x', 'cache:a', 'cart', 'bull:mail', '@db0/steps/n1'].map(cutFor), [
     2_000,
     2_000,

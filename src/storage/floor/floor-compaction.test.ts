@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 
-import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../../test/support/core/encode-run.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
@@ -15,9 +15,9 @@ import {
   openTestStore,
   testClock,
   type TestOptions,
-} from '../../../test/support/storage/log-store-harness-contract.ts';
+} from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../log-store.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 const options = {
   segmentBytesMax: 2_000,
@@ -26,9 +26,9 @@ const options = {
   compactionBytesPerSecond: 1e9,
 } satisfies TestOptions;
 
-const victim = recordOf({ key: 'victim', value: 'deleted, and never to be seen again' });
-const tombstone = recordOf({ key: 'victim', tombstone: true, wallMs: 1_500 });
-const expired = recordOf({ key: 'victim', value: 'short-lived', wallMs: 1_500, expiresAtMs: 1_600 });
+const victim = createRecord({ key: 'victim', value: 'deleted, and never to be seen again' });
+const tombstone = createRecord({ key: 'victim', tombstone: true, wallMs: 1_500 });
+const expired = createRecord({ key: 'victim', value: 'short-lived', wallMs: 1_500, expiresAtMs: 1_600 });
 
 async function open(disk: SimDisk): Promise<LogStore> {
   return await openTestStore(disk.session(), options);
@@ -41,7 +41,7 @@ async function raise(store: LogStore, floorMs: number): Promise<void> {
 /** Writes live values that fill most of a segment, so that its few dead bytes cause no compaction. */
 async function writeLive(store: LogStore, name: string, count: number, wallMs = 1_000): Promise<void> {
   for (let index = 0; index < count; index++) {
-    await store.merge(recordOf({ key: `${name} ${index}`, value: 'x'.repeat(150), wallMs }));
+    await store.merge(createRecord({ key: `${name} ${index}`, value: 'x'.repeat(150), wallMs }));
   }
 }
 
@@ -49,7 +49,9 @@ async function writeLive(store: LogStore, name: string, count: number, wallMs = 
 async function churn(store: LogStore, rounds: number): Promise<void> {
   const { operations } = store.status();
   for (let round = 0; round < rounds; round++) {
-    await store.merge(recordOf({ key: 'hot', value: 'h'.repeat(60), wallMs: 3_000 + operations + round }));
+    await store.merge(
+      createRecord({ key: 'hot', value: 'h'.repeat(60), wallMs: 3_000 + operations + round }),
+    );
   }
 }
 
@@ -65,7 +67,7 @@ async function replayAll(disk: SimDisk): Promise<LogStore> {
   return await open(disk);
 }
 
-async function assertForgotten(store: LogStore): Promise<void> {
+async function assertPurged(store: LogStore): Promise<void> {
   // A start removes the replayed versions in the background. Meanwhile no older version may appear.
   let stored = await store.get(victim.key, victim.token);
   for (let wait = 0; stored !== undefined && wait < 10_000; wait++) {
@@ -78,7 +80,7 @@ async function assertForgotten(store: LogStore): Promise<void> {
 }
 
 /** Makes each time slice of a compaction seem long, so that the compaction pauses after the first slice until it is released. */
-class HeldClock {
+class PausedClock {
   isHolding = false;
   readonly #rests: (() => void)[] = [];
   #nowMs = 0;
@@ -122,13 +124,13 @@ describe('a forgotten entry', () => {
       assert.ok(isOnDisk(disk, victim), 'its segment has not been rewritten');
       assert.ok(isOnDisk(disk, end));
       assert.ok(store.status().collectedBytes > 0);
-      await assertForgotten(await replayAll(disk));
+      await assertPurged(await replayAll(disk));
     });
   }
 
   test('stays even if it is forgotten while a compaction looks for live entries', async () => {
     const disk = new SimDisk();
-    const stored = new HeldClock();
+    const stored = new PausedClock();
     assert.notEqual(partitionOf(tombstone.token, 16), 0);
     const waiting = { ...options, clock: stored.clock, compactionDeadBytesMin: 3_000 };
     const store = await openTestStore(disk.session(), waiting);
@@ -146,12 +148,12 @@ describe('a forgotten entry', () => {
     await store.checkpoint();
     assert.ok(store.status().compactions > 0);
     assert.ok(isOnDisk(disk, victim) && isOnDisk(disk, tombstone));
-    await assertForgotten(await replayAll(disk));
+    await assertPurged(await replayAll(disk));
   });
 
   test('is no longer counted if it is forgotten just before a compaction would have copied it', async () => {
     const disk = new SimDisk();
-    const stored = new HeldClock();
+    const stored = new PausedClock();
     const waiting = { ...options, clock: stored.clock, compactionDeadBytesMin: 1_000_000 };
     const store = await openTestStore(disk.session(), waiting);
     await store.merge(victim);
@@ -177,19 +179,19 @@ describe('a forgotten entry', () => {
     await store.checkpoint();
     assert.ok(!isOnDisk(disk, victim) && !isOnDisk(disk, tombstone));
     assert.equal(store.status().collectedBytes, 0);
-    await assertForgotten(await replayAll(disk));
+    await assertPurged(await replayAll(disk));
   });
 
   test('triggers a rewrite of older segments once too many forgotten entries wait', async () => {
     const { disk, store } = await openOnDisk(options);
     for (let index = 0; index < 12; index++) {
       await writeLive(store, `old ${index}`, 1);
-      if (index % 4 === 1) await store.merge(recordOf({ key: `deleted ${index}`, value: 'v' }));
+      if (index % 4 === 1) await store.merge(createRecord({ key: `deleted ${index}`, value: 'v' }));
     }
     await store.merge(victim);
     await writeLive(store, 'older', 9);
     for (let index = 0; index < 30; index++) {
-      await store.merge(recordOf({ key: `deleted ${index}`, tombstone: true, wallMs: 1_500 }));
+      await store.merge(createRecord({ key: `deleted ${index}`, tombstone: true, wallMs: 1_500 }));
     }
     await store.merge(tombstone);
     await writeLive(store, 'newer', 9);
@@ -201,7 +203,7 @@ describe('a forgotten entry', () => {
     await store.checkpoint();
     assert.ok(!isOnDisk(disk, victim) && !isOnDisk(disk, tombstone));
     assert.ok(store.status().collectedBytes < store.status().logBytes / 10);
-    await assertForgotten(await replayAll(disk));
+    await assertPurged(await replayAll(disk));
   });
 
   test('is needed until the input files of an earlier compaction cannot come back', async () => {
@@ -217,7 +219,7 @@ describe('a forgotten entry', () => {
     for (let attempt = 0; attempt < 4; attempt++) await assert.rejects(store.compactNow());
     disk.crash();
     disk.clearFaults();
-    await assertForgotten(await open(disk));
+    await assertPurged(await open(disk));
   });
 
   test('is neither on the disk nor recovered by a restart, once all segments have been rewritten', async () => {
@@ -236,11 +238,11 @@ describe('a forgotten entry', () => {
     const { compactions } = restarted.status();
     await restarted.compactNow();
     assert.equal(restarted.status().compactions, compactions, 'what is clean is left as it is');
-    await assertForgotten(restarted);
+    await assertPurged(restarted);
     disk.crash();
     const again = await open(disk);
     assert.equal(again.status().collectedBytes, 0);
-    await assertForgotten(again);
+    await assertPurged(again);
   });
 });
 
@@ -248,7 +250,7 @@ describe('a sweep', () => {
   test('reads no expiry again before the earliest expiry is due', async () => {
     const { disk, store } = await openOnDisk(options);
     for (let index = 0; index < 20; index++) {
-      await store.merge(recordOf({ key: `expiring ${index}`, expiresAtMs: 9_000 + index }));
+      await store.merge(createRecord({ key: `expiring ${index}`, expiresAtMs: 9_000 + index }));
     }
     await raise(store, 2_000);
     const before = disk.operations;
@@ -261,10 +263,10 @@ describe('a sweep', () => {
 
   test('finds the expiry of a record that a former owner has returned from below the floor', async () => {
     const { store } = await openOnDisk(options);
-    await store.merge(recordOf({ key: 'stays', expiresAtMs: 9_000 }));
+    await store.merge(createRecord({ key: 'stays', expiresAtMs: 9_000 }));
     await raise(store, 2_000);
-    const returned = recordOf({ key: 'returned', wallMs: 1_500, expiresAtMs: 3_000 });
-    assert.deepEqual(await store.mergeRun(runOf([returned]), 'hand-back'), [{ changed: true }]);
+    const returned = createRecord({ key: 'returned', wallMs: 1_500, expiresAtMs: 3_000 });
+    assert.deepEqual(await store.mergeRun(encodeRun([returned]), 'hand-back'), [{ changed: true }]);
     await raise(store, 4_000);
     assert.equal(store.status().keys, 1);
   });

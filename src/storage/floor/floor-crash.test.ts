@@ -11,15 +11,15 @@ import { compareVersions } from '../../core/record/merge.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import type { UnsyncedPolicy } from '../../sim/disk/sim-inode.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { snapshotDirectory } from '../recovery/checkpoint-file.ts';
-import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../log-store.ts';
 import { logDirectory } from '../log/segment-name.ts';
-import { keyText, recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { keyText, createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 const partitions = 16;
 /** FLOOR_CRASH_STEP=1 cuts at every disk operation. By default one of the tests cuts at every seventh. */
@@ -92,18 +92,19 @@ async function live(disk: SimDisk, guarantees: Guarantees): Promise<void> {
     for (let round = 0; round < 3; round++) {
       const wallMs = 1_000 + start * 1_000 + round * 100;
       const names = ['a', 'b', 'c', `d ${start} ${round}`, `e ${start} ${round}`];
-      for (const name of names) await guarantees.merge(store, recordOf({ key: name, value: name, wallMs }));
+      for (const name of names)
+        await guarantees.merge(store, createRecord({ key: name, value: name, wallMs }));
       await Promise.all(
         names.map((name) =>
-          guarantees.merge(store, recordOf({ key: name, tombstone: true, wallMs: wallMs + 1 })),
+          guarantees.merge(store, createRecord({ key: name, tombstone: true, wallMs: wallMs + 1 })),
         ),
       );
       await guarantees.merge(
         store,
-        recordOf({ key: `kept ${start} ${round}`, value: 'k'.repeat(90), wallMs }),
+        createRecord({ key: `kept ${start} ${round}`, value: 'k'.repeat(90), wallMs }),
       );
       await Promise.all([guarantees.raise(store, wallMs + 10), store.checkpoint()]);
-      await guarantees.merge(store, recordOf({ key: 'b', value: 'again', wallMs: wallMs + 20 }));
+      await guarantees.merge(store, createRecord({ key: 'b', value: 'again', wallMs: wallMs + 20 }));
     }
     await store.compactNow();
     await store.close();
@@ -115,7 +116,7 @@ async function liveUntil(at: number, fate: UnsyncedPolicy): Promise<void> {
   const disk = new SimDisk({ random: new SimRandom(at) });
   const guarantees = new Guarantees();
   disk.unsyncedPolicy = fate;
-  await endsBeforeCut(disk, at, () => live(disk, guarantees));
+  await finishesBeforePowerCut(disk, at, () => live(disk, guarantees));
   disk.crash({ unsynced: fate });
   const store = await open(disk);
   await guarantees.check(store);

@@ -17,13 +17,17 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { isBelowFloor, isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { snapshotDirectory } from '../recovery/checkpoint-file.ts';
-import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import { logDirectory } from '../log/segment-name.ts';
-import { collidingKeys, keyText, recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import {
+  collidingKeys,
+  keyText,
+  createRecord,
+} from '../../../test/support/storage/store-contract-records.ts';
 import type { Store } from '../store.ts';
 
-const wantedRuns = process.env['FLOOR_RUNS'];
-const runs = Number(wantedRuns ?? 30);
+const requestedRuns = process.env['FLOOR_RUNS'];
+const runs = Number(requestedRuns ?? 30);
 const partitions = 16;
 const small = {
   segmentBytesMax: 1_500,
@@ -75,7 +79,7 @@ class Model {
   record({ key, agoMs, content }: Draft): StoredRecord {
     this.nowMs += 3;
     const wallMs = this.nowMs - agoMs;
-    return recordOf({
+    return createRecord({
       key: keys[key] ?? '',
       wallMs,
       tombstone: content.kind === 'tombstone',
@@ -119,7 +123,7 @@ class Model {
 
 async function assertAsModelled(store: Store, model: Model): Promise<void> {
   for (const key of keys) {
-    const { key: bytes, token } = recordOf({ key });
+    const { key: bytes, token } = createRecord({ key });
     const stored = await store.get(bytes, token);
     const expected = model.stored.get(keyText(bytes));
     assert.deepEqual(Buffer.from(stored?.bytes ?? []), Buffer.from(expected?.bytes ?? []));
@@ -188,7 +192,7 @@ class Life {
         }
         break;
       case 'hint': {
-        const hint = recordOf({ key: 'hinted', value: 'h'.repeat(90), wallMs: model.nowMs + 1 });
+        const hint = createRecord({ key: 'hinted', value: 'h'.repeat(90), wallMs: model.nowMs + 1 });
         await this.#store.putHint(target, hint);
         await this.#store.removeHint(target, hint);
         break;
@@ -230,7 +234,7 @@ async function check(options: {
   const steps = fc.array(step, { minLength: 5, maxLength: 90, size: 'max' });
   await fc.assert(fc.asyncProperty(steps, options.live), {
     numRuns: options.numRuns,
-    ...(wantedRuns === undefined ? { seed: 1 } : {}),
+    ...(requestedRuns === undefined ? { seed: 1 } : {}),
     interruptAfterTimeLimit: 60_000 + options.numRuns * 1_000,
     markInterruptAsFailure: true,
   });

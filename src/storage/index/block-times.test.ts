@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
+import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 import { allTokens, murmurHash } from '../../core/ring/token.ts';
 import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { RunningHash } from '../../core/merkle/range-hash.ts';
@@ -16,7 +16,13 @@ const tokens = Array.from({ length: 50_000 }, (_, number) => murmurHash(Buffer.f
 function put(table: PartitionIndex, key: number, fields: Partial<SlotEntry>): number {
   const token = tokens[key] ?? assert.fail();
   const expires = (fields.expiresAtMs ?? 0) > 0;
-  const entry = slotEntryOf({ tokenHigh: token.high, tokenLow: token.low, length: 1, expires, ...fields });
+  const entry = createSlotEntry({
+    tokenHigh: token.high,
+    tokenLow: token.low,
+    length: 1,
+    expires,
+    ...fields,
+  });
   const slot = table.find(token);
   if (slot < 0) return table.insert(entry);
   table.replace(slot, entry);

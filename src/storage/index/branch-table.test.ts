@@ -5,12 +5,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import {
-  holdingDisk,
+  createPausingDisk,
   openOnDisk,
   openTestStore,
-} from '../../../test/support/storage/log-store-harness-contract.ts';
-import { recordOf, type RecordSketch } from '../../../test/support/storage/store-contract-records.ts';
-import { branchesOf, countReads, keysUnder } from '../../../test/support/storage/store-listing.ts';
+} from '../../../test/support/storage/log-store-harness.ts';
+import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
+import { countKeysByBranch, countReads, keysUnder } from '../../../test/support/storage/store-listing.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import type { LogStore } from '../log-store.ts';
@@ -21,11 +21,11 @@ const { branchesMax } = limits;
 async function write(
   store: LogStore,
   keys: readonly string[],
-  more: Partial<RecordSketch> = {},
+  more: Partial<RecordFields> = {},
 ): Promise<void> {
   await store.mergeRun(
     buildRun(
-      keys.map((key) => recordOf({ key, ...more })),
+      keys.map((key) => createRecord({ key, ...more })),
       crc32,
     ),
   );
@@ -50,7 +50,7 @@ test('keys expire to the millisecond without a read, even after a restart', asyn
   );
   for (const late of [0, 1, 2]) await write(store, [`lock:${late}`], { expiresAtMs: nowMs + late });
   await store.checkpoint();
-  await store.merge(recordOf({ key: 'replayed', expiresAtMs: nowMs + 2 }));
+  await store.merge(createRecord({ key: 'replayed', expiresAtMs: nowMs + 2 }));
   let reads = countReads(disk);
   assert.deepEqual([await raise(store, nowMs - 1), await raise(store, nowMs), reads()], [0, 1, 0]);
   disk.crash();
@@ -96,8 +96,8 @@ test('branches count their values, and are not named once all are deleted or exp
   await write(store, ['e/1', 'e/2'], { expiresAtMs: 5_000 });
   await write(store, ['a/1'], { wallMs: 2_000 });
   await write(store, ['a/2', 'b:1'], { wallMs: 2_000, tombstone: true });
-  assert.deepEqual(branchesOf(store, 4_999), { 'a/': 2, 'e/': 2 });
-  assert.deepEqual(branchesOf(store, 5_000), { 'a/': 2 });
+  assert.deepEqual(countKeysByBranch(store, 4_999), { 'a/': 2, 'e/': 2 });
+  assert.deepEqual(countKeysByBranch(store, 5_000), { 'a/': 2 });
 });
 
 test('a full dictionary is reported as incomplete, still filters, and reuses the entries of forgotten branches', async () => {
@@ -116,11 +116,11 @@ test('a full dictionary is reported as incomplete, still filters, and reuses the
   await write(store, ['cart/1', 'cart/2'], { wallMs: 3_000 });
   await store.close();
   const restarted = await openTestStore(disk.session());
-  assert.deepEqual([branchesOf(restarted), restarted.branches(0).isComplete], [{ 'cart/': 3 }, true]);
+  assert.deepEqual([countKeysByBranch(restarted), restarted.branches(0).isComplete], [{ 'cart/': 3 }, true]);
 });
 
 test('no branch takes the ordinal of another while a checkpoint is written', async () => {
-  const disk = holdingDisk();
+  const disk = createPausingDisk();
   const store = await openTestStore(disk.session());
   await write(
     store,
@@ -133,9 +133,9 @@ test('no branch takes the ordinal of another while a checkpoint is written', asy
     named(2 * branchesMax, (number) => `user${number % (branchesMax - 1)}:${number}`),
   );
   await store.checkpoint();
-  disk.holds = (operation, bytes) => operation === 'write' && bytes > 100_000;
+  disk.shouldPause = (operation, bytes) => operation === 'write' && bytes > 100_000;
   const checkpoint = store.checkpoint();
-  while (disk.held.length === 0) await new Promise(setImmediate);
+  while (disk.paused.length === 0) await new Promise(setImmediate);
   await raise(store, 2_000);
   await write(store, ['second/1'], { wallMs: 3_000 });
   await store.resetFloors();

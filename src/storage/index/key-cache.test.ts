@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
+import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { KeyCache } from './key-cache.ts';
 import { slotWords, writeSlot, type SlotEntry } from './index-slot.ts';
 
-const entry = slotEntryOf({
+const entry = createSlotEntry({
   tokenHigh: 0xffff_0001,
   tokenLow: 7,
   wallMs: 0x1234_8765_4321,

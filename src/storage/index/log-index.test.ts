@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
+import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { supersedes } from '../../core/record/merge.ts';
@@ -14,10 +14,10 @@ import { EntryReader, type EntryLocation } from '../log/entry-reader.ts';
 import { LogIndex } from './log-index.ts';
 import { PartitionIndex } from './partition-index.ts';
 import { Segment, SegmentTable } from '../log/segment.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 const length = 100;
-const slotEntry = slotEntryOf({ tokenHigh: 1, wallMs: 5, length });
+const slotEntry = createSlotEntry({ tokenHigh: 1, wallMs: 5, length });
 
 /** An index over a segment without content. Tokens tell the keys apart here. */
 async function newIndex(): Promise<{
@@ -81,7 +81,7 @@ function drop(index: LogIndex, record: StoredRecord, location: EntryLocation, na
 describe('the log index', () => {
   test('keeps the greater version, wherever in the log it is', async () => {
     const { index, at } = await newIndex();
-    const [older, newer] = [recordOf({ key: 'a', wallMs: 1 }), recordOf({ key: 'a', wallMs: 2 })];
+    const [older, newer] = [createRecord({ key: 'a', wallMs: 1 }), createRecord({ key: 'a', wallMs: 2 })];
     apply(index, newer, at(1));
     apply(index, older, at(2));
     assert.equal(storedWallMs(index, older), 2);
@@ -90,7 +90,7 @@ describe('the log index', () => {
 
   test('keeps the later copy of a version, since the earlier copy may be corrupt', async () => {
     const { index, at } = await newIndex();
-    const record = recordOf({ key: 'a' });
+    const record = createRecord({ key: 'a' });
     apply(index, record, at(3));
     apply(index, record, at(12));
     assert.equal(storedOffset(index, record), at(12).offset);
@@ -101,7 +101,7 @@ describe('the log index', () => {
 
   test('a drop removes what was placed before it and is no newer, and nothing else', async () => {
     const { index, at } = await newIndex();
-    const [older, newer] = [recordOf({ key: 'a', wallMs: 1 }), recordOf({ key: 'a', wallMs: 2 })];
+    const [older, newer] = [createRecord({ key: 'a', wallMs: 1 }), createRecord({ key: 'a', wallMs: 2 })];
     apply(index, newer, at(1), 'n2');
     drop(index, older, at(2), 'n2');
     assert.equal(storedWallMs(index, older, 'n2'), 2, 'it is newer than the drop');
@@ -151,7 +151,7 @@ describe('the log index', () => {
         const log: { readonly isDrop: boolean; readonly record: StoredRecord }[] = [];
         let stored: StoredRecord | undefined;
         for (const { isDrop, wallMs } of steps) {
-          const record = recordOf({ key: 'a', wallMs });
+          const record = createRecord({ key: 'a', wallMs });
           if (isDrop ? stored === undefined : !supersedes(record.version, stored?.version)) continue;
           if (isDrop && stored !== undefined && supersedes(stored.version, record.version)) continue;
           log.push({ isDrop, record });
@@ -167,7 +167,7 @@ describe('the log index', () => {
         };
         replay(0, Math.max(from, dumped));
         replay(Math.min(from, dumped), log.length);
-        assert.equal(storedWallMs(index, recordOf({ key: 'a' }), 'n2'), stored?.version.dot.wallMs);
+        assert.equal(storedWallMs(index, createRecord({ key: 'a' }), 'n2'), stored?.version.dot.wallMs);
       },
     );
     await fc.assert(property, { numRuns: 300 });

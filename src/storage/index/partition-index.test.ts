@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
+import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 import { compareTokens, murmurHash, type Token } from '../../core/ring/token.ts';
 import { RunningHash, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';
 import { PartitionIndex } from './partition-index.ts';
 
 function entryFor(token: Token, fields: Partial<SlotEntry> = {}): SlotEntry {
-  return slotEntryOf({
+  return createSlotEntry({
     tokenHigh: token.high,
     tokenLow: token.low,
     wallMs: 1_790_000_000_123,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../../test/support/core/encode-run.ts';
 import { createDeferred } from '../../core/async/deferred.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { errorCodeOf } from '../../core/errors.ts';
@@ -14,30 +14,34 @@ import type { Clock } from '../../ports/clock.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { GroupCommit } from './group-commit.ts';
 import {
-  holdingDisk,
+  createPausingDisk,
   openOnDisk,
   openTestStore,
   testClock,
-} from '../../../test/support/storage/log-store-harness-contract.ts';
+} from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../log-store.ts';
 import { recordKind } from './segment-format.ts';
 import { Segment } from './segment.ts';
-import { assertHeld, digestOf, recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import {
+  assertStored,
+  digestOf,
+  createRecord,
+} from '../../../test/support/storage/store-contract-records.ts';
 
 /** A store on a disk whose fsyncs wait until the test lets them finish. */
-async function openHeld(options: { readonly clock?: Clock } = {}): Promise<{
+async function openPaused(options: { readonly clock?: Clock } = {}): Promise<{
   readonly store: LogStore;
   readonly release: () => void;
   readonly waiting: () => number;
 }> {
-  const disk = holdingDisk();
+  const disk = createPausingDisk();
   const store = await openTestStore(disk.session(), options);
-  disk.holds = (operation) => operation === 'sync';
-  return { store, release: () => disk.held.shift()?.(), waiting: () => disk.held.length };
+  disk.shouldPause = (operation) => operation === 'sync';
+  return { store, release: () => disk.paused.shift()?.(), waiting: () => disk.paused.length };
 }
 
 /** A clock whose timers fire on demand, and which advances by a fixed time at each reading. */
-function clockByHand(stepMs = 0): {
+function manualClock(stepMs = 0): {
   readonly clock: Clock;
   readonly timers: { readonly delayMs: number; readonly fire: () => void }[];
 } {
@@ -66,13 +70,13 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 function recordsOf(count: number): StoredRecord[] {
-  return Array.from({ length: count }, (_, index) => recordOf({ key: `key ${index}` }));
+  return Array.from({ length: count }, (_, index) => createRecord({ key: `key ${index}` }));
 }
 
 describe('group commit', () => {
   test('all writes of one event-loop tick share one disk write and one fsync', async () => {
     const { disk, store } = await openOnDisk();
-    await store.merge(recordOf({ key: 'first' }));
+    await store.merge(createRecord({ key: 'first' }));
     const operations: string[] = [];
     disk.beforeOperation = (operation) => operations.push(operation);
     await Promise.all(recordsOf(100).map((record) => store.merge(record)));
@@ -80,10 +84,10 @@ describe('group commit', () => {
   });
 
   test('a record that arrives while a batch is in flight goes into the next one', async () => {
-    const { store, release, waiting } = await openHeld();
-    const first = store.merge(recordOf({ key: 'first' }));
+    const { store, release, waiting } = await openPaused();
+    const first = store.merge(createRecord({ key: 'first' }));
     await until(() => waiting() === 1);
-    const [second, third] = ['second', 'third'].map((key) => store.merge(recordOf({ key })));
+    const [second, third] = ['second', 'third'].map((key) => store.merge(createRecord({ key })));
     await nextTick();
     assert.equal(waiting(), 1, 'one batch at a time');
     release();
@@ -96,9 +100,9 @@ describe('group commit', () => {
   });
 
   test('a read sees a record only once its batch is durable', async () => {
-    const { store, release, waiting } = await openHeld();
-    const older = recordOf({ key: 'a', value: 'older', wallMs: 1_000 });
-    const newer = recordOf({ key: 'a', value: 'newer', wallMs: 2_000 });
+    const { store, release, waiting } = await openPaused();
+    const older = createRecord({ key: 'a', value: 'older', wallMs: 1_000 });
+    const newer = createRecord({ key: 'a', value: 'newer', wallMs: 2_000 });
     const first = store.merge(older);
     await until(() => waiting() === 1);
     assert.equal(await store.get(older.key, older.token), undefined);
@@ -115,8 +119,8 @@ describe('group commit', () => {
   });
 
   test('entries are counted only when they are durable, since the count is reported to peers', async () => {
-    const { store, release, waiting } = await openHeld();
-    const first = store.merge(recordOf({ key: 'a' }));
+    const { store, release, waiting } = await openPaused();
+    const first = store.merge(createRecord({ key: 'a' }));
     await until(() => waiting() === 1);
     assert.equal(store.status().logEntries, 0);
     release();
@@ -129,12 +133,12 @@ describe('group commit', () => {
     { when: 'waits for its batch too', batchesBegun: 0 },
   ]) {
     test(`a merge that lost against a version that ${when} is answered only when that version is durable`, async () => {
-      const { store, release, waiting } = await openHeld();
-      const newer = recordOf({ key: 'a', wallMs: 2_000 });
+      const { store, release, waiting } = await openPaused();
+      const newer = createRecord({ key: 'a', wallMs: 2_000 });
       const answered: string[] = [];
       const won = store.merge(newer).then(() => answered.push('won'));
       await until(() => waiting() === batchesBegun);
-      const lost = store.merge(recordOf({ key: 'a', wallMs: 1_000 })).then((result) => {
+      const lost = store.merge(createRecord({ key: 'a', wallMs: 1_000 })).then((result) => {
         answered.push('lost');
         assert.equal(result.changed, false);
         assert.deepEqual(digestOf(result.stored), digestOf(newer.version));
@@ -152,13 +156,13 @@ describe('group commit', () => {
     const { disk, store } = await openOnDisk();
     const order = [3, 1, 5, 2, 4];
     const results = await Promise.all(
-      order.map((wallMs) => store.merge(recordOf({ key: 'a', value: `${wallMs}`, wallMs }))),
+      order.map((wallMs) => store.merge(createRecord({ key: 'a', value: `${wallMs}`, wallMs }))),
     );
     assert.deepEqual(
       results.map((result) => result.changed),
       [true, false, true, false, false],
     );
-    const { key, token } = recordOf({ key: 'a' });
+    const { key, token } = createRecord({ key: 'a' });
     assert.equal((await store.get(key, token))?.version.dot.wallMs, 5);
     disk.crash();
     assert.equal((await (await openTestStore(disk.session())).get(key, token))?.version.dot.wallMs, 5);
@@ -166,7 +170,7 @@ describe('group commit', () => {
 
   test('more entries than a batch takes go into several', async () => {
     const { disk, store } = await openOnDisk({ segmentBytesMax: storageLimits.segmentBytesDefault });
-    await store.merge(recordOf({ key: 'first' }));
+    await store.merge(createRecord({ key: 'first' }));
     let writes = 0;
     disk.beforeOperation = (operation) => {
       if (operation === 'write') writes++;
@@ -179,20 +183,20 @@ describe('group commit', () => {
   test('large records are written without a copy, and read back whole', async () => {
     const { disk, store } = await openOnDisk();
     const records = [1, 20_000, 5, 300_000, 2].map((length, index) =>
-      recordOf({ key: `key ${index}`, value: `${index}`.repeat(length) }),
+      createRecord({ key: `key ${index}`, value: `${index}`.repeat(length) }),
     );
     await Promise.all(records.map((record) => store.merge(record)));
     disk.crash();
     const restarted = await openTestStore(disk.session());
-    await assertHeld(restarted, ...records);
+    await assertStored(restarted, ...records);
     assert.deepEqual(restarted.status().quarantined, []);
   });
 
   test('small records overtake queued large records, but do not starve them', async () => {
-    const { store, release, waiting } = await openHeld();
+    const { store, release, waiting } = await openPaused();
     const answered: string[] = [];
     const put = (key: string, length = 1): Promise<unknown> =>
-      store.merge(recordOf({ key, value: 'v'.repeat(length) })).then(() => answered.push(key));
+      store.merge(createRecord({ key, value: 'v'.repeat(length) })).then(() => answered.push(key));
     const puts = [put('first')];
     await until(() => waiting() === 1);
     puts.push(put('long 1', limits.batchBytesMax), put('long 2', limits.batchBytesMax), put('short'));
@@ -224,10 +228,10 @@ describe('group commit', () => {
   test('a drop never overtakes the large record that it drops', async () => {
     const { disk, store } = await openOnDisk();
     const target = 'n2' as NodeId;
-    const long = recordOf({ key: 'a', value: 'v'.repeat(limits.batchBytesMax) });
+    const long = createRecord({ key: 'a', value: 'v'.repeat(limits.batchBytesMax) });
     await Promise.all([
       store.putHint(target, long),
-      store.merge(recordOf({ key: 'b', value: 'passes' })),
+      store.merge(createRecord({ key: 'b', value: 'passes' })),
       store.removeHint(target, long),
     ]);
     assert.deepEqual(store.hints(), []);
@@ -276,12 +280,12 @@ describe('group commit', () => {
   });
 
   test('when separate arrivals share an fsync, the next batch waits a moment for more writes', async () => {
-    const { clock, timers } = clockByHand(slowWriteMs);
+    const { clock, timers } = manualClock(slowWriteMs);
     const { disk, store } = await openOnDisk({ clock });
     const several = recordsOf(storageLimits.commitDelayArrivalsMin);
     await Promise.all(several.slice(1).map((record) => store.merge(record)));
     assert.equal(timers.length, 0, 'too few to wait for');
-    await Promise.all(several.map((record) => store.merge(recordOf({ key: record.key, wallMs: 2_000 }))));
+    await Promise.all(several.map((record) => store.merge(createRecord({ key: record.key, wallMs: 2_000 }))));
     assert.deepEqual(
       timers.map(({ delayMs }) => delayMs),
       [storageLimits.commitDelayMs],
@@ -290,21 +294,21 @@ describe('group commit', () => {
     disk.beforeOperation = (operation) => {
       if (operation === 'sync') syncs++;
     };
-    const waiting = [store.merge(recordOf({ key: 'one' }))];
+    const waiting = [store.merge(createRecord({ key: 'one' }))];
     await nextTick();
-    waiting.push(store.merge(recordOf({ key: 'two' })));
+    waiting.push(store.merge(createRecord({ key: 'two' })));
     await nextTick();
     assert.equal(syncs, 0);
     timers[0]?.fire();
     await Promise.all(waiting);
     assert.equal(syncs, 1);
-    await store.merge(recordOf({ key: 'lone' }));
+    await store.merge(createRecord({ key: 'lone' }));
     assert.equal(timers.length, 1);
   });
 
   test('writes that arrive during a batch trigger the commit delay, and many writes from one arrival do not', async () => {
-    const { clock, timers } = clockByHand(slowWriteMs);
-    const { store, release, waiting } = await openHeld({ clock });
+    const { clock, timers } = manualClock(slowWriteMs);
+    const { store, release, waiting } = await openPaused({ clock });
     /** Number of timers that started when `next` came while `first` was in flight. */
     async function timersAfter(first: () => Promise<unknown>, next: () => Promise<unknown>): Promise<number> {
       const startedBefore = timers.length;
@@ -324,9 +328,9 @@ describe('group commit', () => {
     }
     let wallMs = 1_000;
     const together = (count: number): Promise<unknown> =>
-      store.mergeRun(runOf(recordsOf(count).map(({ key }) => recordOf({ key, wallMs: wallMs++ }))));
+      store.mergeRun(encodeRun(recordsOf(count).map(({ key }) => createRecord({ key, wallMs: wallMs++ }))));
     const oneByOne = (count: number): Promise<unknown> =>
-      Promise.all(recordsOf(count).map(({ key }) => store.merge(recordOf({ key, wallMs: wallMs++ }))));
+      Promise.all(recordsOf(count).map(({ key }) => store.merge(createRecord({ key, wallMs: wallMs++ }))));
     const others = storageLimits.commitDelayArrivalsMin - 1;
     const several = (count: number): Promise<unknown> =>
       Promise.all(Array.from({ length: count }, () => together(2)));
@@ -348,13 +352,13 @@ describe('group commit', () => {
   for (const { where, durability, stepMs } of noWaiting) {
     test(`there is no commit delay where ${where}`, async () => {
       const clock: Clock = {
-        ...clockByHand(stepMs).clock,
+        ...manualClock(stepMs).clock,
         startTimer: () => assert.fail('nothing to wait for'),
       };
       const store = await openTestStore(new SimDisk(), { clock, durability });
       for (let wallMs = 1_000; wallMs < 1_020; wallMs++) {
         const records = recordsOf(2 * storageLimits.commitDelayArrivalsMin).map(({ key }) =>
-          recordOf({ key, wallMs }),
+          createRecord({ key, wallMs }),
         );
         await Promise.all(records.map((record) => store.merge(record)));
       }
@@ -363,18 +367,18 @@ describe('group commit', () => {
 
   test('a write over the size limit is refused at once, but a value that predates the limit is repaired', async () => {
     const store = await openTestStore(new SimDisk(), { valueBytesMax: 1_000 });
-    const record = recordOf({ key: 'a', value: 'x'.repeat(10_000) });
-    const [outcome] = await store.mergeRun(runOf([record]), 'write');
+    const record = createRecord({ key: 'a', value: 'x'.repeat(10_000) });
+    const [outcome] = await store.mergeRun(encodeRun([record]), 'write');
     assert.equal(errorCodeOf(outcome), 'VALUE_TOO_LARGE');
     assert.equal(store.status().logEntries, 0);
-    assert.deepEqual(await store.mergeRun(runOf([record])), [{ changed: true }]);
+    assert.deepEqual(await store.mergeRun(encodeRun([record])), [{ changed: true }]);
   });
 });
 
 describe('durability', () => {
   test('"interval" fsyncs once for all writes since the last fsync', async () => {
     const disk = new SimDisk();
-    const { clock, timers } = clockByHand();
+    const { clock, timers } = manualClock();
     const durability = { mode: 'interval', intervalMs: 250 } as const;
     const store = await openTestStore(disk.session(), { durability, clock });
     let syncs = 0;
@@ -397,7 +401,7 @@ describe('durability', () => {
 
   test('writes nothing for a run of which nothing is stored', async () => {
     const { disk, store } = await openOnDisk();
-    const run = runOf(recordsOf(3));
+    const run = encodeRun(recordsOf(3));
     await store.mergeRun(run);
     const writes: string[] = [];
     disk.beforeOperation = (operation, path) => {
@@ -405,10 +409,10 @@ describe('durability', () => {
     };
     const outcomes = await store.mergeRun(run);
     assert.ok(outcomes.every((outcome) => 'changed' in outcome && !outcome.changed));
-    assert.deepEqual(await store.mergeRun(runOf([])), []);
+    assert.deepEqual(await store.mergeRun(encodeRun([])), []);
     await store.sync();
     assert.deepEqual(writes, []);
-    await store.merge(recordOf({ key: 'later' }));
+    await store.merge(createRecord({ key: 'later' }));
     assert.equal(writes.length, 1);
   });
 
@@ -423,7 +427,7 @@ describe('durability', () => {
     };
     for (const record of recordsOf(5)) await store.merge(record);
     assert.deepEqual(syncs, []);
-    for (const { key } of recordsOf(20)) await store.merge(recordOf({ key, wallMs: 2_000 }));
+    for (const { key } of recordsOf(20)) await store.merge(createRecord({ key, wallMs: 2_000 }));
     assert.equal(syncs.length, store.status().segments - 1);
     await store.checkpoint();
     disk.crash();

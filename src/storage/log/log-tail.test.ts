@@ -6,10 +6,10 @@ import fc from 'fast-check';
 import { errorCodeOf } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore } from '../../../test/support/storage/log-store-harness.ts';
 import { LogTail } from './log-tail.ts';
 import { Segment } from './segment.ts';
-import { collidingKeys, recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { collidingKeys, createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 const segmentPath = 'log/00000001-00000001.1.seg';
 
@@ -118,7 +118,7 @@ test('reads return the bytes that were written, wherever that was', async () => 
 test('a client is answered from memory, and a scrub looks at the disk', async () => {
   const disk = new SimDisk();
   const store = await openTestStore(disk.session(), { tailBytes: 1024 });
-  const record = recordOf({ key: 'a', value: 'rots' });
+  const record = createRecord({ key: 'a', value: 'rots' });
   await store.merge(record);
   disk.corrupt(segmentPath, (disk.readNow(segmentPath)?.length ?? 0) - 1, 1);
   assert.deepEqual((await store.get(record.key, record.token))?.bytes, record.bytes);
@@ -135,7 +135,7 @@ test('the record of another key with the same token is not mistaken for the requ
   const store = await openTestStore(new SimDisk().session(), { tailBytes: 1_024 });
   const [key, other] = collidingKeys(2);
   assert.ok(key !== undefined && other !== undefined);
-  const record = recordOf({ key, value: 'x' });
+  const record = createRecord({ key, value: 'x' });
   await store.merge(record);
   assert.deepEqual((await store.get(key, record.token))?.bytes, record.bytes);
   const found = await store.get(other, record.token);

@@ -5,9 +5,9 @@ import { describe, test } from 'node:test';
 
 import { storageLimits } from '../storage-limits.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness.ts';
 import { Preallocation } from './preallocation.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 /** A file whose writes finish when the test says so. */
 class SlowFile {
@@ -69,7 +69,7 @@ describe('preallocated zeros', () => {
   test('are truncated from a finished segment, and ignored by recovery', async () => {
     const options: TestOptions = { segmentBytesMax: 2_000, preallocatedBytes: 500 };
     const records = Array.from({ length: 50 }, (_, index) =>
-      recordOf({ key: `key ${index}`, value: 'v'.repeat(50) }),
+      createRecord({ key: `key ${index}`, value: 'v'.repeat(50) }),
     );
     const lengths = new Map<string, number[]>();
     for (const preallocatedBytes of [500, 0]) {

@@ -5,21 +5,21 @@ import { describe, test } from 'node:test';
 
 import { storageLimits } from '../storage-limits.ts';
 import { silentObserver } from '../../ports/observer.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import {
-  holdingDisk,
+  createPausingDisk,
   openTestStore,
   testClock,
   type TestOptions,
-} from '../../../test/support/storage/log-store-harness-contract.ts';
+} from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../log-store.ts';
 import { batchHeaderBytes, readBatchHeader, segmentHeaderBytes } from './segment-format.ts';
 import { segmentPath } from './segment-name.ts';
 import { Segment } from './segment.ts';
 import { findSpares } from './spare-files.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 /** Segments of several pages, so that older bytes remain after the new bytes. */
 const options: TestOptions = { segmentBytesMax: 20_000, compactionDeadBytesMin: 0 };
@@ -43,7 +43,7 @@ async function open(disk: SimDisk, more: TestOptions = {}): Promise<Opened> {
 /** Overwrites one key many times, in batches of one record and equal length; the last has `untilMs`. */
 async function write(store: LogStore, fromMs: number, untilMs: number): Promise<void> {
   for (let wallMs = fromMs; wallMs <= untilMs; wallMs++) {
-    await store.merge(recordOf({ key: 'hot', value: `hot ${wallMs}`.padEnd(1_500), wallMs }));
+    await store.merge(createRecord({ key: 'hot', value: `hot ${wallMs}`.padEnd(1_500), wallMs }));
   }
 }
 
@@ -54,7 +54,7 @@ async function churn(store: LogStore, fromMs: number, untilMs: number): Promise<
 }
 
 async function newestOf(store: LogStore): Promise<number | undefined> {
-  const { key, token } = recordOf({ key: 'hot' });
+  const { key, token } = createRecord({ key: 'hot' });
   return (await store.get(key, token))?.version.dot.wallMs;
 }
 
@@ -111,7 +111,7 @@ describe('the file of a dead segment', () => {
     const { store, reused } = await open(disk);
     await churn(store, 1_000, 1_100);
     for (let key = 0; key < 30; key++)
-      await store.merge(recordOf({ key: `cold ${key}`, value: 'c'.repeat(3_500) }));
+      await store.merge(createRecord({ key: `cold ${key}`, value: 'c'.repeat(3_500) }));
     assert.ok(reused() > 2);
     for (const path of pathsIn(disk, '.seg').slice(0, -1)) {
       const bytes = disk.readNow(path) ?? new Uint8Array(0);
@@ -124,7 +124,7 @@ describe('the file of a dead segment', () => {
     const { store, reused } = await open(disk);
     const writeAll = async (wallMs: number): Promise<void> => {
       for (let key = 0; key < 20; key++) {
-        await store.merge(recordOf({ key: `key ${key}`, value: 'v'.repeat(1_500), wallMs }));
+        await store.merge(createRecord({ key: `key ${key}`, value: 'v'.repeat(1_500), wallMs }));
       }
       await store.checkpoint();
     };
@@ -138,19 +138,22 @@ describe('the file of a dead segment', () => {
   });
 
   test('is left alone while a read of its former content runs', async () => {
-    const disk = holdingDisk();
+    const disk = createPausingDisk();
     const { store, reused } = await open(disk, {
       segmentBytesMax: 2 * storageLimits.synchronousReadBytesMax,
     });
-    const large = recordOf({ key: 'large', value: 'x'.repeat(storageLimits.synchronousReadBytesMax + 1) });
+    const large = createRecord({
+      key: 'large',
+      value: 'x'.repeat(storageLimits.synchronousReadBytesMax + 1),
+    });
     await store.merge(large);
-    disk.holds = (operation) => operation === 'read';
+    disk.shouldPause = (operation) => operation === 'read';
     const reading = store.get(large.key, large.token);
-    while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
-    disk.holds = () => false;
+    while (disk.paused.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
+    disk.shouldPause = () => false;
     for (let wallMs = 2_000; reused() < 2 * storageLimits.spareFilesMax; wallMs++) {
       await store.merge(
-        recordOf({
+        createRecord({
           key: 'large',
           value: `${wallMs}`.repeat(storageLimits.synchronousReadBytesMax / 4),
           wallMs,
@@ -193,7 +196,7 @@ describe('the file of a dead segment', () => {
     await churn(first.store, 1_000, 1_100);
     assert.ok(pathsIn(disk, '.spare').length > 0);
     disk.failNext({ operation: 'write', pathIncludes: '.seg', code: 'DISK_FULL' });
-    await assert.rejects(first.store.merge(recordOf({ key: 'new', wallMs: 1_101 })));
+    await assert.rejects(first.store.merge(createRecord({ key: 'new', wallMs: 1_101 })));
     assert.deepEqual(pathsIn(disk, '.spare'), []);
     await churn(first.store, 1_102, 1_200);
     assert.ok(pathsIn(disk, '.spare').length > 0);
@@ -229,7 +232,7 @@ describe('a segment in a reused file', () => {
         }
         await opened.store.checkpoint();
       };
-      await endsBeforeCut(disk, at, live);
+      await finishesBeforePowerCut(disk, at, live);
       const restarted = await open(disk);
       assert.ok(((await newestOf(restarted.store)) ?? 0) >= acknowledged);
       const { quarantined } = restarted.store.status();
@@ -273,7 +276,7 @@ describe('a segment in a reused file', () => {
     const bytes = disk.readNow(path) ?? new Uint8Array(0);
     const first = segmentHeaderBytes;
     const second = first + batchHeaderBytes + readBatchHeader(bytes, first).payloadBytes;
-    const old = recordOf({ key: 'forgotten', value: 'f'.repeat(1_500) });
+    const old = createRecord({ key: 'forgotten', value: 'f'.repeat(1_500) });
     const other = new SimDisk();
     const writer = await open(other);
     await writer.store.merge(old);

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
-import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../log-store.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 async function fill(store: LogStore, prefix: string, wallMs = 1_000): Promise<void> {
   for (let index = 0; index < 20; index++) {
-    await store.merge(recordOf({ key: `${prefix} ${index}`, value: 'x'.repeat(30), wallMs }));
+    await store.merge(createRecord({ key: `${prefix} ${index}`, value: 'x'.repeat(30), wallMs }));
   }
 }
 
@@ -49,7 +49,7 @@ describe('a backup', () => {
       assert.equal(side.status().keys, 40);
       assert.deepEqual(side.status().quarantined, []);
       for (let index = 0; index < 20; index++) {
-        const { key, token } = recordOf({ key: `key ${index}` });
+        const { key, token } = createRecord({ key: `key ${index}` });
         assert.equal((await side.get(key, token))?.version.dot.wallMs, wallMs);
       }
     }
@@ -71,7 +71,7 @@ describe('a backup', () => {
         (
           await Promise.all(
             Array.from({ length: 20 }, (_, index) => {
-              const { key, token } = recordOf({ key: `${prefix} ${index}` });
+              const { key, token } = createRecord({ key: `${prefix} ${index}` });
               return copy.get(key, token);
             }),
           )
@@ -106,7 +106,7 @@ describe('a backup', () => {
       const store = await harness.open();
       await fill(store, 'key');
       await store.checkpoint();
-      const isDone = await endsBeforeCut(harness.disk, at, () => store.backup('backup/monday'));
+      const isDone = await finishesBeforePowerCut(harness.disk, at, () => store.backup('backup/monday'));
       const restarted = await harness.crash();
       assert.equal(restarted.status().keys, 20);
       await restarted.close();

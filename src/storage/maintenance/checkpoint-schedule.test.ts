@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness.ts';
 import {
-  assertHeld,
-  recordOf,
-  type RecordSketch,
+  assertStored,
+  createRecord,
+  type RecordFields,
 } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -35,8 +35,8 @@ const options = {
 } satisfies TestOptions;
 
 /** Writes records, and waits for the background work that they cause, which all runs in microtasks. */
-async function write(store: LogStore, sketches: readonly RecordSketch[]): Promise<readonly StoredRecord[]> {
-  const records = sketches.map(recordOf);
+async function write(store: LogStore, sketches: readonly RecordFields[]): Promise<readonly StoredRecord[]> {
+  const records = sketches.map(createRecord);
   for (let from = 0; from < records.length; from += 25) {
     await store.mergeRun(buildRun(records.slice(from, from + 25), crc32));
     await new Promise(setImmediate);
@@ -44,7 +44,7 @@ async function write(store: LogStore, sketches: readonly RecordSketch[]): Promis
   return records;
 }
 
-function numbered(name: string, count: number, more: Partial<RecordSketch> = {}): RecordSketch[] {
+function numbered(name: string, count: number, more: Partial<RecordFields> = {}): RecordFields[] {
   return Array.from({ length: count }, (_, number) => ({ key: `${name}${number}`, ...more }));
 }
 
@@ -82,7 +82,7 @@ for (const kind of ['new keys', 'overwrites', 'keys that expire'] as const) {
     const restarted = await openTestStore(disk.session(), options);
     await restarted.compactNow();
     assert.equal(restarted.status().keys, before);
-    await assertHeld(restarted, ...latest.slice(-1));
+    await assertStored(restarted, ...latest.slice(-1));
   });
 }
 
@@ -120,7 +120,7 @@ async function storeBeginningWith(first: (store: LogStore) => Promise<unknown>):
 }
 
 test('a crash that undoes a compaction brings no delivered hint back', async () => {
-  const hint = recordOf({ key: 'hinted' });
+  const hint = createRecord({ key: 'hinted' });
   const { disk, store, overwrite } = await storeBeginningWith((opened) => opened.putHint(n2, hint));
   await write(store, numbered('key', 2 * keys));
   await overwrite('late', 1_000);
@@ -137,7 +137,7 @@ test('a crash that undoes a compaction brings no delivered hint back', async () 
 });
 
 test('a crash that undoes a compaction brings no deleted key back', async () => {
-  const deleted = recordOf({ key: 'deleted' });
+  const deleted = createRecord({ key: 'deleted' });
   const { disk, store, overwrite } = await storeBeginningWith((opened) => opened.merge(deleted));
   await overwrite('early', 1_001);
   await overwrite('late', 1_000);

@@ -9,15 +9,19 @@ import type { Clock } from '../../ports/clock.ts';
 import { SimulatedCrash } from '../../sim/disk/disk-faults.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import {
-  holdingDisk,
+  createPausingDisk,
   openOnDisk,
   openTestStore,
   testClock,
   type TestOptions,
-} from '../../../test/support/storage/log-store-harness-contract.ts';
+} from '../../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../log-store.ts';
 import { batchHeaderBytes } from '../log/segment-format.ts';
-import { assertHeld, collidingKeys, recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import {
+  assertStored,
+  collidingKeys,
+  createRecord,
+} from '../../../test/support/storage/store-contract-records.ts';
 
 const n2 = 'n2' as NodeId;
 const small = {
@@ -32,7 +36,7 @@ async function overwrite(store: LogStore, rounds: number, keys: number): Promise
   const newest = new Map<string, StoredRecord>();
   for (let round = 0; round < rounds; round++) {
     for (let key = 0; key < keys; key++) {
-      const record = recordOf({ key: `key ${key}`, value: `round ${round}`, wallMs: wallMs + round });
+      const record = createRecord({ key: `key ${key}`, value: `round ${round}`, wallMs: wallMs + round });
       newest.set(`key ${key}`, record);
       await store.merge(record);
     }
@@ -61,16 +65,16 @@ describe('compaction', () => {
     assert.ok(status.logBytes < 3 * small.segmentBytesMax, `${status.logBytes} bytes`);
     const files = disk.paths().filter((path) => path.endsWith('.seg'));
     assert.equal(files.length, status.segments);
-    await assertHeld(store, ...newest.values());
+    await assertStored(store, ...newest.values());
     assert.equal(status.keys, 10);
     disk.crash();
     const restarted = await openTestStore(disk.session(), small);
-    await assertHeld(restarted, ...newest.values());
+    await assertStored(restarted, ...newest.values());
     assert.equal(restarted.status().logEntries, 400, 'the count of entries continues');
     for (const path of disk.paths()) if (path.endsWith('.ckpt')) disk.removeNow(path);
     disk.crash();
     const rebuilt = await openTestStore(disk.session(), small);
-    await assertHeld(rebuilt, ...newest.values());
+    await assertStored(rebuilt, ...newest.values());
     assert.equal(rebuilt.status().logEntries, 400);
     assert.equal(rebuilt.status().lossReason, 'fresh');
   });
@@ -95,27 +99,27 @@ describe('compaction', () => {
     const newest: StoredRecord[] = [];
     for (let round = 0; round < 60; round++) {
       for (const key of keys) {
-        const record = recordOf({ key, value: `round ${round}`, wallMs: 1_000 + round });
+        const record = createRecord({ key, value: `round ${round}`, wallMs: 1_000 + round });
         await store.merge(record);
         if (round === 59) newest.push(record);
       }
     }
     await settled(store);
     assert.ok(store.status().compactions > 0);
-    await assertHeld(store, ...newest);
+    await assertStored(store, ...newest);
     disk.crash();
-    await assertHeld(await openTestStore(disk.session(), small), ...newest);
+    await assertStored(await openTestStore(disk.session(), small), ...newest);
   });
 
   test('does not bring back a hint that was dropped, whatever is compacted in which order', async () => {
     const { disk, store } = await openOnDisk(small);
     // Live records beside the hints protect the oldest segments from compaction, so drops have to stay.
     for (let index = 0; index < 60; index++) {
-      await store.putHint(n2, recordOf({ key: `hint ${index}`, value: 'x'.repeat(20) }));
-      await store.merge(recordOf({ key: `live ${index}`, value: 'x'.repeat(200) }));
+      await store.putHint(n2, createRecord({ key: `hint ${index}`, value: 'x'.repeat(20) }));
+      await store.merge(createRecord({ key: `live ${index}`, value: 'x'.repeat(200) }));
     }
     for (let index = 0; index < 60; index++) {
-      await store.removeHint(n2, recordOf({ key: `hint ${index}`, wallMs: 2_000 }));
+      await store.removeHint(n2, createRecord({ key: `hint ${index}`, wallMs: 2_000 }));
       await overwrite(store, 1, 2);
     }
     await overwrite(store, 60, 3);
@@ -136,10 +140,10 @@ describe('compaction', () => {
     const { store } = await openOnDisk(small);
     for (let round = 0; round < 20; round++) {
       for (let index = 0; index < 10; index++) {
-        await store.putHint(n2, recordOf({ key: `hint ${index}`, wallMs: 1_000 + round }));
+        await store.putHint(n2, createRecord({ key: `hint ${index}`, wallMs: 1_000 + round }));
       }
       for (let index = 0; index < 10; index++) {
-        await store.removeHint(n2, recordOf({ key: `hint ${index}`, wallMs: 1_000 + round }));
+        await store.removeHint(n2, createRecord({ key: `hint ${index}`, wallMs: 1_000 + round }));
       }
     }
     await settled(store);
@@ -153,17 +157,21 @@ describe('compaction', () => {
     const newest = new Map<string, StoredRecord>();
     for (let round = 0; round < 60; round++) {
       const batch = Array.from({ length: 12 }, (_, key) =>
-        recordOf({ key: `key ${(key * 7 + round) % 20}`, value: `round ${round}`, wallMs: 1_000 + round }),
+        createRecord({
+          key: `key ${(key * 7 + round) % 20}`,
+          value: `round ${round}`,
+          wallMs: 1_000 + round,
+        }),
       );
       for (const record of batch) newest.set(Buffer.from(record.key).toString(), record);
       await Promise.all(batch.map((record) => store.merge(record)));
-      await assertHeld(store, ...batch);
+      await assertStored(store, ...batch);
     }
     await settled(store);
     assert.ok(store.status().compactions > 0);
-    await assertHeld(store, ...newest.values());
+    await assertStored(store, ...newest.values());
     await store.close();
-    await assertHeld(await openTestStore(disk.session(), small), ...newest.values());
+    await assertStored(await openTestStore(disk.session(), small), ...newest.values());
   });
 
   test('leaves alone what was overwritten after it was copied', async () => {
@@ -180,18 +188,18 @@ describe('compaction', () => {
     };
     const { disk, store } = await openOnDisk({ ...small, clock, compactionBytesPerSecond: 1_000 });
     // It is the first and only live record of the first segment: after copying it, the compaction pauses.
-    await store.merge(recordOf({ key: 'early', value: 'copied' }));
+    await store.merge(createRecord({ key: 'early', value: 'copied' }));
     const others = await overwrite(store, 30, 10);
     while (waiting.length === 0) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
-    const newer = recordOf({ key: 'early', value: 'newer', wallMs: 9_000 });
+    const newer = createRecord({ key: 'early', value: 'newer', wallMs: 9_000 });
     await store.merge(newer);
     isStored = false;
     for (const callback of waiting) callback();
     await settled(store);
     assert.ok(store.status().compactions > 0);
-    await assertHeld(store, newer, ...others.values());
+    await assertStored(store, newer, ...others.values());
     disk.crash();
-    await assertHeld(await openTestStore(disk.session(), small), newer, ...others.values());
+    await assertStored(await openTestStore(disk.session(), small), newer, ...others.values());
   });
 
   test('makes a newer version durable before it removes the superseded entry', async () => {
@@ -199,14 +207,14 @@ describe('compaction', () => {
     const relaxed: TestOptions = { ...small, durability: { mode: 'never' } };
     const store = await openTestStore(disk.session(), relaxed);
     const old = Array.from({ length: 10 }, (_, index) =>
-      recordOf({ key: `key ${index}`, value: 'x'.repeat(80) }),
+      createRecord({ key: `key ${index}`, value: 'x'.repeat(80) }),
     );
     for (const record of old) await store.merge(record);
-    for (let index = 0; index < 6; index++) await store.merge(recordOf({ key: `filler ${index}` }));
+    for (let index = 0; index < 6; index++) await store.merge(createRecord({ key: `filler ${index}` }));
     assert.equal(store.status().segments, 2);
     await store.sync();
     // The second segment has no space for this batch, so it opens the third one, which is not fsynced.
-    const newer = old.map(({ key }) => recordOf({ key, value: 'y'.repeat(120), wallMs: 2_000 }));
+    const newer = old.map(({ key }) => createRecord({ key, value: 'y'.repeat(120), wallMs: 2_000 }));
     let isCut = false;
     disk.beforeOperation = (_operation, path) => {
       if (isCut || !path.endsWith('.ckpt.tmp')) return;
@@ -217,7 +225,7 @@ describe('compaction', () => {
     // The power fails before the checkpoint that follows the compaction.
     while (!isCut) await new Promise<void>((resolve) => testClock.setImmediate(resolve));
     assert.ok(disk.paths().some((path) => path.endsWith('.2.seg')));
-    await assertHeld(await openTestStore(disk.session(), relaxed), ...newer);
+    await assertStored(await openTestStore(disk.session(), relaxed), ...newer);
   });
 
   test('keeps the files it replaced until a checkpoint without them is durable', async () => {
@@ -234,24 +242,24 @@ describe('compaction', () => {
   });
 
   test('lets a read that waits for the disk finish in the file it started on', async () => {
-    const disk = holdingDisk();
+    const disk = createPausingDisk();
     const store = await openTestStore(disk.session(), {
       segmentBytesMax: 400_000,
       compactionDeadBytesMin: 0,
     });
     // Both have one token, so that looking for the second reads the first one too.
     const [other, large] = collidingKeys(2).map((key) =>
-      recordOf({ key, value: 'x'.repeat(100_000), wallMs: 1_000 }),
+      createRecord({ key, value: 'x'.repeat(100_000), wallMs: 1_000 }),
     );
     assert.ok(other !== undefined && large !== undefined);
     await store.merge(other);
     await store.merge(large);
-    disk.holds = (operation) => operation === 'read' && disk.held.length === 0;
+    disk.shouldPause = (operation) => operation === 'read' && disk.paused.length === 0;
     const read = store.get(large.key, large.token);
-    assert.equal(disk.held.length, 1);
+    assert.equal(disk.paused.length, 1);
     for (let round = 0; round < 9; round++) {
       const value = `${round}`.repeat(150_000);
-      await store.merge(recordOf({ key: 'filler', value, wallMs: 2_000 + round }));
+      await store.merge(createRecord({ key: 'filler', value, wallMs: 2_000 + round }));
     }
     await settled(store);
     assert.ok(store.status().compactions > 0);
@@ -263,20 +271,20 @@ describe('compaction', () => {
   test('leaves a corrupt segment alone and continues with the others', async () => {
     const { disk, store } = await openOnDisk(small);
     const kept = Array.from({ length: 8 }, (_, index) =>
-      recordOf({ key: `kept ${index}`, value: 'x'.repeat(180) }),
+      createRecord({ key: `kept ${index}`, value: 'x'.repeat(180) }),
     );
     for (const record of kept) await store.merge(record);
     await overwrite(store, 1, 2);
     // A byte of a record that stays in the first segment.
     disk.corrupt('log/00000001-00000001.1.seg', 300, 0xff);
     for (const record of kept.slice(2)) {
-      await store.merge(recordOf({ key: record.key, value: 'shorter', wallMs: 2_000 }));
+      await store.merge(createRecord({ key: record.key, value: 'shorter', wallMs: 2_000 }));
     }
     const newest = await overwrite(store, 60, 5);
     await settled(store);
     assert.ok(store.status().compactions > 0);
     assert.ok(disk.paths().includes('log/00000001-00000001.1.seg'));
-    await assertHeld(store, ...newest.values());
+    await assertStored(store, ...newest.values());
     const [first, second] = kept;
     assert.ok(first !== undefined && second !== undefined);
     const outcomes = await Promise.allSettled(
@@ -291,8 +299,8 @@ describe('compaction', () => {
   ] as const) {
     test(what, async () => {
       const { disk, store } = await openOnDisk({ ...small, compactionDeadBytesMin: 6_000 });
-      const dead = recordOf({ key: 'key 0', value: 'dead', wallMs: 900 });
-      const live = recordOf({ key: 'kept', value: 'alive' });
+      const dead = createRecord({ key: 'key 0', value: 'dead', wallMs: 900 });
+      const live = createRecord({ key: 'kept', value: 'alive' });
       await store.merge(dead);
       await store.merge(live);
       const first = 'log/00000001-00000001.1.seg';
@@ -302,21 +310,22 @@ describe('compaction', () => {
       await settled(store);
       assert.ok(store.status().compactions > 0);
       assert.equal(disk.paths().includes(first), isLive, 'only what is corrupt stays');
-      await assertHeld(store, ...newest.values());
+      await assertStored(store, ...newest.values());
       if (isLive) await assert.rejects(Promise.resolve(store.get(live.key, live.token)));
-      else await assertHeld(store, live);
+      else await assertStored(store, live);
     });
   }
 
   test('begins after deletes of large values, which hardly lengthen the log', async () => {
     const { store } = await openOnDisk({ ...small, compactionDeadBytesMin: 4_000 });
     const records = Array.from({ length: 10 }, (_, index) =>
-      recordOf({ key: `${index}`, value: 'x'.repeat(900) }),
+      createRecord({ key: `${index}`, value: 'x'.repeat(900) }),
     );
-    for (const record of [...records, recordOf({ key: 'in a segment with room' })]) await store.merge(record);
+    for (const record of [...records, createRecord({ key: 'in a segment with room' })])
+      await store.merge(record);
     await settled(store);
     const before = store.status();
-    for (const { key } of records) await store.merge(recordOf({ key, tombstone: true, wallMs: 2_000 }));
+    for (const { key } of records) await store.merge(createRecord({ key, tombstone: true, wallMs: 2_000 }));
     await settled(store);
     assert.equal(store.status().compactions, before.compactions);
     await store.probeDisk();
@@ -331,20 +340,20 @@ describe('compaction', () => {
   test('rewrites a corrupt segment as soon as all its live entries are readable', async () => {
     const { disk, store } = await openOnDisk({ ...small, compactionDeadBytesMin: 1e9 });
     const kept = Array.from({ length: 6 }, (_, index) =>
-      recordOf({ key: `kept ${index}`, value: 'x'.repeat(180) }),
+      createRecord({ key: `kept ${index}`, value: 'x'.repeat(180) }),
     );
-    for (const record of [recordOf({ key: 'rotten', value: 'dead' }), ...kept]) await store.merge(record);
+    for (const record of [createRecord({ key: 'rotten', value: 'dead' }), ...kept]) await store.merge(record);
     const first = 'log/00000001-00000001.1.seg';
     disk.corrupt(first, 100, 0xff);
     await store.compactNow();
     assert.ok(disk.paths().includes(first), 'the rotten record is the newest of its key');
-    await store.merge(recordOf({ key: 'rotten', value: 'healed', wallMs: 2_000 }));
+    await store.merge(createRecord({ key: 'rotten', value: 'healed', wallMs: 2_000 }));
     await store.compactNow();
     assert.ok(!disk.paths().includes(first));
-    await assertHeld(store, ...kept);
+    await assertStored(store, ...kept);
     disk.crash();
     const restarted = await openTestStore(disk.session(), small);
-    await assertHeld(restarted, ...kept);
+    await assertStored(restarted, ...kept);
     assert.deepEqual(restarted.status().quarantined, []);
   });
 
@@ -359,17 +368,17 @@ describe('compaction', () => {
     });
     await assert.rejects(store.compactNow(), { code: 'DISK_FULL' });
     assert.ok(!disk.paths().some((path) => path.endsWith('.tmp')));
-    await assertHeld(store, ...newest.values());
-    await store.merge(recordOf({ key: 'the reserve is whole again' }));
+    await assertStored(store, ...newest.values());
+    await store.merge(createRecord({ key: 'the reserve is whole again' }));
     undo();
     await store.compactNow();
     assert.ok(store.status().compactions > 0);
-    await assertHeld(store, ...newest.values());
+    await assertStored(store, ...newest.values());
   });
 
   test('frees the replaced files although the disk is too full for another checkpoint', async () => {
     const { disk, store } = await openOnDisk({ ...small, compactionDeadBytesMin: 1e9 });
-    for (let index = 0; index < 100; index++) await store.merge(recordOf({ key: `kept ${index}` }));
+    for (let index = 0; index < 100; index++) await store.merge(createRecord({ key: `kept ${index}` }));
     await store.checkpoint();
     await store.checkpoint();
     const newest = await overwrite(store, 30, 10);
@@ -378,9 +387,9 @@ describe('compaction', () => {
     disk.capacityBytes = before + store.status().snapshotBytes;
     await store.compactNow();
     assert.ok(disk.usedBytes < before * 0.7, `${disk.usedBytes} of ${before} bytes are left`);
-    await assertHeld(store, ...newest.values());
+    await assertStored(store, ...newest.values());
     disk.crash();
-    await assertHeld(await openTestStore(disk.session(), small), ...newest.values());
+    await assertStored(await openTestStore(disk.session(), small), ...newest.values());
   });
 
   test('finishes repointing the index even if it is told to stop meanwhile', async () => {
@@ -405,7 +414,7 @@ describe('compaction', () => {
     assert.ok(closing !== undefined);
     await closing;
     const restarted = await openTestStore(disk.session(), large);
-    await assertHeld(restarted, ...newest.values());
+    await assertStored(restarted, ...newest.values());
     assert.ok(restarted.status().snapshotBytes > 0, 'the last checkpoint stands on files that are there');
   });
 
@@ -427,6 +436,6 @@ describe('compaction', () => {
     // The timer above never fires, so waiting for it would never end.
     await store.close();
     assert.equal(store.status().compactions, 0);
-    await assertHeld(await openTestStore(disk.session(), small), ...newest.values());
+    await assertStored(await openTestStore(disk.session(), small), ...newest.values());
   });
 });

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
+import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
@@ -12,10 +12,10 @@ import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { EntryReader } from '../log/entry-reader.ts';
 import { findLiveOffsets } from './live-offsets.ts';
 import { LogIndex } from '../index/log-index.ts';
-import { testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { testClock } from '../../../test/support/storage/log-store-harness.ts';
 import { PartitionIndex } from '../index/partition-index.ts';
 import { Segment, SegmentTable } from '../log/segment.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { CpuThrottle } from './cpu-throttle.ts';
 
 interface Fixture {
@@ -39,7 +39,7 @@ async function fixture(): Promise<Fixture> {
 
 /** Gives a key an entry of ten bytes at a place. */
 function location(index: LogIndex, space: string, key: string, segment: Segment, offset: number): void {
-  const record = recordOf({ key });
+  const record = createRecord({ key });
   index.cacheKey(index.ownSpace, record);
   index.applyRecord(index.space(space), record, { segment, offset, length: 10 });
 }
@@ -72,7 +72,7 @@ test('a walk misses no remaining key, whichever keys are added and removed durin
       // Slots before and after the position of the walk disappear, and other slots move.
       for (let change = 0; change < 300; change++) {
         const gone = (ticks * 300 + change) * 7;
-        const { key, token } = recordOf({ key: `key ${gone}` });
+        const { key, token } = createRecord({ key: `key ${gone}` });
         const table = index.ownSpace.table(token);
         const slot = index.find(index.ownSpace, key, token);
         if (slot >= 0) index.removeSlot(index.ownSpace, table, slot);
@@ -96,7 +96,7 @@ test('a walk finishes, however many keys share one token', async () => {
   const [first] = segments;
   const table = index.ownSpace.tables[0];
   assert.ok(table !== undefined);
-  const one = slotEntryOf({
+  const one = createSlotEntry({
     tokenHigh: 5,
     tokenLow: 5,
     wallMs: 5,

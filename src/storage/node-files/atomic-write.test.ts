@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { equalBytes } from '../../core/bytes/bytes.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { writeAtomically } from './atomic-write.ts';
@@ -20,7 +20,7 @@ async function publishUntilCrash(disk: SimDisk, operation: number): Promise<'pub
   disk.unsyncedPolicy = 'tear';
   const publish = (): Promise<void> =>
     writeAtomically(disk, 'folder/file', (file) => file.write([newContent], 0));
-  return (await endsBeforeCut(disk, operation, publish)) ? 'published' : 'crashed';
+  return (await finishesBeforePowerCut(disk, operation, publish)) ? 'published' : 'crashed';
 }
 
 test('a power cut leaves the old or the new content, and the new content once the call has resolved', async () => {

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { ClusterFile, clusterFilePath, toStoredFields, type ClusterState } from './cluster-file.ts';
 
@@ -96,7 +96,7 @@ describe('the state of a cluster', () => {
       const file = await open(disk);
       await file.update(() => ({ vouched: new Set([1]), record: recordOf(1) }));
       const save = (): Promise<void> => file.update(() => ({ vouched: new Set([2]), record: recordOf(2) }));
-      const isSaved = await endsBeforeCut(disk, at, save);
+      const isSaved = await finishesBeforePowerCut(disk, at, save);
       const { vouched, record } = (await open(disk)).state ?? {};
       const version = record?.version ?? 0;
       assert.deepEqual([...(vouched ?? [])], [version], `operation ${at}`);

@@ -6,7 +6,7 @@ import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { checkIncarnation } from '../../core/ring/incarnation.ts';
 import { silentObserver, type Observer } from '../../ports/observer.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { KnownPeers, knownPeersPath } from './known-peers.ts';
 import { writeAtomically } from './atomic-write.ts';
@@ -82,7 +82,7 @@ describe('known peers', () => {
       await (await open(disk)).persist(n2, { incarnation: 7, life: 1, log });
       const peers = await open(disk);
       const save = (): Promise<void> | undefined => peers.persist(n2, { incarnation: 8, life: 1, log });
-      const isSaved = await endsBeforeCut(disk, at, save);
+      const isSaved = await finishesBeforePowerCut(disk, at, save);
       const known = (await open(disk)).get(n2)?.incarnation;
       assert.ok(known === 8 || (known === 7 && !isSaved), `operation ${at}: ${known}`);
       if (isSaved) return;

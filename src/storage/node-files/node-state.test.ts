@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
-import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
+import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { loadNodeState, nodeStatePath, saveNodeState, type NodeState } from './node-state.ts';
 
@@ -40,7 +40,7 @@ describe('node state', () => {
     for (let at = 0; ; at++) {
       const disk = new SimDisk();
       await saveNodeState(disk, state);
-      const isSaved = await endsBeforeCut(disk, at, () => saveNodeState(disk.session(), next));
+      const isSaved = await finishesBeforePowerCut(disk, at, () => saveNodeState(disk.session(), next));
       const loaded = await loadNodeState(disk);
       assert.ok(loaded?.incarnation === 7 || loaded?.incarnation === 8);
       if (isSaved) {

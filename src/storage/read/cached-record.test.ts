@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
+import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { entryHeaderBytes, recordKind, writeEntryHeader } from '../log/segment-format.ts';
 import { PartitionIndex } from '../index/partition-index.ts';
 import { decodeCachedRecord, type IndexedKey } from './cached-record.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
-const record = recordOf({ key: 'a key', value: 'a value', wallMs: 1_700_000_000_000, counter: 3 });
+const record = createRecord({ key: 'a key', value: 'a value', wallMs: 1_700_000_000_000, counter: 3 });
 const length = entryHeaderBytes + record.length;
 
 /** An entry with the record, between other bytes. */
@@ -25,7 +25,7 @@ function indexed(change: { readonly counter?: number; readonly checksum?: number
   const { key, token, version } = record;
   const table = new PartitionIndex({ partitionBits: 0 });
   const slot = table.insert(
-    slotEntryOf({
+    createSlotEntry({
       tokenHigh: token.high,
       tokenLow: token.low,
       wallMs: version.dot.wallMs,

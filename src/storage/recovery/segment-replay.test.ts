@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
-import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { openTestStore } from '../../../test/support/storage/log-store-harness.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import type { Store } from '../store.ts';
 
 const records = Array.from({ length: 12 }, (_, index) =>
-  recordOf({ key: `key ${index}`, value: 'x'.repeat(40) }),
+  createRecord({ key: `key ${index}`, value: 'x'.repeat(40) }),
 );
 
 async function diskWithRecords(): Promise<SimDisk> {

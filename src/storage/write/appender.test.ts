@@ -9,8 +9,8 @@ import { buildRun } from '../../core/record/entry-run.ts';
 import { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { testClock } from '../../../test/support/storage/log-store-harness.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import { LogIndex } from '../index/log-index.ts';
 import { EntryReader } from '../log/entry-reader.ts';
@@ -47,10 +47,10 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     hintBytesMax: 0,
     retryRead: () => undefined,
   });
-  const { token } = recordOf({ key: 'list' });
+  const { token } = createRecord({ key: 'list' });
   for (let wallMs = 1; wallMs < 4; wallMs++) {
     const tree = formatTreeName(token, encodeVersionId({ wallMs, counter: 0, actor: 'n1.a' }));
-    const pages = [1, 2].map((page) => ({ tree, record: recordOf({ key: `page ${page}`, wallMs }) }));
+    const pages = [1, 2].map((page) => ({ tree, record: createRecord({ key: `page ${page}`, wallMs }) }));
     const [outcome] = await appender.addPages(buildRun([], crc32, pages));
     assert.ok(outcome instanceof StoreError);
   }

@@ -3,14 +3,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
-import { collidingKeys, recordOf, wholeRing } from '../../../test/support/storage/store-contract-records.ts';
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
+import {
+  collidingKeys,
+  createRecord,
+  wholeRing,
+} from '../../../test/support/storage/store-contract-records.ts';
 
 test('a corrupt record that becomes readable while an older one is being written stays', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
-  const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
-  const newer = recordOf({ key: 'k', value: 'newer', wallMs: 1_600 });
+  const older = createRecord({ key: 'k', value: 'older', wallMs: 1_500 });
+  const newer = createRecord({ key: 'k', value: 'newer', wallMs: 1_600 });
   await store.merge(newer);
   const path = harness.disk.paths().find((each) => each.endsWith('.seg'));
   assert.ok(path !== undefined);
@@ -35,15 +39,15 @@ test('another key of the same token stays, and each gets its own record', async 
   const store = await harness.open();
   const [left, right] = collidingKeys(2);
   assert.ok(left !== undefined && right !== undefined);
-  const rotten = recordOf({ key: left, value: 'rotten', wallMs: 1_600 });
-  const intact = recordOf({ key: right, value: 'intact', wallMs: 1_600 });
+  const rotten = createRecord({ key: left, value: 'rotten', wallMs: 1_600 });
+  const intact = createRecord({ key: right, value: 'intact', wallMs: 1_600 });
   await store.merge(rotten);
   await store.merge(intact);
-  await harness.rot(rotten);
+  await harness.corrupt(rotten);
   await assert.rejects(Promise.resolve(store.get(rotten.key, rotten.token)), { code: 'RECORD_CORRUPT' });
   const [corrupt] = await store.listCorrupt(wholeRing, 1);
   assert.ok(corrupt !== undefined);
-  const theirs = [left, right].map((key) => recordOf({ key, value: 'older', wallMs: 1_500 }));
+  const theirs = [left, right].map((key) => createRecord({ key, value: 'older', wallMs: 1_500 }));
   assert.equal(await store.replaceCorrupt(corrupt, theirs), true);
   assert.equal((await store.get(rotten.key, rotten.token))?.version.dot.wallMs, 1_500);
   assert.equal((await store.get(intact.key, intact.token))?.version.dot.wallMs, 1_600);
@@ -52,8 +56,8 @@ test('another key of the same token stays, and each gets its own record', async 
 test('a record that the disk cannot read stays, and is intact once the disk reads it again', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
-  const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
-  const newer = recordOf({ key: 'k', value: 'newer', wallMs: 1_600 });
+  const older = createRecord({ key: 'k', value: 'older', wallMs: 1_500 });
+  const newer = createRecord({ key: 'k', value: 'newer', wallMs: 1_600 });
   await store.merge(newer);
   const recover = harness.disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
   await assert.rejects(Promise.resolve(store.get(newer.key, newer.token)), { code: 'DISK_READ_FAILED' });

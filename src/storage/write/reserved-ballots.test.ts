@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
-import { runOf } from '../../../test/support/core/entry-run-contract.ts';
-import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { encodeRun } from '../../../test/support/core/encode-run.ts';
+import { openTestStore } from '../../../test/support/storage/log-store-harness.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { ballotsReserved } from '../../core/record/reserved-ballots.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -20,12 +20,12 @@ function stamped(
   actor: string,
   { agreed: consensus = true, ms = wallMs } = {},
 ): StoredRecord {
-  return recordOf({
+  return createRecord({
     key: 'a',
     wallMs: ms,
     counter,
     actor,
-    agreed: consensus,
+    isConsensus: consensus,
     value: `${counter} of ${actor}`,
   });
 }
@@ -44,7 +44,7 @@ async function refusal(
 ): Promise<string | undefined> {
   const [outcome] = await (path === 'prepare'
     ? store.prepare([record])
-    : store.mergeRun(runOf([record]), path));
+    : store.mergeRun(encodeRun([record]), path));
   return outcome instanceof Error ? errorCodeOf(outcome) : undefined;
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';

@@ -17,7 +17,7 @@ import { callRoute } from '../../program/api-client/typed-request.ts';
 import { takeBackup } from './take-backup.ts';
 
 /** The node behind a link on which all bytes take this long, in each direction. */
-async function distant(context: TestContext, node: StoredNode, delayMs: number): Promise<StoredNode> {
+async function withLatency(context: TestContext, node: StoredNode, delayMs: number): Promise<StoredNode> {
   const sockets = new Set<Socket>();
   const pass = (from: Socket, to: Socket): void => {
     sockets.add(from.setNoDelay());
@@ -65,7 +65,7 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
           }),
       },
     });
-    return await distant(context, node, 150);
+    return await withLatency(context, node, 150);
   };
   const nodes = [await start('n1'), await start('n2'), await start('n3')];
   assert.deepEqual((await backUp(folder, nodes)).missing, []);

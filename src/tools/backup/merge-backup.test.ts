@@ -3,10 +3,14 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
+import {
+  backUpNodes,
+  startStoredNode,
+  temporaryFolder,
+} from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
-import { treeRun } from '../../../test/support/pages/tree-run.ts';
-import { recordOf, type RecordSketch } from '../../../test/support/storage/store-contract-records.ts';
+import { buildBTreeRun } from '../../../test/support/pages/tree-run.ts';
+import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
@@ -30,11 +34,11 @@ test('keys that the cluster refuses are named, and all others written', async (t
   const folder = await temporaryFolder(t);
   const source = await startStoredNode(t, { id: 'n1', folder });
   const farMs = Date.UTC(9999, 11, 31);
-  await source.store.merge(recordOf({ key: 'licence', value: 'x', expiresAtMs: farMs }));
+  await source.store.merge(createRecord({ key: 'licence', value: 'x', expiresAtMs: farMs }));
   for (let index = 0; index < 30; index++) {
-    await source.store.merge(recordOf({ key: `${index}`, value: index % 3 === 0 ? 'too long' : 'x' }));
+    await source.store.merge(createRecord({ key: `${index}`, value: index % 3 === 0 ? 'too long' : 'x' }));
   }
-  const { backup, manifest } = await backupOf(folder, [source]);
+  const { backup, manifest } = await backUpNodes(folder, [source]);
 
   const { port, node: target } = await startHarness(t, { valueBytesMax: 5 });
   using client = new RetryingClient({ host: '127.0.0.1', port });
@@ -51,10 +55,10 @@ test('a backup names its partitioner, and merges into a cluster with another one
   const source = await startStoredNode(t, { id: 'n1', folder, partitioner: 'redis-slots' });
   const keys = Array.from({ length: 40 }, (_, index) => `key ${index}`);
   for (const [index, key] of keys.entries()) {
-    const record = decodeRecord(recordOf({ key, value: key }).bytes, source.store.partitioner);
+    const record = decodeRecord(createRecord({ key, value: key }).bytes, source.store.partitioner);
     await (index % 4 === 0 ? source.store.putHint('n2' as NodeId, record) : source.store.merge(record));
   }
-  const { backup, manifest } = await backupOf(folder, [source]);
+  const { backup, manifest } = await backUpNodes(folder, [source]);
   assert.match(
     await readFile(join(backup, 'backup.json'), 'utf8'),
     /^\{"format":2,"partitioner":"redis-slots"/,
@@ -74,8 +78,8 @@ test('the newest version of each key on any node is written, hints included, and
   ];
   const [one, two] = nodes.map(({ store }) => store);
   assert.ok(one !== undefined && two !== undefined);
-  const put = async (store: typeof one, sketch: RecordSketch): Promise<unknown> =>
-    store.merge(recordOf(sketch));
+  const put = async (store: typeof one, sketch: RecordFields): Promise<unknown> =>
+    store.merge(createRecord(sketch));
   await put(one, { key: 'a', value: 'old', wallMs: 1_000 });
   await put(two, { key: 'a', value: 'new', wallMs: 2_000, contentType: 'text/x' });
   await put(one, { key: 'gone', value: 'old', wallMs: 1_000 });
@@ -97,12 +101,12 @@ test('the newest version of each key on any node is written, hints included, and
       ),
     );
   }
-  await two.putHint('n3' as NodeId, recordOf({ key: 'hinted', value: 'x' }));
+  await two.putHint('n3' as NodeId, createRecord({ key: 'hinted', value: 'x' }));
   const many = Array.from({ length: 2_500 }, (_, index) =>
-    recordOf({ key: `key ${index}`, value: `${index}` }),
+    createRecord({ key: `key ${index}`, value: `${index}` }),
   );
   await Promise.all(many.map((record) => one.merge(record)));
-  const { backup, manifest } = await backupOf(folder, nodes);
+  const { backup, manifest } = await backUpNodes(folder, nodes);
 
   const {
     port,
@@ -154,7 +158,7 @@ test('a key with one sibling is restored into a cluster without siblings, also o
       crc32,
     ),
   );
-  const { backup, manifest } = await backupOf(folder, [source]);
+  const { backup, manifest } = await backUpNodes(folder, [source]);
   for (const overwrite of [false, true]) {
     const { port, node } = await startHarness(t);
     using client = new RetryingClient({ host: '127.0.0.1', port });
@@ -184,7 +188,7 @@ test('the keys of a key group are written one by one, and keys that migrated int
     { dot, nowMs: 0 },
   );
   assert.ok(change.kind === 'put-trees');
-  await source.store.mergeRun(treeRun(group, dot, change), 'write');
+  await source.store.mergeRun(buildBTreeRun(group, dot, change), 'write');
   // The tombstone that a migration leaves is a consensus version.
   const moved = { key: Buffer.from('{shop}7'), dot: { ...dot, wallMs: 2_000 }, tombstone: true };
   await source.store.merge(
@@ -192,11 +196,14 @@ test('the keys of a key group are written one by one, and keys that migrated int
   );
   // Late writes: a delete that is newer than the group's entry and one that is older, a write that is older than a delete in the group,
   // and a write of the key with the group's name.
-  await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}8', tombstone: true, wallMs: 2_000 }));
-  await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}9', tombstone: true, wallMs: 500 }));
-  await source.store.merge(recordOf({ key: '{shop}deleted', value: 'late', wallMs: 500 }));
-  await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}', value: 'late', wallMs: 2_000 }));
-  const { backup, manifest } = await backupOf(folder, [source]);
+  await source.store.putHint(
+    'n2' as NodeId,
+    createRecord({ key: '{shop}8', tombstone: true, wallMs: 2_000 }),
+  );
+  await source.store.putHint('n2' as NodeId, createRecord({ key: '{shop}9', tombstone: true, wallMs: 500 }));
+  await source.store.merge(createRecord({ key: '{shop}deleted', value: 'late', wallMs: 500 }));
+  await source.store.putHint('n2' as NodeId, createRecord({ key: '{shop}', value: 'late', wallMs: 2_000 }));
+  const { backup, manifest } = await backUpNodes(folder, [source]);
 
   const { port, node: target } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
@@ -230,11 +237,11 @@ test('a version that the cache of any node has evicted is not merged, since its 
   ];
   const [one, two] = nodes.map(({ store }) => store);
   assert.ok(one !== undefined && two !== undefined);
-  await one.putHint('n3' as NodeId, recordOf({ key: 'cache:hinted', value: 'deleted', wallMs: 1_000 }));
-  await one.merge(recordOf({ key: 'cache:stale', value: 'deleted', wallMs: 1_000 }));
-  await one.putHint('n3' as NodeId, recordOf({ key: 'cache:later', value: 'x', wallMs: 3_000 }));
-  await one.merge(recordOf({ key: 'kept', value: 'x', wallMs: 1_000 }));
-  const { backup, manifest } = await backupOf(folder, nodes);
+  await one.putHint('n3' as NodeId, createRecord({ key: 'cache:hinted', value: 'deleted', wallMs: 1_000 }));
+  await one.merge(createRecord({ key: 'cache:stale', value: 'deleted', wallMs: 1_000 }));
+  await one.putHint('n3' as NodeId, createRecord({ key: 'cache:later', value: 'x', wallMs: 3_000 }));
+  await one.merge(createRecord({ key: 'kept', value: 'x', wallMs: 1_000 }));
+  const { backup, manifest } = await backUpNodes(folder, nodes);
   const state = { cuts: [{ prefix: 'cache:', cutMs: 2_000 }], settings: { caches: [], setAtMs: 0 } };
   await writeChecksummed(new FileDisk({ root: join(backup, 'n2') }), cacheFile, JSON.stringify(state));
 

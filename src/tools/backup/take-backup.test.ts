@@ -6,8 +6,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { unsupported } from '../../../test/support/skips.ts';
-import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
-import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import {
+  backUpNodes,
+  startStoredNode,
+  temporaryFolder,
+} from '../../../test/support/frontends/stored-node.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { snapshotsFolder, listFiles, BackupSnapshots } from '../../platform/disk/backup-snapshots.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -28,7 +32,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   for (const { store } of [here, elsewhere]) {
     // Larger than one reply, so that it is fetched in several pieces.
     const values = Array.from({ length: 5 }, (_, index) => ({ key: `${index}`, value: 'x'.repeat(1 << 20) }));
-    for (const sketch of values) await store.merge(recordOf(sketch));
+    for (const sketch of values) await store.merge(createRecord(sketch));
   }
   const linked: number[] = [];
   const backup = join(folder, 'backup');
@@ -112,7 +116,7 @@ test('where two addresses lead to one node its files stay as they are', async (t
     name: string,
   ): Promise<Awaited<ReturnType<typeof startStoredNode>> & { readonly name: string }> => {
     const node = await startStoredNode(t, { id: 'n1', folder: await temporaryFolder(t) });
-    await node.store.merge(recordOf({ key: name, value: 'x'.repeat(5_000) }));
+    await node.store.merge(createRecord({ key: name, value: 'x'.repeat(5_000) }));
     return { ...node, name };
   };
   const nodes = [await nodeNamed('here'), await nodeNamed('there')];
@@ -138,7 +142,7 @@ test('where two addresses lead to one node its files stay as they are', async (t
 test('a copy that the node removes while checksums are made is in the backup', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
-  for (const key of ['a', 'b', 'c']) await node.store.merge(recordOf({ key, value: 'x'.repeat(5_000) }));
+  for (const key of ['a', 'b', 'c']) await node.store.merge(createRecord({ key, value: 'x'.repeat(5_000) }));
   const read = fs.createReadStream;
   t.mock.method(fs, 'createReadStream', (...call: Parameters<typeof read>) => {
     fs.rmSync(join(node.dataDirectory, snapshotsFolder), { recursive: true, force: true });
@@ -146,7 +150,7 @@ test('a copy that the node removes while checksums are made is in the backup', a
   });
   syncBuiltinESMExports();
   t.after(syncBuiltinESMExports);
-  const { backup, manifest } = await backupOf(folder, [node]);
+  const { backup, manifest } = await backUpNodes(folder, [node]);
   assert.ok((manifest.nodes[0]?.files.length ?? 0) > 2);
   await verifyFiles(backup, manifest.nodes, new LongTask());
 });
@@ -154,8 +158,8 @@ test('a copy that the node removes while checksums are made is in the backup', a
 test('members that are restored together keep their cluster record, and can vote with their new disks', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [await startStoredNode(t, { id: 'n1', folder })];
-  await nodes[0]?.store.merge(recordOf({ key: 'a', value: 'x' }));
-  const { backup, manifest } = await backupOf(folder, nodes);
+  await nodes[0]?.store.merge(createRecord({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backUpNodes(folder, nodes);
   const founded = manifest.record;
   const [member] = founded.members;
   const [node] = manifest.nodes;
@@ -196,8 +200,8 @@ test('members that are restored together keep their cluster record, and can vote
 test('a member that is not in a backup starts empty and does not vouch; read-only backup files become writable', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
-  await node.store.merge(recordOf({ key: 'a', value: 'x' }));
-  const { backup, manifest } = await backupOf(folder, [node], 3);
+  await node.store.merge(createRecord({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backUpNodes(folder, [node], 3);
   assert.equal(manifest.isComplete, true);
   assert.match(
     describeMissingMembers(manifest) ?? '',
@@ -241,8 +245,8 @@ test('a piece of a file that a busy node refuses is fetched again', async (t) =>
   );
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder, isRemote: true });
-  await node.store.merge(recordOf({ key: 'a', value: 'x' }));
-  const { backup, manifest } = await backupOf(folder, [node]);
+  await node.store.merge(createRecord({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backUpNodes(folder, [node]);
   await verifyFiles(backup, manifest.nodes, new LongTask());
   assert.ok(asked > 1);
 });
@@ -253,8 +257,8 @@ test(
   async (t) => {
     const folder = await temporaryFolder(t);
     const source = await startStoredNode(t, { id: 'n1', folder });
-    await source.store.merge(recordOf({ key: 'a', value: 'x' }));
-    const { backup, manifest } = await backupOf(folder, [source]);
+    await source.store.merge(createRecord({ key: 'a', value: 'x' }));
+    const { backup, manifest } = await backUpNodes(folder, [source]);
     const [node] = manifest.nodes;
     assert.ok(node !== undefined);
     const dataDirectory = join(folder, 'service');
@@ -275,8 +279,8 @@ test(
 test('a corrupt backup changes no data directory, and a directory that has data is refused', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
-  await node.store.merge(recordOf({ key: 'a', value: 'x' }));
-  const { backup, manifest } = await backupOf(folder, [node]);
+  await node.store.merge(createRecord({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backUpNodes(folder, [node]);
   const [copy] = manifest.nodes;
   assert.ok(copy !== undefined);
   const dataDirectory = join(folder, 'restored');

@@ -65,7 +65,7 @@ const collections: Readonly<Record<string, Collection>> = {
 test('all types come back from the commands that make them, in their databases and with their expiries', async (t) => {
   const harness = await startRedisHarness(t);
   harness.node.treeThresholdBytes = 1_000_000;
-  await harness.ask('SET', 'l', 'what was there');
+  await harness.call('SET', 'l', 'what was there');
   const writer = new CommandWriter();
   const expiresAtMs = harness.node.wallMs + 1_000_000;
   const write = (
@@ -114,7 +114,7 @@ test('all types come back from the commands that make them, in their databases a
 test('function libraries become the commands that load them', async (t) => {
   const harness = await startRedisHarness(t);
   const code = "#!lua name=limits\nredis.register_function('one', function() return 1 end)";
-  await harness.ask('FUNCTION', 'LOAD', code);
+  await harness.call('FUNCTION', 'LOAD', code);
   const held = harness.node.records.get('@db0/functions')?.version;
   assert.ok(held !== undefined);
   const { value, contentType } = held;

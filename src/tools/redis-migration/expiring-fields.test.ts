@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
-import { valueOfReply } from '../../../test/support/redis/command-keys.ts';
+import { parseReply } from '../../../test/support/redis/command-keys.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { encodeDump } from '../../frontends/redis/keys/dump-codec.ts';
@@ -68,7 +68,7 @@ async function start(t: TestContext): Promise<Store> {
   };
   return {
     node,
-    ask: async (request) => valueOfReply(await redis.ask(...request.split(' '))),
+    ask: async (request) => parseReply(await redis.call(...request.split(' '))),
     json: async (key) => await (await fetch(`http://127.0.0.1:${port}/kv/${key}`)).json(),
     load,
     save,

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { startHarness, until, type Harness } from '../../../test/support/frontends/test-harness.ts';
-import { FollowedServer } from '../../../test/support/redis/followed-server.ts';
+import { FakePrimary } from '../../../test/support/redis/fake-primary.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
@@ -15,7 +15,7 @@ import { expiryInCluster, follow, type FollowResult } from './follower.ts';
 import { NodeClients } from './node-clients.ts';
 import type { RedisServer } from './redis-client.ts';
 
-interface Following {
+interface FollowerHandle {
   /** The progress that the follower shows. */
   readonly shown: () => string;
   readonly result: Promise<FollowResult>;
@@ -23,13 +23,13 @@ interface Following {
 }
 
 /** Follows a server until `stop` is called. */
-function following(
+function startFollower(
   t: TestContext,
-  { port }: FollowedServer,
+  { port }: FakePrimary,
   cluster: Harness,
   deleteExtra = true,
   acceptLoss = false,
-): Following {
+): FollowerHandle {
   const task = new LongTask();
   let shown = '';
   task.show = (text) => void (shown = text());
@@ -63,8 +63,8 @@ async function startCluster(t: TestContext, valueBytesMax = 1 << 20): Promise<Ha
 }
 
 /** A server to follow, and the cluster that follows it. */
-async function bothSides(t: TestContext): Promise<readonly [FollowedServer, Harness]> {
-  return [await FollowedServer.start(t), await startCluster(t)];
+async function bothSides(t: TestContext): Promise<readonly [FakePrimary, Harness]> {
+  return [await FakePrimary.start(t), await startCluster(t)];
 }
 
 function valueIn({ node }: Harness, key: string): string | undefined {
@@ -74,22 +74,22 @@ function valueIn({ node }: Harness, key: string): string | undefined {
 
 test('the snapshot is copied first, then each change, and after a restart the missed changes', async (t) => {
   const [server, cluster] = await bothSides(t);
-  await server.change('SET', 'n', '5');
-  await server.change('SET', 'old', 'x');
-  await server.change('RPUSH', 'l', 'a', 'b');
-  const first = following(t, server, cluster);
+  await server.write('SET', 'n', '5');
+  await server.write('SET', 'old', 'x');
+  await server.write('RPUSH', 'l', 'a', 'b');
+  const first = startFollower(t, server, cluster);
   await until(() => valueIn(cluster, 'n') === '5' && cluster.node.records.has('l'));
-  await server.change('INCR', 'n');
+  await server.write('INCR', 'n');
   await server.run('DEL', 'old');
   await server.run('SET', 'new', 'x');
-  server.tell('RENAME', 'old', 'new');
+  server.propagate('RENAME', 'old', 'new');
   await until(() => valueIn(cluster, 'n') === '6' && valueIn(cluster, 'new') === 'x');
   await until(() => valueIn(cluster, 'old') === undefined);
   const { isSynced, refused } = await first.stop();
   assert.deepEqual([isSynced, refused.size], [true, 0]);
 
-  await server.change('INCR', 'n');
-  const second = following(t, server, cluster);
+  await server.write('INCR', 'n');
+  const second = startFollower(t, server, cluster);
   await until(() => valueIn(cluster, 'n') === '7');
   await second.stop();
   assert.equal(server.snapshots, 1);
@@ -97,18 +97,18 @@ test('the snapshot is copied first, then each change, and after a restart the mi
 
 test('after a lost connection the follower resumes, or runs a full sync that drops deleted keys', async (t) => {
   const [server, cluster] = await bothSides(t);
-  await server.change('SET', 'a', '1');
-  await server.change('SET', 'gone', '1');
-  const { stop } = following(t, server, cluster);
+  await server.write('SET', 'a', '1');
+  await server.write('SET', 'gone', '1');
+  const { stop } = startFollower(t, server, cluster);
   await until(() => valueIn(cluster, 'gone') === '1');
   server.drop();
-  await server.change('SET', 'a', '2');
+  await server.write('SET', 'a', '2');
   await until(() => valueIn(cluster, 'a') === '2');
   assert.equal(server.snapshots, 1);
-  server.forget();
+  server.resetReplicationId();
   server.drop();
-  await server.change('DEL', 'gone');
-  await server.change('SET', 'a', '3');
+  await server.write('DEL', 'gone');
+  await server.write('SET', 'a', '3');
   await until(() => valueIn(cluster, 'a') === '3' && valueIn(cluster, 'gone') === undefined);
   assert.equal(server.snapshots, 2);
   assert.equal((await stop()).isSynced, true);
@@ -117,122 +117,122 @@ test('after a lost connection the follower resumes, or runs a full sync that dro
 test('keys that only the cluster has stay, unless they are to be deleted', async (t) => {
   const [server, cluster] = await bothSides(t);
   await cluster.request('PUT', '/kv/own', { body: 'x' });
-  await server.change('SET', 'a', '1');
-  const { stop } = following(t, server, cluster, false);
+  await server.write('SET', 'a', '1');
+  const { stop } = startFollower(t, server, cluster, false);
   await until(() => valueIn(cluster, 'a') === '1');
-  await server.change('FLUSHDB');
-  await server.change('SET', 'b', '1');
+  await server.write('FLUSHDB');
+  await server.write('SET', 'b', '1');
   await until(() => valueIn(cluster, 'b') === '1');
   const { extra } = await stop();
   assert.ok(extra > 0);
   assert.deepEqual([valueIn(cluster, 'own'), valueIn(cluster, 'b')], ['x', '1']);
 });
 
-const lossUnconfirmed = /Nothing was deleted or replaced.*--accept-loss/s;
+const unconfirmedLoss = /Nothing was deleted or replaced.*--accept-loss/s;
 
 test('a server that restarts empty causes no deletes without --accept-loss', async (t) => {
   const [server, cluster] = await bothSides(t);
-  for (const key of ['a', 'b', 'c']) await server.change('SET', key, '1');
-  const first = following(t, server, cluster);
+  for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
+  const first = startFollower(t, server, cluster);
   await until(() => first.shown() !== '');
   server.restart();
-  await server.change('SET', 'new', '1');
-  await assert.rejects(first.result, lossUnconfirmed);
+  await server.write('SET', 'new', '1');
+  await assert.rejects(first.result, unconfirmedLoss);
   await assert.rejects(
-    following(t, server, cluster).result,
+    startFollower(t, server, cluster).result,
     /has 1 keys, but is missing 3 that exist in the cluster/,
   );
   assert.deepEqual(
     ['a', 'b', 'c', 'new'].map((key) => valueIn(cluster, key)),
     ['1', '1', '1', undefined],
   );
-  const second = following(t, server, cluster, true, true);
+  const second = startFollower(t, server, cluster, true, true);
   await until(() => valueIn(cluster, 'new') === '1' && valueIn(cluster, 'a') === undefined);
   assert.equal((await second.stop()).isSynced, true);
 });
 
 test('a server that restarts empty overwrites no counter, even without --delete', async (t) => {
   const [server, cluster] = await bothSides(t);
-  for (const key of ['a', 'b', 'counter']) await server.change('SET', key, '1000');
-  const first = following(t, server, cluster, false);
+  for (const key of ['a', 'b', 'counter']) await server.write('SET', key, '1000');
+  const first = startFollower(t, server, cluster, false);
   await until(() => first.shown() !== '');
   server.restart();
-  await server.change('INCR', 'counter');
-  await assert.rejects(first.result, lossUnconfirmed);
+  await server.write('INCR', 'counter');
+  await assert.rejects(first.result, unconfirmedLoss);
   await assert.rejects(
-    following(t, server, cluster, false).result,
+    startFollower(t, server, cluster, false).result,
     /has 1 keys after reconnecting, but had 3/,
   );
   assert.equal(valueIn(cluster, 'counter'), '1000');
-  const accepting = following(t, server, cluster, false, true);
+  const accepting = startFollower(t, server, cluster, false, true);
   await until(() => valueIn(cluster, 'counter') === '1');
   await accepting.stop();
 });
 
 test('keys that disappear from the cluster are reported at the end, and copied by the next run', async (t) => {
   const [server, cluster] = await bothSides(t);
-  for (const key of ['a', 'b']) await server.change('SET', key, '1');
-  const first = following(t, server, cluster);
+  for (const key of ['a', 'b']) await server.write('SET', key, '1');
+  const first = startFollower(t, server, cluster);
   await until(() => first.shown() !== '');
   await cluster.request('DELETE', '/kv/a');
   assert.deepEqual((await first.stop()).lost, ['"a"']);
-  const second = following(t, server, cluster);
+  const second = startFollower(t, server, cluster);
   await until(() => second.shown() !== '');
   assert.deepEqual([(await second.stop()).lost, valueIn(cluster, 'a')], [[], '1']);
 });
 
 test('a server that was rolled back overwrites nothing newer in the cluster', async (t) => {
   const [server, cluster] = await bothSides(t);
-  await server.change('SET', 'a', 'old');
+  await server.write('SET', 'a', 'old');
   server.save();
-  await server.change('SET', 'a', 'new');
+  await server.write('SET', 'a', 'new');
   const now = performance.now.bind(performance);
-  const first = following(t, server, cluster);
+  const first = startFollower(t, server, cluster);
   await until(() => first.shown() !== '');
-  await server.change('SET', 'a', 'newer');
+  await server.write('SET', 'a', 'newer');
   await until(() => valueIn(cluster, 'a') === 'newer');
   t.mock.method(performance, 'now', () => now() + 10_000);
   server.restart();
   const setBack = /was rolled back, .*the last \d+ B of changes/;
   await assert.rejects(first.result, setBack);
-  await assert.rejects(following(t, server, cluster).result, setBack);
+  await assert.rejects(startFollower(t, server, cluster).result, setBack);
   assert.equal(valueIn(cluster, 'a'), 'newer');
 });
 
 test('flushed keys stay in the cluster without --accept-loss', async (t) => {
   const [server, cluster] = await bothSides(t);
-  for (const key of ['a', 'b', 'c']) await server.change('SET', key, '1');
-  const first = following(t, server, cluster);
+  for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
+  const first = startFollower(t, server, cluster);
   await until(() => first.shown() !== '');
   await server.run('DEL', 'a', 'b', 'c');
-  server.tell('SET', 'b', '1');
-  server.tell('FLUSHALL');
-  await assert.rejects(first.result, lossUnconfirmed);
+  server.propagate('SET', 'b', '1');
+  server.propagate('FLUSHALL');
+  await assert.rejects(first.result, unconfirmedLoss);
   assert.deepEqual(
     ['a', 'b', 'c'].map((key) => valueIn(cluster, key)),
     ['1', '1', '1'],
   );
-  const second = following(t, server, cluster, true, true);
+  const second = startFollower(t, server, cluster, true, true);
   await until(() => valueIn(cluster, 'b') === undefined);
   await second.stop();
 });
 
 test('a saved position is valid only while the cluster has the copied keys and no other client writes them', async (t) => {
   const [server, cluster] = await bothSides(t);
-  for (const key of ['a', 'b', 'c']) await server.change('SET', key, '1');
-  const first = following(t, server, cluster);
+  for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
+  const first = startFollower(t, server, cluster);
   await until(() => first.shown() !== '');
   await first.stop();
   for (const key of ['a', 'b']) await cluster.request('DELETE', `/kv/${key}`);
-  await server.change('SET', 'new', '1');
-  const second = following(t, server, cluster);
+  await server.write('SET', 'new', '1');
+  const second = startFollower(t, server, cluster);
   await until(() => second.shown() !== '');
   assert.deepEqual([valueIn(cluster, 'a'), valueIn(cluster, 'new')], ['1', '1']);
   await second.stop();
   assert.equal(server.snapshots, 2);
   cluster.node.wallMs += 10_000;
   await cluster.request('PUT', '/kv/a', { body: 'own' });
-  await assert.rejects(following(t, server, cluster).result, lossUnconfirmed);
+  await assert.rejects(startFollower(t, server, cluster).result, unconfirmedLoss);
   assert.equal(valueIn(cluster, 'a'), 'own');
 });
 
@@ -241,12 +241,12 @@ test('a key keeps the TTL that it has on the server, despite clock skew', async 
   const { here, isIdle } = asking(t, server, cluster);
   cluster.node.wallMs += 3_600_000;
   // Redis 6.2 reports no absolute expiry times.
-  server.answer = ([name]) => (name === 'PEXPIRETIME' ? '-ERR unknown command' : undefined);
-  const { stop } = following(t, server, cluster);
+  server.intercept = ([name]) => (name === 'PEXPIRETIME' ? '-ERR unknown command' : undefined);
+  const { stop } = startFollower(t, server, cluster);
   await isIdle();
   const keys = Array.from({ length: 20 }, (_, index) => `session:${index}`);
   for (const key of keys) await server.run('SET', key, '1', 'EX', '300');
-  server.tell('MSET', ...keys.flatMap((key) => [key, '1']));
+  server.propagate('MSET', ...keys.flatMap((key) => [key, '1']));
   await isIdle();
   assert.deepEqual((await stop()).refused, new Map());
   // The clock of this cluster is frozen while the test runs.
@@ -263,14 +263,14 @@ test('an expiry in a snapshot is interpreted by the clock of the server', () => 
 
 test("a server that can't fork is asked again, and is told a version that gets all types", async (t) => {
   const [server, cluster] = await bothSides(t);
-  await server.change('SET', 'a', '1');
+  await server.write('SET', 'a', '1');
   const asked: string[] = [];
-  server.answer = (words) => {
+  server.intercept = (words) => {
     const isFirst = words[0] === 'PSYNC' && !asked.some((line) => line.startsWith('PSYNC'));
     asked.push(words.join(' '));
     return isFirst ? "-ERR BGSAVE failed, replication can't continue" : undefined;
   };
-  const { stop, shown } = following(t, server, cluster);
+  const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
   await stop();
   assert.equal(valueIn(cluster, 'a'), '1');
@@ -279,9 +279,9 @@ test("a server that can't fork is asked again, and is told a version that gets a
 
 test('the cluster is searched once for the extra keys of all databases', async (t) => {
   const [server, cluster] = await bothSides(t);
-  await server.change('SET', 'a', '1');
+  await server.write('SET', 'a', '1');
   const sent = t.mock.method(RetryingClient.prototype, 'send');
-  const { stop, shown } = following(t, server, cluster);
+  const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
   await stop();
   const paths = sent.mock.calls.map(({ arguments: [{ path }] }) => path);
@@ -291,9 +291,9 @@ test('the cluster is searched once for the extra keys of all databases', async (
 test('a silent server is never 0.0 s behind', async (t) => {
   const [server, cluster] = await bothSides(t);
   const now = performance.now.bind(performance);
-  const { shown, stop } = following(t, server, cluster);
+  const { shown, stop } = startFollower(t, server, cluster);
   await until(() => shown().startsWith('0.0 s behind, 0 keys'));
-  server.answer = () => new Promise(() => undefined);
+  server.intercept = () => new Promise(() => undefined);
   t.mock.method(performance, 'now', () => now() + 10_000);
   await until(() => /^1\d\.\d s behind, waiting for the server/.test(shown()));
   assert.ok((await stop()).silentMs >= 10_000);
@@ -301,18 +301,18 @@ test('a silent server is never 0.0 s behind', async (t) => {
 
 test('a server with one database is followed, and of a Redis Cluster only what the server has', async (t) => {
   const [server, cluster] = await bothSides(t);
-  server.answer = ([name, key = '']) => {
+  server.intercept = ([name, key = '']) => {
     if (name === 'SELECT') return '-ERR DB index is out of range';
     return key.startsWith('other') ? '-MOVED 1 127.0.0.1:1' : undefined;
   };
-  await server.change('SET', 'a', '1');
+  await server.write('SET', 'a', '1');
   await cluster.request('PUT', '/kv/other', { body: '1' });
   await cluster.request('PUT', '/kv/@db3%2Fown', { body: '1' });
-  const { stop, shown } = following(t, server, cluster);
+  const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '' && valueIn(cluster, '@db3/own') === undefined);
   // The key was moved away.
-  server.tell('DEL', 'other');
-  await server.change('SET', 'last', '1');
+  server.propagate('DEL', 'other');
+  await server.write('SET', 'last', '1');
   await until(() => valueIn(cluster, 'last') === '1');
   assert.deepEqual((await stop()).refused, new Map());
   assert.equal(valueIn(cluster, 'other'), '1');
@@ -320,28 +320,28 @@ test('a server with one database is followed, and of a Redis Cluster only what t
 
 test('a value of a newer server version does not block other keys', async (t) => {
   const [server, cluster] = await bothSides(t);
-  server.isLater = true;
-  await server.change('SET', 'a', '1');
-  await server.change('RPUSH', 'l', '1');
-  const { stop } = following(t, server, cluster);
+  server.isFutureVersion = true;
+  await server.write('SET', 'a', '1');
+  await server.write('RPUSH', 'l', '1');
+  const { stop } = startFollower(t, server, cluster);
   await until(() => valueIn(cluster, 'a') === '1' && cluster.node.records.has('l'));
   assert.equal((await stop()).isSynced, true);
 });
 
 test('a key that is slow to copy does not delay other keys', async (t) => {
   const [server, cluster] = await bothSides(t);
-  const { stop, shown } = following(t, server, cluster);
+  const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
   let goOn = (): void => undefined;
-  server.answer = ([name, key]) =>
+  server.intercept = ([name, key]) =>
     name === 'DUMP' && key === 'slow'
       ? new Promise((resolve) => (goOn = () => resolve(undefined)))
       : undefined;
-  server.tell('SELECT', '1');
-  server.tell('RPUSH', 'slow', '1');
-  server.tell('SELECT', '0');
+  server.propagate('SELECT', '1');
+  server.propagate('RPUSH', 'slow', '1');
+  server.propagate('SELECT', '0');
   for (const value of ['1', '2', '3']) {
-    await server.change('SET', 'quick', value);
+    await server.write('SET', 'quick', value);
     await until(() => valueIn(cluster, 'quick') === value);
   }
   goOn();
@@ -351,7 +351,7 @@ test('a key that is slow to copy does not delay other keys', async (t) => {
 /** Asks the cluster by the Redis protocol. */
 function asking(
   t: TestContext,
-  server: FollowedServer,
+  server: FakePrimary,
   { port }: Harness,
 ): {
   readonly here: (line: string) => Promise<string>;
@@ -369,7 +369,7 @@ function asking(
   // Changes before the first of two marker keys have been copied once the second one is here.
   const isIdle = async (): Promise<void> => {
     for (const fence of ['1', '2']) {
-      await server.change('SET', 'fence', fence);
+      await server.write('SET', 'fence', fence);
       await comes('GET fence', fence);
     }
   };
@@ -381,10 +381,10 @@ const names = Array.from({ length: 700 }, (_, index) => `${index}-${'x'.repeat(1
 test('COPY to another database is replicated, even for a key named like the DB option', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { isIdle } = asking(t, server, cluster);
-  const { stop } = following(t, server, cluster);
+  const { stop } = startFollower(t, server, cluster);
   await isIdle();
-  await server.change('SET', 'db', '1');
-  await server.change('COPY', 'db', 'db', 'DB', '1');
+  await server.write('SET', 'db', '1');
+  await server.write('COPY', 'db', 'db', 'DB', '1');
   await isIdle();
   await stop();
   assert.equal(valueIn(cluster, '@db1/db'), '1');
@@ -411,16 +411,16 @@ test('only the changed elements of a large collection are copied', async (t) => 
       ...{ found: { a: '2.5', b: '4', own: '9', [first]: 'null' }, whole: 'ZPOPMIN k' },
     },
   ];
-  const { stop } = following(t, server, cluster);
+  const { stop } = startFollower(t, server, cluster);
   await isIdle();
   for (const { make, put, mark, changes, read, found, whole } of cases) {
-    await server.change('DEL', 'k');
-    await server.change(...put.split(' '), ...make.join(' ').split(' '));
+    await server.write('DEL', 'k');
+    await server.write(...put.split(' '), ...make.join(' ').split(' '));
     await isIdle();
     await here(mark);
-    for (const change of changes) await server.change(...change.split(' '));
+    for (const change of changes) await server.write(...change.split(' '));
     for (const [name, value] of Object.entries(found)) await comes(`${read} ${name}`, value);
-    await server.change(...whole.split(' '));
+    await server.write(...whole.split(' '));
     await comes(`${read} own`, read === 'SISMEMBER k' ? '0' : 'null');
   }
   assert.deepEqual((await stop()).refused, new Map());
@@ -429,14 +429,14 @@ test('only the changed elements of a large collection are copied', async (t) => 
 test('a large collection is copied whole again after a flush', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, comes, isIdle } = asking(t, server, cluster);
-  const { stop } = following(t, server, cluster, false);
+  const { stop } = startFollower(t, server, cluster, false);
   await isIdle();
-  await server.change('HSET', 'k', ...names.flatMap((name) => [name, '1']));
+  await server.write('HSET', 'k', ...names.flatMap((name) => [name, '1']));
   await isIdle();
   await server.run('DEL', 'k');
-  server.tell('FLUSHDB');
+  server.propagate('FLUSHDB');
   await isIdle();
-  await server.change('HSET', 'k', 'new', '1');
+  await server.write('HSET', 'k', 'new', '1');
   await comes('HGET k new', '1');
   assert.equal(await here('HLEN k'), '1');
   await stop();
@@ -446,28 +446,28 @@ test('function libraries and their changes are replicated', async (t) => {
   const [server, cluster] = await bothSides(t);
   const codeOf = (name: string): string =>
     `#!lua name=${name}\nredis.register_function('${name}', function() return 1 end)`;
-  await server.change('FUNCTION', 'LOAD', codeOf('first'));
-  const { stop } = following(t, server, cluster);
+  await server.write('FUNCTION', 'LOAD', codeOf('first'));
+  const { stop } = startFollower(t, server, cluster);
   const has = (name: string): boolean =>
     valueIn(cluster, '@db0/functions')?.includes(`name=${name}`) === true;
   await until(() => has('first'));
-  await server.change('FUNCTION', 'LOAD', codeOf('second'));
+  await server.write('FUNCTION', 'LOAD', codeOf('second'));
   await until(() => has('second'));
-  await server.change('FUNCTION', 'DELETE', 'first');
+  await server.write('FUNCTION', 'DELETE', 'first');
   await until(() => !has('first'));
   assert.deepEqual((await stop()).refused, new Map());
   assert.ok(has('second'));
 });
 
 test('a key that the cluster refuses is reported until it is accepted', async (t) => {
-  const server = await FollowedServer.start(t);
+  const server = await FakePrimary.start(t);
   const cluster = await startCluster(t, 200);
-  await server.change('RPUSH', 'a', 'x'.repeat(201));
-  await server.change('RPUSH', 'b', 'x'.repeat(201));
-  const { stop } = following(t, server, cluster);
-  await server.change('SET', 'c', '1');
+  await server.write('RPUSH', 'a', 'x'.repeat(201));
+  await server.write('RPUSH', 'b', 'x'.repeat(201));
+  const { stop } = startFollower(t, server, cluster);
+  await server.write('SET', 'c', '1');
   await until(() => valueIn(cluster, 'c') === '1');
-  await server.change('SET', 'b', '1');
+  await server.write('SET', 'b', '1');
   await until(() => valueIn(cluster, 'b') === '1');
   const { refused } = await stop();
   assert.deepEqual([...refused.keys()], ['"a"']);
@@ -504,7 +504,7 @@ test('both sides are compared key by key, and differences are named', async (t) 
   // One reply says that the node is overloaded.
   cluster.node.read = () => {
     cluster.node.read = undefined;
-    return Promise.resolve(tooFewAnswered);
+    return Promise.resolve(quorumNotMet);
   };
   const found: Record<string, string> = {};
   const counts = await compareStores({
@@ -523,18 +523,18 @@ test('both sides are compared key by key, and differences are named', async (t) 
 
 test('the copy is incomplete if the server dies before its changed keys are read', async (t) => {
   const [server, cluster] = await bothSides(t);
-  const { stop, shown } = following(t, server, cluster);
+  const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
   let isAsked = false;
-  server.answer = ([name]) => (name === 'DUMP' ? new Promise(() => (isAsked = true)) : undefined);
-  server.tell('SET', 'a', '1');
+  server.intercept = ([name]) => (name === 'DUMP' ? new Promise(() => (isAsked = true)) : undefined);
+  server.propagate('SET', 'a', '1');
   await until(() => isAsked);
-  server.end();
+  server.stop();
   assert.equal((await stop()).isSynced, false);
 });
 
 test('a comparison fails over to another node when its node stops', async (t) => {
-  const server = await FollowedServer.start(t);
+  const server = await FakePrimary.start(t);
   const [ended, other] = [await startCluster(t), await startCluster(t)];
   await server.run('SET', 'a', '1');
   await other.request('PUT', '/kv/a', { body: '1' });
@@ -553,9 +553,9 @@ test('a comparison fails over to another node when its node stops', async (t) =>
 });
 
 test('when a node stops, changes are written through another node', async (t) => {
-  const server = await FollowedServer.start(t);
+  const server = await FakePrimary.start(t);
   const [ended, cluster] = [await startCluster(t), await startCluster(t)];
-  await server.change('SET', 'a', '1');
+  await server.write('SET', 'a', '1');
   let node = ended;
   const task = new LongTask();
   task.show = () => undefined;
@@ -568,8 +568,8 @@ test('when a node stops, changes are written through another node', async (t) =>
   node = cluster;
   await ended.stop();
   for (const socket of ended.sockets) socket.destroy();
-  await server.change('SET', 'b', '2');
-  await server.change('RPUSH', 'l', '2');
+  await server.write('SET', 'b', '2');
+  await server.write('RPUSH', 'l', '2');
   await until(() => valueIn(cluster, 'b') === '2' && cluster.node.records.has('l'));
   task.isInterrupted = true;
   assert.deepEqual((await result).refused, new Map());

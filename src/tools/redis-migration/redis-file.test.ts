@@ -11,7 +11,7 @@ import { DeferredExpiries } from './deferred-expiries.ts';
 import { readRedisFile } from './redis-file.ts';
 import { CommandSender } from './command-sender.ts';
 
-const faults: string[] = [];
+const errors: string[] = [];
 
 async function imported({ port }: RedisHarness, bytes: Buffer, from = 1): Promise<ImportResult> {
   const address = { host: '127.0.0.1', port };
@@ -20,7 +20,7 @@ async function imported({ port }: RedisHarness, bytes: Buffer, from = 1): Promis
   const chunks = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(bytes);
   };
-  faults.length = 0;
+  errors.length = 0;
   return await importKeys({
     client,
     task: new LongTask(),
@@ -29,7 +29,7 @@ async function imported({ port }: RedisHarness, bytes: Buffer, from = 1): Promis
     isRedisFormat: true,
     entries: readRedisFile(chunks(), { sender, expiries: new DeferredExpiries() }),
     progress: () => 0,
-    onError: (name, reason) => void faults.push(`${name}: ${reason}`),
+    onError: (name, reason) => void errors.push(`${name}: ${reason}`),
   });
 }
 
@@ -60,9 +60,9 @@ test('commands run in order and in their databases, after a snapshot or alone', 
     'SET n 7',
   );
   const { counts } = await imported(harness, Buffer.concat([empty, computeCrc64(empty), commands]));
-  assert.deepEqual([counts.written, faults], [54, []]);
-  assert.equal(await harness.ask('GET', 'n'), '$2\r\n55\r\n');
-  assert.equal(await harness.ask('LRANGE', 'l', '0', '-1'), '*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n');
+  assert.deepEqual([counts.written, errors], [54, []]);
+  assert.equal(await harness.call('GET', 'n'), '$2\r\n55\r\n');
+  assert.equal(await harness.call('LRANGE', 'l', '0', '-1'), '*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n');
   assert.equal(Buffer.from(harness.node.records.get('@db2/n')?.version.value ?? '').toString(), '7');
 });
 
@@ -79,8 +79,8 @@ test('the function libraries of a snapshot are loaded, and an invalid library is
   ]);
   const { counts } = await imported(harness, Buffer.concat([body, computeCrc64(body)]));
   assert.deepEqual([counts.written, counts.refused], [1, 1]);
-  assert.match(faults.join(), /^Function library #!lua name=old: ERR /);
-  assert.equal(await harness.ask('FCALL', 'one', '0'), ':1\r\n');
+  assert.match(errors.join(), /^Function library #!lua name=old: ERR /);
+  assert.equal(await harness.call('FCALL', 'one', '0'), ':1\r\n');
 });
 
 test('commands that the store does not take are named with their key, and the others follow', async (t) => {
@@ -88,7 +88,7 @@ test('commands that the store does not take are named with their key, and the ot
   const commands = file('SET a x', 'LPUSH a 1', 'SELECT 99', 'SET b 1', 'SELECT 0', 'NOSUCH c', 'SET d 1');
   const { counts } = await imported(harness, commands);
   assert.deepEqual([counts.written, counts.refused], [2, 3]);
-  const [database, unknown, type] = faults.toSorted();
+  const [database, unknown, type] = errors.toSorted();
   assert.match(database ?? '', /^LPUSH "a": WRONGTYPE/);
   assert.match(unknown ?? '', /^NOSUCH "c": ERR unknown command/);
   assert.match(type ?? '', /^SET "b" in database 99: only databases 0 to 15 are supported/);
@@ -99,7 +99,7 @@ test('an import resumes after the commands that have run', async (t) => {
   const harness = await start(t);
   const commands = file('INCR n', 'INCR n', 'INCR n');
   await imported(harness, commands, 3);
-  assert.equal(await harness.ask('GET', 'n'), '$1\r\n1\r\n');
+  assert.equal(await harness.call('GET', 'n'), '$1\r\n1\r\n');
 });
 
 test('the complete commands of a truncated file run, but nothing of an incomplete transaction', async (t) => {
@@ -113,7 +113,7 @@ test('the complete commands of a truncated file run, but nothing of an incomplet
   ] as const) {
     const { failure, counts, next } = await imported(harness, left);
     assert.deepEqual([failure, counts.written, counts.refused, next], [undefined, 1, 1, undefined]);
-    assert.deepEqual(faults, [`The end of the input: ${fault}`]);
+    assert.deepEqual(errors, [`The end of the input: ${fault}`]);
   }
   assert.deepEqual([...harness.node.records.keys()], ['a']);
   await imported(harness, commands);
@@ -131,10 +131,10 @@ test('commands of newer servers run as far as the store supports their effects',
     'MSETEX 2 m a n b PXAT 4102444800000',
   ];
   await imported(harness, file(...commands));
-  assert.deepEqual(faults, []);
-  assert.equal(await harness.ask('XLEN', 'x'), ':2\r\n');
-  assert.equal(await harness.ask('MGET', 'm', 'n'), '*2\r\n$1\r\na\r\n$1\r\nb\r\n');
-  assert.equal(await harness.ask('PEXPIRETIME', 'n'), ':4102444800000\r\n');
+  assert.deepEqual(errors, []);
+  assert.equal(await harness.call('XLEN', 'x'), ':2\r\n');
+  assert.equal(await harness.call('MGET', 'm', 'n'), '*2\r\n$1\r\na\r\n$1\r\nb\r\n');
+  assert.equal(await harness.call('PEXPIRETIME', 'n'), ':4102444800000\r\n');
 });
 
 test('what Redis 8.8 logs for trims, deletions of entries and conditions has the same effect here', async (t) => {
@@ -151,12 +151,12 @@ test('what Redis 8.8 logs for trims, deletions of entries and conditions has the
     ...['XADD events MAXLEN 1 KEEPREF 2-1 a 2', 'XADD events 2-2 a 3', 'XDELEX events DELREF IDS 1 2-1'],
   );
   await imported(harness, commands);
-  assert.deepEqual(faults, []);
-  assert.equal(await harness.ask('HGET', 'account', 'balance'), '$3\r\n2.5\r\n');
-  assert.equal(await harness.ask('MGET', 'k', 'l'), '*2\r\n$1\r\n5\r\n$5\r\nIFDNE\r\n');
-  assert.deepEqual((await harness.ask('XRANGE', 'jobs', '-', '+')).match(/\d-\d/g), ['2-1', '2-2']);
-  assert.match(await harness.ask('XPENDING', 'jobs', 'g'), /^\*4\r\n:0\r\n/);
-  assert.equal(await harness.ask('XLEN', 'events'), ':1\r\n');
+  assert.deepEqual(errors, []);
+  assert.equal(await harness.call('HGET', 'account', 'balance'), '$3\r\n2.5\r\n');
+  assert.equal(await harness.call('MGET', 'k', 'l'), '*2\r\n$1\r\n5\r\n$5\r\nIFDNE\r\n');
+  assert.deepEqual((await harness.call('XRANGE', 'jobs', '-', '+')).match(/\d-\d/g), ['2-1', '2-2']);
+  assert.match(await harness.call('XPENDING', 'jobs', 'g'), /^\*4\r\n:0\r\n/);
+  assert.equal(await harness.call('XLEN', 'events'), ':1\r\n');
 });
 
 test('no field of a hash expires before the last command, and then each has its true expiry', async (t) => {
@@ -173,12 +173,12 @@ test('no field of a hash expires before the last command, and then each has its 
     ...[`HSETEX gone PXAT ${past} FIELDS 1 a 1`, `HSETEX text PXAT ${past} FIELDS 1 a 1`, 'SET text x'],
   );
   await imported(harness, commands);
-  assert.deepEqual(faults, []);
+  assert.deepEqual(errors, []);
   assert.equal(
-    await harness.ask(...'HPEXPIRETIME renamed FIELDS 4 a b c PXAT'.split(' ')),
+    await harness.call(...'HPEXPIRETIME renamed FIELDS 4 a b c PXAT'.split(' ')),
     `*4\r\n:-1\r\n:${future}\r\n:-2\r\n:-2\r\n`,
   );
-  assert.equal(await harness.ask('EXISTS', 'gone', 'text'), ':1\r\n');
+  assert.equal(await harness.call('EXISTS', 'gone', 'text'), ':1\r\n');
 });
 
 test('no key expires before the last command, and then each has its true expiry', async (t) => {
@@ -192,8 +192,8 @@ test('no key expires before the last command, and then each has its true expiry'
     ...[`SET replaced 1 PXAT ${past}`, 'SET replaced 2'],
   );
   await imported(harness, commands);
-  assert.deepEqual(faults, []);
-  const expiryOf = (key: string): Promise<string> => harness.ask('PEXPIRETIME', key);
+  assert.deepEqual(errors, []);
+  const expiryOf = (key: string): Promise<string> => harness.call('PEXPIRETIME', key);
   for (const [key, expected] of Object.entries({
     session: future,
     cart: -1,
@@ -202,7 +202,7 @@ test('no key expires before the last command, and then each has its true expiry'
     replaced: -1,
   }))
     assert.equal(await expiryOf(key), `:${expected}\r\n`, key);
-  assert.equal(await harness.ask('HLEN', 'cart'), ':2\r\n');
+  assert.equal(await harness.call('HLEN', 'cart'), ':2\r\n');
   assert.equal(harness.node.records.get('@db1/copied')?.version.expiresAtMs, future);
 });
 
@@ -213,12 +213,12 @@ test('held expiries are released by a resumed import, and before corrupt command
   const damaged = await imported(harness, Buffer.concat([commands, Buffer.from('*x\r\n')]));
   assert.match(damaged.failure?.message ?? '', /corrupt/);
   assert.equal(damaged.next, 3);
-  assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
+  assert.equal(await harness.call('PEXPIRETIME', 'a'), `:${future}\r\n`);
   // An interruption has left the first command carried out.
   const words = ['SET', 'a', '1', 'PXAT', String(future)].map((word) => Buffer.from(word));
-  await harness.ask(...new DeferredExpiries().rewriteCommand(words, 0).map(String));
+  await harness.call(...new DeferredExpiries().rewriteCommand(words, 0).map(String));
   await imported(harness, commands, 2);
-  assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
+  assert.equal(await harness.call('PEXPIRETIME', 'a'), `:${future}\r\n`);
 });
 
 test('a corrupt command aborts the import, after the preceding commands have run', async (t) => {
@@ -238,11 +238,11 @@ function snapshot(keys: string, version = 10): Buffer {
 test('an end mark or another snapshot may follow a snapshot, and anything else is reported', async (t) => {
   const harness = await start(t);
   await imported(harness, Buffer.concat([snapshot('a'), Buffer.from('6ce932509f'.repeat(4))]));
-  assert.deepEqual(faults, []);
+  assert.deepEqual(errors, []);
   await imported(harness, Buffer.concat([snapshot('b'), snapshot('c')]));
-  assert.deepEqual(faults, []);
+  assert.deepEqual(errors, []);
   await imported(harness, Buffer.concat([snapshot('d'), Buffer.from('<html>')]));
-  assert.deepEqual(faults, [
+  assert.deepEqual(errors, [
     'The end of the input: 6 bytes after the snapshot were skipped because they are not commands',
   ]);
   assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c', 'd']);
@@ -256,6 +256,6 @@ test('supported values are imported, however many values are unsupported', async
   const bytes = Buffer.concat([whole.subarray(0, 9), ...arrays, whole.subarray(9, -9), later]);
   const { counts, failure } = await imported(harness, bytes);
   assert.deepEqual([counts.written, counts.refused, failure], [1, 51, undefined]);
-  assert.match(faults.at(-1) ?? '', /"l" has value type 99, which comes from a newer server/);
+  assert.match(errors.at(-1) ?? '', /"l" has value type 99, which comes from a newer server/);
   assert.deepEqual([...harness.node.records.keys()], ['b']);
 });

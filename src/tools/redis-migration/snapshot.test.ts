@@ -51,7 +51,7 @@ const saved = [
   ],
 ] as const;
 
-function pulled(bytes: Buffer, chunkBytes: number): IncrementalReader {
+function readerOf(bytes: Buffer, chunkBytes: number): IncrementalReader {
   const chunks = async function* (): AsyncGenerator<Buffer> {
     for (let at = 0; at < bytes.length; at += chunkBytes)
       yield await Promise.resolve(bytes.subarray(at, at + chunkBytes));
@@ -62,12 +62,12 @@ function pulled(bytes: Buffer, chunkBytes: number): IncrementalReader {
 /** The content of a snapshot by `database/key`, in a form that can be compared. */
 async function contentOf(bytes: Buffer, chunkBytes = 1_000): Promise<Record<string, unknown>> {
   const found: Record<string, unknown> = {};
-  for await (const entry of readSnapshot(pulled(bytes, chunkBytes)))
-    if ('key' in entry) found[`${entry.database}/${entry.key.toString('latin1')}`] = shownOf(entry);
+  for await (const entry of readSnapshot(readerOf(bytes, chunkBytes)))
+    if ('key' in entry) found[`${entry.database}/${entry.key.toString('latin1')}`] = formatEntry(entry);
   return found;
 }
 
-function shownOf(entry: SnapshotEntry): unknown {
+function formatEntry(entry: SnapshotEntry): unknown {
   if ('reason' in entry) return entry.reason;
   const collection = decodeCollection(entry.stored);
   const value =
@@ -149,7 +149,7 @@ test('all values are read from a snapshot, and a large collection in parts', asy
   const items = Array.from({ length: 12_000 }, (_, index) => `item ${index}`);
   const firsts: number[] = [];
   const read: string[] = [];
-  for await (const entry of readSnapshot(pulled(snapshotOf([['l', new List(items)]]), 1_000))) {
+  for await (const entry of readSnapshot(readerOf(snapshotOf([['l', new List(items)]]), 1_000))) {
     assert.ok('stored' in entry);
     const part = decodeCollection(entry.stored);
     assert.ok(part?.kind === 'list');
@@ -254,8 +254,8 @@ test('a value of a newer server version is reported, and the values before it ar
   ]);
   const found: unknown[] = [];
   const read = async (): Promise<void> => {
-    for await (const entry of readSnapshot(pulled(bytes, 100)))
-      if ('key' in entry) found.push(shownOf(entry));
+    for await (const entry of readSnapshot(readerOf(bytes, 100)))
+      if ('key' in entry) found.push(formatEntry(entry));
   };
   await assert.rejects(
     read,
@@ -272,7 +272,7 @@ test('a large stream is read in parts, with its consumer groups in the last part
   stream.addGroup('g', { lastId: createStreamId(7n, 0n), entriesRead: 7 }).touchConsumer('ada', 5);
   let joined: Collection | undefined;
   let parts = 0;
-  for await (const entry of readSnapshot(pulled(snapshotOf([['s', stream]]), 10_000))) {
+  for await (const entry of readSnapshot(readerOf(snapshotOf([['s', stream]]), 10_000))) {
     assert.ok('stored' in entry);
     const part = decodeCollection(entry.stored);
     assert.ok(part !== undefined);
@@ -298,7 +298,7 @@ test('oversized values are skipped without being buffered, and the other values 
   };
   const found: unknown[] = [];
   for await (const entry of readSnapshot(new IncrementalReader(chunks())))
-    if ('key' in entry) found.push([String(entry.key), shownOf(entry)]);
+    if ('key' in entry) found.push([String(entry.key), formatEntry(entry)]);
   assert.deepEqual(found, [
     ['a', 'the value exceeds the maximum size of 64 MiB'],
     ['l', '["x","y"]'],

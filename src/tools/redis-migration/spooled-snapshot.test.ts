@@ -4,14 +4,14 @@ import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
-import { FollowedServer } from '../../../test/support/redis/followed-server.ts';
+import { FakePrimary } from '../../../test/support/redis/fake-primary.ts';
 import { LongTask } from '../long-task.ts';
 import { SpooledSnapshot } from './spooled-snapshot.ts';
 import { ReplicationClient } from './replication-client.ts';
 
 test('the snapshot file is unlinked, so a killed follower leaves no values there', async (t) => {
-  const [server, folder] = [await FollowedServer.start(t), await temporaryFolder(t)];
-  await server.change('SET', 'a', 'secret');
+  const [server, folder] = [await FakePrimary.start(t), await temporaryFolder(t)];
+  await server.write('SET', 'a', 'secret');
   const address = { host: '127.0.0.1', port: server.port };
   using replication = await ReplicationClient.open({ address }, undefined, new AbortController().signal);
   await using snapshot = await SpooledSnapshot.receive(replication, { folder, task: new LongTask() });

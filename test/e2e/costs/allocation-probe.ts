@@ -6,9 +6,9 @@
 import { getHeapStatistics } from 'node:v8';
 import { writeSync } from 'node:fs';
 
-export const answerPrefix = 'allocated bytes: ';
+export const replyPrefix = 'allocated bytes: ';
 
 process.on('SIGUSR2', () => {
   const { total_allocated_bytes: bytes } = getHeapStatistics() as { readonly total_allocated_bytes?: number };
-  writeSync(1, `${answerPrefix}${bytes ?? 'unknown'}\n`);
+  writeSync(1, `${replyPrefix}${bytes ?? 'unknown'}\n`);
 });

@@ -84,4 +84,4 @@ export const budgets: readonly CostBudget[] = [
 /**
  * The allowed number of fsyncs for one PUT. W replicas must fsync it before the reply, and each of the N replicas fsyncs it at most once.
  */
-export const syncsOfOnePut = { min: 2, max: 3 };
+export const syncsPerPut = { min: 2, max: 3 };

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface, type Interface } from 'node:readline';
 import type { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
-import { answerPrefix } from './allocation-probe.ts';
+import { replyPrefix } from './allocation-probe.ts';
 
 const probePath = join(import.meta.dirname, 'allocation-probe.ts');
 
@@ -49,7 +49,7 @@ export class CountedNode {
     return {
       reads: Number(/^syscr: (\d+)$/m.exec(io)?.[1]),
       writes: Number(/^syscw: (\d+)$/m.exec(io)?.[1]),
-      heapBytes: Number(line.slice(answerPrefix.length)),
+      heapBytes: Number(line.slice(replyPrefix.length)),
     };
   }
 
@@ -60,7 +60,7 @@ export class CountedNode {
 }
 
 /** The counts of all nodes together. */
-export async function countsOf(nodes: readonly CountedNode[]): Promise<Counts> {
+export async function sumCounts(nodes: readonly CountedNode[]): Promise<Counts> {
   const all = await Promise.all(nodes.map((node) => node.counts()));
   const sum = (field: keyof Counts): number => all.reduce((total, counts) => total + counts[field], 0);
   return { reads: sum('reads'), writes: sum('writes'), heapBytes: sum('heapBytes') };

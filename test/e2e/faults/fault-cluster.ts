@@ -20,7 +20,7 @@ import { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { NodeConfig } from '../../../src/core/config.ts';
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
-import { boundMs } from '../wait-bound.ts';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 import { mainPath } from '../run-command.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import { FaultNetwork } from './fault-network.ts';
@@ -105,7 +105,7 @@ export class FaultCluster extends TemporaryCluster {
     await cluster.waitForPeers();
     if (
       options.formerMain === undefined &&
-      !(await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: boundMs }))
+      !(await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: waitTimeoutMs }))
     ) {
       throw new Error(`the new cluster does not reach the latest level\n${cluster.allLogs()}`);
     }
@@ -228,7 +228,7 @@ export class FaultCluster extends TemporaryCluster {
   }
 
   override async waitForPeers(): Promise<void> {
-    const amiss = await waitUntilConnected(this.nodes, boundMs);
+    const amiss = await waitUntilConnected(this.nodes, waitTimeoutMs);
     if (amiss.length > 0) throw new Error(`${amiss.join('\n')}\n${this.allLogs()}`);
   }
 
@@ -246,7 +246,7 @@ export class FaultCluster extends TemporaryCluster {
     this.#processes.set(id, this.#spawn(id));
     const answers = async (): Promise<boolean> => (await checkHealth(this.node(id).address)).kind === 'ok';
     const isInTime = await waitUntil(async () => !this.isRunning(id) || (await answers()), {
-      timeoutMs: boundMs,
+      timeoutMs: waitTimeoutMs,
     });
     if (!isInTime || !this.isRunning(id)) throw new Error(`${id} did not start. It said:\n${this.logOf(id)}`);
   }

@@ -6,7 +6,7 @@
  *                               └── n3 10.0.0.3      random, or answered with a TCP reset
  *
  * Client traffic is never filtered, so clients can observe how an isolated node replies. Use this module only inside the private namespaces
- * of `own-network.ts`. The whole network is removed with them when the program exits.
+ * of `network-namespace.ts`. The whole network is removed with them when the program exits.
  */
 
 import { execFile, execFileSync } from 'node:child_process';

@@ -20,7 +20,7 @@ import type { MixedOperation } from '../../../src/sim/clients/mixed-history.ts';
 import { readSettled, sendMixedRequests } from '../../../src/sim/clients/mixed-workload.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { smallClockOffsetMsMax, type FaultCluster } from './fault-cluster.ts';
-import { writeOutcomeOf } from './recorded-outcome.ts';
+import { toWriteOutcome } from './recorded-outcome.ts';
 import { RedisConnections } from './redis-connections.ts';
 
 const keysPerWave = 40;
@@ -177,7 +177,7 @@ export class MixedLoad {
       agent: this.#agent,
       timeoutMs: giveUpAfterMs,
     });
-    const { kind } = writeOutcomeOf(reply);
+    const { kind } = toWriteOutcome(reply);
     if (kind === 'stored') return 'acknowledged';
     return kind === 'refused' || kind === 'not-sent' ? 'refused' : 'unknown';
   }

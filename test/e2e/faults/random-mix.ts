@@ -104,7 +104,7 @@ const clockFaults: readonly Fault[] = [
 ];
 
 /** Injects faults for `seconds`, and reports each fault when it ends. Does not wait for the cluster to recover from the last faults. */
-export async function strikeAtRandom(
+export async function injectRandomFaults(
   cluster: FaultCluster,
   random: SimRandom,
   options: {

@@ -14,7 +14,7 @@ import type { Address } from '../../../src/program/address.ts';
 import { keyPath, requestNode, type NodeReply } from '../../../src/program/api-client/node-client.ts';
 import type { History, Operation, ReadOperation, WriteOperation } from '../../../src/sim/clients/history.ts';
 import { uniqueValue } from '../../../src/sim/clients/unique-value.ts';
-import { readOutcomeOf, writeOutcomeOf } from './recorded-outcome.ts';
+import { toReadOutcome, toWriteOutcome } from './recorded-outcome.ts';
 
 /** The request timeout. A running node replies well within it, but a paused node does not. */
 const giveUpAfterMs = 2_500;
@@ -42,14 +42,14 @@ export class RecordedClient {
     const operation = this.#startWrite(node, { kind: 'put', key, valueBytes, context });
     const body = uniqueValue(operation.id, valueBytes);
     const reply = await this.#send(node, 'PUT', operation, { body, context });
-    operation.end = { micros: endMicros(), outcome: writeOutcomeOf(reply) };
+    operation.end = { micros: endMicros(), outcome: toWriteOutcome(reply) };
     return operation;
   }
 
   async delete(node: RecordedNode, key: string, context?: Dot): Promise<WriteOperation> {
     const operation = this.#startWrite(node, { kind: 'delete', key, valueBytes: 0, context });
     const reply = await this.#send(node, 'DELETE', operation, { context });
-    operation.end = { micros: endMicros(), outcome: writeOutcomeOf(reply) };
+    operation.end = { micros: endMicros(), outcome: toWriteOutcome(reply) };
     return operation;
   }
 
@@ -63,7 +63,7 @@ export class RecordedClient {
       end: undefined,
     });
     const reply = await this.#send(node, 'GET', operation, { quorum: r });
-    operation.end = { micros: endMicros(), outcome: readOutcomeOf(reply) };
+    operation.end = { micros: endMicros(), outcome: toReadOutcome(reply) };
     return operation;
   }
 

@@ -11,7 +11,7 @@ import type { NoReply } from '../../../src/sim/clients/history.ts';
 type Answer = NodeReply & { readonly kind: 'answered' };
 
 /** The outcome of a write. Without a definite reply, the outcome is `lost`, meaning that the write may have taken effect. */
-export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoReply {
+export function toWriteOutcome(reply: NodeReply): WriteOutcome | NoReply {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);
   const fields = replyFields(reply.body);
@@ -26,7 +26,7 @@ export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoReply {
   return { kind: 'lost' };
 }
 
-export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoReply {
+export function toReadOutcome(reply: NodeReply): ReadOutcome | NoReply {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);
   const counts = { answered: answeredOf(reply), required: requiredOf(reply) };

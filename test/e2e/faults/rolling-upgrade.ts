@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
-import { boundMs } from '../wait-bound.ts';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 import type { FaultCluster } from './fault-cluster.ts';
-import { strikeAtRandom } from './random-mix.ts';
+import { injectRandomFaults } from './random-mix.ts';
 
 /**
  * Upgrades all nodes over about `seconds`. Resolves once the cluster has the latest compatibility level and a cluster id, and throws if
@@ -31,9 +31,9 @@ export async function upgradeUnderFaults(
     const step = cluster.ids.length - left.length + 1;
     if (performance.now() - startedMs >= step * stepEveryMs) await upgradeNext();
   };
-  await strikeAtRandom(cluster, random, { seconds, onFault, betweenNodeFaults });
+  await injectRandomFaults(cluster, random, { seconds, onFault, betweenNodeFaults });
   while (left.length > 0) await upgradeNext();
-  const hasRisen = await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: boundMs });
+  const hasRisen = await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: waitTimeoutMs });
   assert.ok(hasRisen, `the level does not rise\n${cluster.allLogs()}`);
   onFault('all nodes have the latest level and a cluster id');
 }

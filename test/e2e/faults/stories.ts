@@ -1,13 +1,13 @@
 /**
  * Fault scenarios ("stories") that each inject one kind of fault into real nodes under load. A story asserts what clients must see during
- * its fault. The guarantees common to all stories are checked afterwards (`verdict.ts`).
+ * its fault. The guarantees common to all stories are checked afterwards (`check-run.ts`).
  */
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { waitUntil } from '../../../src/program/wait-until.ts';
-import { boundMs } from '../wait-bound.ts';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 import { timing, type FaultCluster, type FaultClusterOptions } from './fault-cluster.ts';
 import type { RecordedLoad } from './recorded-load.ts';
 
@@ -40,7 +40,7 @@ const partition: Story = {
     // Requests to the isolated node fail only after the request timeout, so wait for the failures.
     const isRefusing = (): boolean =>
       ['unknown', 'unavailable'].every((kind) => load.outcomes('n3', since).has(kind));
-    await waitUntil(() => Promise.resolve(isRefusing()), { timeoutMs: boundMs });
+    await waitUntil(() => Promise.resolve(isRefusing()), { timeoutMs: waitTimeoutMs });
     assert.ok(isRefusing(), `the lonely node answered ${describe(load.outcomes('n3', since))}`);
     const alone = load.outcomes('n3', since);
     for (const kind of ['stored', 'found', 'missing']) {
@@ -82,7 +82,7 @@ const pause: Story = {
     await expectStored(cluster, load, since, ['n1', 'n3']);
     const isHinted = async (): Promise<boolean> =>
       (await cluster.client('n1').hintCount()) + (await cluster.client('n3').hintCount()) > 0;
-    const hinted = await waitUntil(isHinted, { timeoutMs: boundMs });
+    const hinted = await waitUntil(isHinted, { timeoutMs: waitTimeoutMs });
     assert.ok(hinted, 'nobody keeps a hint for the node that is stopped');
     cluster.resume('n2');
     await expectRecovery(cluster, load);
@@ -154,7 +154,7 @@ async function expectStored(
 ): Promise<void> {
   for (const id of ids) {
     const stored = (): number => load.outcomes(id, since).get('stored') ?? 0;
-    await waitUntil(() => Promise.resolve(stored() > 0), { timeoutMs: boundMs });
+    await waitUntil(() => Promise.resolve(stored() > 0), { timeoutMs: waitTimeoutMs });
     assert.ok(
       stored() > 0,
       `${id} stored nothing: ${describe(load.outcomes(id, since))}\n${cluster.allLogs()}`,
@@ -169,7 +169,7 @@ async function expectRecovery(cluster: FaultCluster, load: RecordedLoad): Promis
 
 async function expectHits(cluster: FaultCluster): Promise<void> {
   const isHit = async (): Promise<boolean> => (await cluster.network.hitPackets()) > 0;
-  assert.ok(await waitUntil(isHit, { timeoutMs: boundMs }), 'no packet met the fault');
+  assert.ok(await waitUntil(isHit, { timeoutMs: waitTimeoutMs }), 'no packet met the fault');
 }
 
 function describe(outcomes: ReadonlyMap<string, number>): string {

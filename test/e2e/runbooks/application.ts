@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { createKeepAliveAgent, requestNode } from '../../../src/program/api-client/node-client.ts';
 import { clusterSchema, type ClusterPage } from '../../../src/frontends/http/openapi/response-schemas.ts';
-import { boundMs } from '../wait-bound.ts';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 import { admin, type Machines } from './machines.ts';
 import { eventually } from './manual.ts';
 
@@ -39,7 +39,7 @@ export class Application {
         path,
         ...(value === undefined ? { method: 'GET' } : { method: 'PUT', body: Buffer.from(value) }),
         headers: { authorization: `Bearer ${token}` },
-        timeoutMs: boundMs / 10,
+        timeoutMs: waitTimeoutMs / 10,
         agent: this.#agent,
       },
     );

@@ -7,15 +7,15 @@ import manifest from '../../../package.json' with { type: 'json' };
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
-import { blocksOf, eventually } from './manual.ts';
+import { readCodeBlocks, eventually } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3'];
 
-export class FromRelease {
+export class ReleaseRunbook {
   readonly machines = new Machines(ids);
   readonly #app = new Application(this.machines);
-  readonly #upgrading = blocksOf('operations/runbooks.md', 'Upgrade', 2);
-  readonly #rollingBack = blocksOf('operations/runbooks.md', 'Roll back an upgrade', 3);
+  readonly #upgrading = readCodeBlocks('operations/runbooks.md', 'Upgrade', 2);
+  readonly #rollingBack = readCodeBlocks('operations/runbooks.md', 'Roll back an upgrade', 3);
   #former = { version: '', level: 0 };
   #backedUp: readonly string[] = [];
 
@@ -33,7 +33,7 @@ export class FromRelease {
 
   /** The machines' folders come from the present `init`, which not every release has. */
   async #goLive(): Promise<void> {
-    const [init = '', install = ''] = blocksOf('operations/production.md', 'Install', 3);
+    const [init = '', install = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
     await this.machines.run(admin, `${init}npm install --global mini-dynamo-old.tgz`);
     await this.machines.run(admin, install.replaceAll('mini-dynamo.tgz', 'mini-dynamo-old.tgz'));
     const version = (await this.#type('mini-dynamo --version')).trim();
@@ -86,7 +86,7 @@ export class FromRelease {
   }
 
   #type(block = ''): Promise<string> {
-    const [before = ''] = blocksOf('operations/runbooks.md', 'Before each runbook', 1);
+    const [before = ''] = readCodeBlocks('operations/runbooks.md', 'Before each runbook', 1);
     return this.machines.run(admin, before + block);
   }
 }

@@ -18,10 +18,10 @@ import { DockerfileParser } from 'dockerfile-ast';
 import { parse } from 'yaml';
 
 import { shellQuote } from '../../../src/program/command-line.ts';
-import { manifestOf, render, type Pod } from '../../deploy/chart.ts';
+import { findManifest, render, type Pod } from '../../deploy/chart.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
-import { blocksOf, eventually, planAndApply } from './manual.ts';
+import { readCodeBlocks, eventually, planAndApply } from './manual.ts';
 
 const pods = Array.from({ length: 5 }, (_, ordinal) => `mini-dynamo-${ordinal}`);
 const founders = pods.slice(0, 3);
@@ -29,7 +29,7 @@ const job = 'backup-job';
 const ofRepository = (path: string): string =>
   readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
-export class InPods {
+export class PodRunbook {
   readonly machines = new Machines([...pods, job], 'mini-dynamo');
   readonly #app = new Application(this.machines);
   readonly #packageFile: string;
@@ -50,7 +50,7 @@ export class InPods {
   };
 
   async #install(): Promise<void> {
-    const [, install = ''] = blocksOf('operations/kubernetes.md', 'Install', 2);
+    const [, install = ''] = readCodeBlocks('operations/kubernetes.md', 'Install', 2);
     for (const id of [admin, ...pods, job]) {
       copyFileSync(this.#packageFile, this.machines.pathOn(id, '/root/mini-dynamo.tgz'));
       // The Docker image installs the package in /app.
@@ -66,7 +66,7 @@ export class InPods {
   }
 
   async #grow(): Promise<void> {
-    const [scale = '', plan = '', apply = ''] = blocksOf(
+    const [scale = '', plan = '', apply = ''] = readCodeBlocks(
       'operations/kubernetes.md',
       'From three pods to five',
       3,
@@ -94,7 +94,7 @@ export class InPods {
   }
 
   async #backUp(): Promise<void> {
-    const { spec: pod } = manifestOf(this.#rendered, 'CronJob').spec.jobTemplate.spec.template;
+    const { spec: pod } = findManifest(this.#rendered, 'CronJob').spec.jobTemplate.spec.template;
     this.#prepare(job, pod);
     await eventually(async () => {
       assert.match(await this.machines.run(job, commandOf(job, pod)), /is a backup of the whole cluster/);
@@ -113,7 +113,7 @@ export class InPods {
   }
 
   async #shrink(): Promise<void> {
-    const [plan = '', apply = '', scale = ''] = blocksOf(
+    const [plan = '', apply = '', scale = ''] = readCodeBlocks(
       'operations/kubernetes.md',
       'From five pods to three',
       3,
@@ -137,7 +137,7 @@ export class InPods {
   readonly #type = (block: string): Promise<string> => this.machines.run(admin, block);
 
   get #pod(): Pod {
-    return manifestOf(this.#rendered, 'StatefulSet').spec.template.spec;
+    return findManifest(this.#rendered, 'StatefulSet').spec.template.spec;
   }
 
   /** Renders the chart with the `--set` values of all `helm` calls so far, starts the new pods, and waits until they are ready. */
@@ -148,7 +148,7 @@ export class InPods {
         .match(/--set \S+/g)
         ?.flatMap((set) => set.split(' ')),
     );
-    const { replicas } = manifestOf(this.#rendered, 'StatefulSet').spec;
+    const { replicas } = findManifest(this.#rendered, 'StatefulSet').spec;
     const pod = this.#pod;
     const added = pods.slice(this.#started, replicas);
     this.#started = replicas;
@@ -190,7 +190,7 @@ export class InPods {
 
   /** The contents of a volume's files, by file name; undefined for a persistent volume. */
   #filesOf(volume: Pod['volumes'][number] | undefined): Readonly<Record<string, string>> | undefined {
-    if (volume?.configMap !== undefined) return manifestOf(this.#rendered, 'ConfigMap').data;
+    if (volume?.configMap !== undefined) return findManifest(this.#rendered, 'ConfigMap').data;
     if (volume?.secret === undefined) return undefined;
     const { secretName, items } = volume.secret;
     const all = readdirSync(this.machines.pathOn(admin, `/root/secrets/${secretName}`)).map((key) => ({

@@ -3,7 +3,7 @@
  * `/etc`, `/var`, `/root` and `/usr/local`. The host's `/usr` is mounted read-only. The scripts in `stand-ins` replace programs that cannot
  * run there, such as `systemctl` and `ssh`.
  *
- * Must run as root inside isolated namespaces (`own-network.ts`). The machines are removed when those namespaces are destroyed.
+ * Must run as root inside isolated namespaces (`network-namespace.ts`). The machines are removed when those namespaces are destroyed.
  */
 
 import { execFile, execFileSync } from 'node:child_process';
@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 
 import { shellQuote } from '../../../src/program/command-line.ts';
 import { FaultNetwork } from '../faults/fault-network.ts';
-import { boundMs } from '../wait-bound.ts';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 
 /** The machine from which an operator reaches the others. */
 export const admin = 'admin';
@@ -67,7 +67,8 @@ export class Machines {
       `cd\n${commands}`,
     ];
     try {
-      return (await promisify(execFile)(program, words, { env: environment, timeout: 2 * boundMs })).stdout;
+      return (await promisify(execFile)(program, words, { env: environment, timeout: 2 * waitTimeoutMs }))
+        .stdout;
     } catch (error) {
       const { stdout = '', stderr = '' } = error as { readonly stdout?: string; readonly stderr?: string };
       throw new Error(`failed on ${id}:\n${commands}\n${stdout}${stderr}`, { cause: error });

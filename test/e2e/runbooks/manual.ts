@@ -5,12 +5,12 @@ import { readFileSync } from 'node:fs';
 
 import { errorMessageOf } from '../../../src/core/errors.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
-import { boundMs } from '../wait-bound.ts';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 
 /**
  * Returns the shell code blocks under a heading. Asserts that there are exactly `count`, so that a newly added block cannot go untested.
  */
-export function blocksOf(page: string, heading: string, count: number): readonly string[] {
+export function readCodeBlocks(page: string, heading: string, count: number): readonly string[] {
   const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
   const section = text.split(/^(?=#+ )/m).find((part) => part.replace(/^#+ /, '').startsWith(`${heading}\n`));
   const blocks = Array.from(section?.matchAll(/^```sh\n([^]*?)^```/gm) ?? [], ([, block = '']) => block);
@@ -30,7 +30,7 @@ export async function eventually<Result>(attempt: () => Promise<Result>): Promis
       return false;
     }
   };
-  await waitUntil(succeeds, { timeoutMs: boundMs, intervalMs: 300 });
+  await waitUntil(succeeds, { timeoutMs: waitTimeoutMs, intervalMs: 300 });
   if (results.length === 0)
     throw new Error(`never succeeded: ${errorMessageOf(failure)}`, { cause: failure });
   return results[0] as Result;

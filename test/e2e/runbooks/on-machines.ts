@@ -11,11 +11,11 @@ import { connect } from 'node:tls';
 
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
-import { blocksOf, eventually, planAndApply } from './manual.ts';
+import { readCodeBlocks, eventually, planAndApply } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3', 'store-4', 'store-5'];
 
-export class OnMachines {
+export class MachineRunbook {
   readonly machines = new Machines(ids);
   readonly #app = new Application(this.machines);
   #members = ids.slice(0, 3);
@@ -40,7 +40,7 @@ export class OnMachines {
 
   async #goLive(): Promise<void> {
     const { machines } = this;
-    const [init = '', install = '', put = ''] = blocksOf('operations/production.md', 'Install', 3);
+    const [init = '', install = '', put = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
     const lines = (block: string): readonly string[] => block.trim().split('\n');
     assert.ok(lines(init + install + put).length <= 10);
     const printed = await machines.run(admin, init);
@@ -54,7 +54,7 @@ export class OnMachines {
       [];
     assert.equal(await this.#sentinelRole('10.0.0.1'), 'sentinel');
     assert.ok(Number(user) > 0, 'the node runs as an unprivileged user');
-    const [status = '', backups = ''] = blocksOf('operations/production.md', 'Backups and alerts', 2);
+    const [status = '', backups = ''] = readCodeBlocks('operations/production.md', 'Backups and alerts', 2);
     await eventually(async () => {
       const table = await machines.run(admin, status);
       assert.equal(
@@ -70,7 +70,7 @@ export class OnMachines {
 
   /** Ends with an empty `store-4` again, which the next runbook installs. Its plan also removes `store-6`. */
   async #undo(): Promise<void> {
-    const [undo = '', remove = ''] = blocksOf(
+    const [undo = '', remove = ''] = readCodeBlocks(
       'operations/runbooks.md',
       'Undo an installation on the wrong machine',
       2,
@@ -93,7 +93,11 @@ export class OnMachines {
   }
 
   async #add(): Promise<void> {
-    const [install = '', plan = '', apply = ''] = blocksOf('operations/runbooks.md', 'Add a machine', 3);
+    const [install = '', plan = '', apply = ''] = readCodeBlocks(
+      'operations/runbooks.md',
+      'Add a machine',
+      3,
+    );
     await this.#app.writingDuring(this.#members, async () => {
       await this.#type(install);
       await this.#change({ plan, apply }, [...this.#members, 'store-4']);
@@ -102,7 +106,7 @@ export class OnMachines {
   }
 
   async #replace(): Promise<void> {
-    const [install = '', plan = '', apply = '', forget = ''] = blocksOf(
+    const [install = '', plan = '', apply = '', forget = ''] = readCodeBlocks(
       'operations/runbooks.md',
       'Replace a dead machine',
       4,
@@ -126,7 +130,7 @@ export class OnMachines {
   }
 
   async #reinstall(): Promise<void> {
-    const [install = ''] = blocksOf('operations/runbooks.md', 'Reinstall a machine', 1);
+    const [install = ''] = readCodeBlocks('operations/runbooks.md', 'Reinstall a machine', 1);
     const all = '/etc/mini-dynamo /etc/systemd/system/* /var/lib/mini-dynamo /usr/local/lib /root/*';
     await this.machines.run('store-2', `systemctl kill --signal KILL mini-dynamo; rm -r ${all}`);
     const others = this.#members.filter((id) => id !== 'store-2');
@@ -135,7 +139,11 @@ export class OnMachines {
   }
 
   async #restore(): Promise<void> {
-    const [restore = '', start = ''] = blocksOf('operations/runbooks.md', 'Restore the whole cluster', 2);
+    const [restore = '', start = ''] = readCodeBlocks(
+      'operations/runbooks.md',
+      'Restore the whole cluster',
+      2,
+    );
     const [variables = '', job = ''] = this.machines.read(admin, '/etc/cron.d/mini-dynamo').split('\n');
     const [, nightly] = /^(?:\S+ ){5}root (.*)$/.exec(job) ?? [];
     const saved = this.#app.acknowledged;
@@ -156,7 +164,7 @@ export class OnMachines {
   }
 
   async #rotate(): Promise<void> {
-    const [rotate = ''] = blocksOf('operations/runbooks.md', 'Rotate certificates', 1);
+    const [rotate = ''] = readCodeBlocks('operations/runbooks.md', 'Rotate certificates', 1);
     const pids = this.#members.map((id) => this.#pidOn(id));
     const issued = (id: string): string =>
       new X509Certificate(this.machines.read(admin, `/root/shop/${id}/${id}.crt`)).serialNumber;
@@ -176,7 +184,7 @@ export class OnMachines {
   }
 
   async #replaceAuthority(): Promise<void> {
-    const [trust = '', distrust = ''] = blocksOf('operations/runbooks.md', 'Replace the CA', 2);
+    const [trust = '', distrust = ''] = readCodeBlocks('operations/runbooks.md', 'Replace the CA', 2);
     const former = this.machines.read(admin, '/root/shop/ca.crt');
     await assert.rejects(this.#type('rm ca.key; mini-dynamo init . --renew'), /#replace-the-ca/);
     await this.#app.writingDuring(this.#members, () => this.#type(trust));
@@ -189,7 +197,7 @@ export class OnMachines {
   }
 
   async #addUser(): Promise<void> {
-    const [add = ''] = blocksOf('operations/runbooks.md', 'Add a user', 1);
+    const [add = ''] = readCodeBlocks('operations/runbooks.md', 'Add a user', 1);
     const token = (await this.#type(add)).trim();
     const get = `mini-dynamo get greeting --addr https://store-5:9001 --user reports:${token}`;
     assert.equal(await eventually(() => this.#type(`NODE_EXTRA_CA_CERTS=ca.crt ${get}`)), 'hello');
@@ -197,7 +205,7 @@ export class OnMachines {
 
   /** Upgrades to the same build with a higher version number. `from-release.ts` covers upgrades from earlier releases. */
   async #upgrade(): Promise<void> {
-    const [backup = '', upgrade = ''] = blocksOf('operations/runbooks.md', 'Upgrade', 2);
+    const [backup = '', upgrade = ''] = readCodeBlocks('operations/runbooks.md', 'Upgrade', 2);
     const renumber = `sed -i 's/^  "version": ".*"/  "version": "99.0.0"/' package/package.json`;
     await this.machines.run(admin, `tar -xf mini-dynamo.tgz\n${renumber}\ntar -cf mini-dynamo.tgz package`);
     await this.#app.writingDuring(this.#members, async () => {
@@ -214,7 +222,7 @@ export class OnMachines {
 
   /** Runs a block of commands on the admin machine, after the setup commands in the section "Before each runbook". */
   readonly #type = (block: string): Promise<string> => {
-    const [before = ''] = blocksOf('operations/runbooks.md', 'Before each runbook', 1);
+    const [before = ''] = readCodeBlocks('operations/runbooks.md', 'Before each runbook', 1);
     return this.machines.run(
       admin,
       before.replace(/^machines=.*/m, `machines='${this.#members.join(' ')}'`) + block,

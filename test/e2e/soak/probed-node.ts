@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { heapFlags } from '../../../src/program/process-flags.ts';
 import type { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
-import { answerPrefix, type ProcessUsage } from './usage-probe.ts';
+import { replyPrefix, type ProcessUsage } from './usage-probe.ts';
 
 export interface Usage extends ProcessUsage {
   readonly diskBytes: number;
@@ -30,8 +30,8 @@ export class ProbedNode {
     const { stdout } = this.#command.child;
     if (stdout === null) throw new Error('expected the output of the node to be a pipe');
     createInterface({ input: stdout }).on('line', (line) => {
-      if (line.startsWith(answerPrefix))
-        this.#onAnswer(JSON.parse(line.slice(answerPrefix.length)) as ProcessUsage);
+      if (line.startsWith(replyPrefix))
+        this.#onAnswer(JSON.parse(line.slice(replyPrefix.length)) as ProcessUsage);
     });
   }
 

@@ -2,7 +2,7 @@
 
 import { readdirSync, writeSync } from 'node:fs';
 
-export const answerPrefix = 'usage: ';
+export const replyPrefix = 'usage: ';
 
 export interface ProcessUsage {
   readonly heapBytes: number;
@@ -19,5 +19,5 @@ process.on('SIGUSR2', () => {
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   const openFiles = readdirSync('/dev/fd').length;
   const usage: ProcessUsage = { heapBytes: heapUsed, bufferBytes: arrayBuffers, openFiles };
-  writeSync(1, `${answerPrefix}${JSON.stringify(usage)}\n`);
+  writeSync(1, `${replyPrefix}${JSON.stringify(usage)}\n`);
 });

@@ -7,7 +7,7 @@ import { Users, type UserEntry } from '../../../src/frontends/access/users.ts';
 export type Rights = Partial<Pick<UserEntry, 'read' | 'write' | 'channels' | 'isMonitor' | 'isAdmin'>>;
 
 /** Creates users with the given rights. Each user's token is its name followed by `-token`; the `default` user has no token. */
-export function usersWith(rights: Readonly<Record<string, Rights>>): Users {
+export function createUsers(rights: Readonly<Record<string, Rights>>): Users {
   return new Users(
     Object.entries(rights).map(
       ([name, { read = [], write = [], channels = [], isMonitor = false, isAdmin = false }]) => ({
@@ -23,8 +23,8 @@ export function usersWith(rights: Readonly<Record<string, Rights>>): Users {
   );
 }
 
-/** Creates an `Access` for the users that `usersWith` builds, and captures its log lines. */
-export function accessWith(rights: Readonly<Record<string, Rights>>): {
+/** Creates an `Access` for the users that `createUsers` builds, and captures its log lines. */
+export function createAccess(rights: Readonly<Record<string, Rights>>): {
   readonly access: Access;
   readonly logged: readonly string[];
 } {
@@ -34,5 +34,5 @@ export function accessWith(rights: Readonly<Record<string, Rights>>): {
       void logged.push(`${event} ${message} ${JSON.stringify(fields)}`),
     count: () => {},
   };
-  return { access: new Access({ users: usersWith(rights), observer, now: () => 0 }), logged };
+  return { access: new Access({ users: createUsers(rights), observer, now: () => 0 }), logged };
 }

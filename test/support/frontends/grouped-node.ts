@@ -26,7 +26,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     config: () => ({ quorum: node.ring().quorum, members: [], valueBytesMax: 1 << 20 }),
   });
   const { requests } = grouped;
-  const own: Partial<NodeApi> = {
+  const overrides: Partial<NodeApi> = {
     requests,
     get: (request) => new Promise((resolve) => requests.get([createRead(murmur3, request, resolve)])),
     put: (request) => new Promise((resolve) => requests.put([createWrite(murmur3, request, resolve)])),
@@ -40,7 +40,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
   };
   const proxy = new Proxy<NodeApi>(node, {
     get: (_, name): unknown => {
-      if (Object.hasOwn(own, name)) return Reflect.get(own, name) as unknown;
+      if (Object.hasOwn(overrides, name)) return Reflect.get(overrides, name) as unknown;
       const value: unknown = Reflect.get(node, name, node);
       return typeof value === 'function' ? (value.bind(node) as unknown) : value;
     },

@@ -72,14 +72,14 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
           clockAheadMs: 0,
         })),
       connect: ({ here, home, other: { name, founding, nodes }, isEmpty }) =>
-        change((present) => {
+        change((current) => {
           const others = [{ name, founding, nodes }];
-          return withRegions(present, { here, home, ...(isEmpty ? { beganEmpty: true } : {}), others });
+          return withRegions(current, { here, home, ...(isEmpty ? { beganEmpty: true } : {}), others });
         }),
       moveKeys: (homes) =>
-        change((present) =>
+        change((current) =>
           withHomes(
-            present,
+            current,
             [...homes].map(([prefix, home]) => ({
               prefix,
               home,
@@ -90,7 +90,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
             })),
           ),
         ),
-      remove: () => change((present) => withRegions(present, undefined)),
+      remove: () => change((current) => withRegions(current, undefined)),
     },
     softwareVersion: '0.2.0',
     status: () =>
@@ -108,15 +108,15 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
       ),
     removed: () => [],
     plan: () => planRebalance(record, rules),
-    join: (joining) => change((present) => addMembers(present, joining)),
-    wish: (wishes) => change((present) => stageChanges(present, wishes, quorum)),
-    apply: (options) => change((present) => applyPlan(present, rules, options)),
+    join: (joining) => change((current) => addMembers(current, joining)),
+    wish: (wishes) => change((current) => stageChanges(current, wishes, quorum)),
+    apply: (options) => change((current) => applyPlan(current, rules, options)),
     cancel: () => change(cancelPlan),
     get settings() {
       return { siblings: [], groups: [], wholeGroups: [], ...record.settings };
     },
-    set: (settings) => change((present) => withSettings(present, settings)),
-    upgrade: () => change((present) => raiseLevel(present, latestLevel)),
-    forceRemove: (lost) => change((present) => removeLostMembers(present, lost, quorum.n)),
+    set: (settings) => change((current) => withSettings(current, settings)),
+    upgrade: () => change((current) => raiseLevel(current, latestLevel)),
+    forceRemove: (lost) => change((current) => removeLostMembers(current, lost, quorum.n)),
   };
 }

@@ -79,7 +79,7 @@ import type { AntiEntropyStatus } from '../../../src/replica/repair/anti-entropy
 import type { ScanCursor, StoreStatus } from '../../../src/storage/store.ts';
 
 /** The outcome of a read that fails to reach its quorum. */
-export const tooFewAnswered = {
+export const quorumNotMet = {
   kind: 'unavailable',
   code: 'QUORUM_NOT_MET',
   message: 'No.',
@@ -124,23 +124,23 @@ export class MemoryNode implements NodeApi {
   readonly hinted: { readonly target: string; readonly record: InspectionRecord }[] = [];
   readonly repaired: (readonly number[] | undefined)[] = [];
   /** The reasons why this node is not safe to stop; empty if it is safe. */
-  awaitedBeforeRestart: readonly string[] = [];
+  stopBlockers: readonly string[] = [];
   /** The client requests received, in order of arrival. */
   readonly puts: PutRequest[] = [];
   readonly gets: (RequestOptions & { readonly key: Uint8Array })[] = [];
   /** The number of requests in each batch. */
-  readonly gathered: number[] = [];
+  readonly batchSizes: number[] = [];
   /** If set, `write` and `read` override the outcome of writes and reads. */
   write: ((request: { readonly key: Uint8Array }) => Promise<WriteOutcome>) | undefined;
   read: ((request: { readonly key: Uint8Array }) => Promise<ReadOutcome>) | undefined;
   /** If set, overrides the outcome of scans. */
-  scanning: (() => Promise<ScanOutcome>) | undefined;
+  scanOverride: (() => Promise<ScanOutcome>) | undefined;
   /** If set, `local.get` blocks until this promise resolves. */
   inspection: Promise<void> | undefined;
   /** If set, repairs, scrubs, compactions and backups block until this promise resolves. */
   work: Promise<void> | undefined;
-  healthNow: Health = { ok: true };
-  readyNow: Readiness = { ready: true, read: true, write: true, message: 'ready' };
+  currentHealth: Health = { ok: true };
+  currentReadiness: Readiness = { ready: true, read: true, write: true, message: 'ready' };
   isSaturated = false;
   storesFieldExpiries = true;
   acknowledgesSynced = true;
@@ -192,7 +192,7 @@ export class MemoryNode implements NodeApi {
   async get(request: RequestOptions & { readonly key: Uint8Array }): Promise<ReadOutcome> {
     this.gets.push(request);
     if (this.read !== undefined) return this.read(request);
-    const record = this.records.get(textOf(request.key));
+    const record = this.records.get(toLatin1(request.key));
     const version = record?.version;
     if (record === undefined || version === undefined || readsAsDeleted(version, this.wallMs)) {
       return { kind: 'missing', fingerprint: version, record, answered: 2, required: 2 };
@@ -201,24 +201,24 @@ export class MemoryNode implements NodeApi {
   }
 
   /** The active watches, each with the name of its key. */
-  readonly watchers = new Set<{ readonly name: string; readonly onNews: () => void }>();
+  readonly watchers = new Set<{ readonly name: string; readonly onChange: () => void }>();
 
   watchedKeyCount(): number {
     return new Set([...this.watchers].map(({ name }) => name)).size;
   }
 
-  watch(key: Uint8Array, known: VersionFingerprint | undefined, onNews: () => void): () => void {
-    const watcher = { name: textOf(key), onNews };
+  watch(key: Uint8Array, known: VersionFingerprint | undefined, onChange: () => void): () => void {
+    const watcher = { name: toLatin1(key), onChange };
     this.watchers.add(watcher);
-    if (this.records.get(watcher.name)?.version.checksum !== known?.checksum) onNews();
+    if (this.records.get(watcher.name)?.version.checksum !== known?.checksum) onChange();
     return () => this.watchers.delete(watcher);
   }
 
   /** If set, overrides the outcome of atomic updates. */
-  changing: (() => Promise<UpdateOutcome<never>>) | undefined;
-  readonly changes: MultiKeyUpdateRequest<unknown>[] = [];
+  updateOverride: (() => Promise<UpdateOutcome<never>>) | undefined;
+  readonly updates: MultiKeyUpdateRequest<unknown>[] = [];
   /** The version ids of update attempts that took effect although the client received no reply. */
-  readonly unanswered: Dot[] = [];
+  readonly unacknowledgedAttempts: Dot[] = [];
 
   update<Answer>(request: UpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {
     return this.changeRecords(toMultiKeyRequest(request));
@@ -227,17 +227,19 @@ export class MemoryNode implements NodeApi {
   /** Runs the `decide` callback twice, as a coordinator does on a retry, and applies the second result. */
   async changeRecords<Answer>(request: MultiKeyUpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {
     const { key: first, keys = [], decide, retryOf = [] } = request;
-    this.changes.push(request);
+    this.updates.push(request);
     if ([first, ...keys].some((key) => this.siblings.keys.has(keyBytes(key)))) {
       return { kind: 'refused', code: 'BAD_REQUEST', message: 'this key keeps siblings' };
     }
-    if (this.changing !== undefined) return await this.changing();
+    if (this.updateOverride !== undefined) return await this.updateOverride();
     const { records } = this;
     const held = (key: Uint8Array): CurrentValue | undefined => {
-      const record = records.get(textOf(key));
+      const record = records.get(toLatin1(key));
       return toCurrentValue(record, this.wallMs, this.pagesOfRecord(record));
     };
-    const attempt = retryOf.find((tried) => this.unanswered.some((dot) => compareDots(dot, tried) === 0));
+    const attempt = retryOf.find((tried) =>
+      this.unacknowledgedAttempts.some((dot) => compareDots(dot, tried) === 0),
+    );
     if (attempt !== undefined) return { kind: 'repeated', attempt, stored: held(first) };
     const run = (): ReturnType<typeof decide> => {
       // The version id that the next write will get.
@@ -250,8 +252,8 @@ export class MemoryNode implements NodeApi {
       );
     };
     try {
-      await finished(run);
-      const { mutations, result } = await finished(run);
+      await runToCompletion(run);
+      const { mutations, result } = await runToCompletion(run);
       let dot = mutations.some(({ mutation }) => mutation.kind !== 'keep')
         ? this.#mintDot()
         : held(first)?.dot;
@@ -259,7 +261,7 @@ export class MemoryNode implements NodeApi {
         if (mutation.kind === 'keep') continue;
         const stored =
           mutation.kind === 'put-trees'
-            ? await this.#storeTrees(key, mutation, this.pagesOfRecord(records.get(textOf(key))), dot)
+            ? await this.#storeTrees(key, mutation, this.pagesOfRecord(records.get(toLatin1(key))), dot)
             : await this.#store({ key, ...mutation, tombstone: mutation.kind === 'delete' }, dot);
         if (stored.kind !== 'stored') dot = undefined;
       }
@@ -324,7 +326,7 @@ export class MemoryNode implements NodeApi {
   }
 
   pagesOfRecord(record: StoredRecord | undefined): TreePages | undefined {
-    const store = { get: (_: unknown, name: PageId) => this.#pages.get(textOf(name)) };
+    const store = { get: (_: unknown, name: PageId) => this.#pages.get(toLatin1(name)) };
     return new OfflinePages([store]).pagesOf(record);
   }
 
@@ -334,11 +336,11 @@ export class MemoryNode implements NodeApi {
     pages: TreePages | undefined,
     dot = this.#mintDot(),
   ): Promise<WriteOutcome> {
-    const state = new KeyState({ newest: this.records.get(textOf(key)), floorMs: 0 }, this.wallMs, pages);
+    const state = new KeyState({ newest: this.records.get(toLatin1(key)), floorMs: 0 }, this.wallMs, pages);
     state.apply(change, dot);
     const { content, pages: added } = state.buildContent(murmurHash(key), dot);
     for (const { id, bytes } of added) {
-      this.#pages.set(textOf(id), encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3));
+      this.#pages.set(toLatin1(id), encodeRecord({ key: id, dot, value: bytes }, crc32, murmur3));
     }
     return this.#store(
       {
@@ -352,7 +354,7 @@ export class MemoryNode implements NodeApi {
 
   readonly requests: ClientRequests = {
     put: (writes) => {
-      this.gathered.push(writes.length);
+      this.batchSizes.push(writes.length);
       for (const write of writes) {
         const { client, options, contentType, expiresAtMs, value, tombstone } = write;
         const request = {
@@ -368,7 +370,7 @@ export class MemoryNode implements NodeApi {
       }
     },
     get: (reads) => {
-      this.gathered.push(reads.length);
+      this.batchSizes.push(reads.length);
       for (const read of reads) {
         const { client, options } = read;
         const request = { ...options, key: keyOf(read), ...(client === undefined ? {} : { client }) };
@@ -379,7 +381,7 @@ export class MemoryNode implements NodeApi {
   };
 
   async scan({ from, limit }: { readonly from: Token; readonly limit: number }): Promise<ScanOutcome> {
-    if (this.scanning !== undefined) return await this.scanning();
+    if (this.scanOverride !== undefined) return await this.scanOverride();
     const entries = [...this.records.values()]
       .filter(({ token, version }) => !version.tombstone && compareTokens(token, from) >= 0)
       .sort((left, right) => compareTokens(left.token, right.token));
@@ -398,7 +400,7 @@ export class MemoryNode implements NodeApi {
   readonly local: LocalInspection = {
     get: async (key) => {
       await this.inspection;
-      return this.records.get(textOf(key));
+      return this.records.get(toLatin1(key));
     },
     put: async (record, hintFor) => this.#putLocally(record, hintFor),
     keys: async ({ after, limit }) => this.#keys(after, limit),
@@ -416,11 +418,11 @@ export class MemoryNode implements NodeApi {
   }
 
   health(): Health {
-    return this.healthNow;
+    return this.currentHealth;
   }
 
   readiness(): Readiness {
-    return this.readyNow;
+    return this.currentReadiness;
   }
 
   ring(): RingStatus {
@@ -566,11 +568,11 @@ export class MemoryNode implements NodeApi {
   }
 
   #merge(record: StoredRecord): boolean {
-    const name = textOf(record.key);
+    const name = toLatin1(record.key);
     const held = this.records.get(name);
     const merge = this.siblings.keys.has(record) ? joinRecords : mergeRecords;
     this.records.set(name, held === undefined ? record : merge(held, record, crc32));
-    for (const watcher of [...this.watchers]) if (watcher.name === name) watcher.onNews();
+    for (const watcher of [...this.watchers]) if (watcher.name === name) watcher.onChange();
     return supersedes(record.version, held?.version);
   }
 
@@ -616,7 +618,7 @@ export class MemoryNode implements NodeApi {
 }
 
 /** Converts a binary key to a string without loss. */
-function textOf(key: Uint8Array): string {
+function toLatin1(key: Uint8Array): string {
   return Buffer.from(key).toString('latin1');
 }
 
@@ -624,7 +626,7 @@ function cursor(text: string): ScanCursor {
   return text as ScanCursor;
 }
 
-async function finished<Result>(run: () => Result | 'unfinished'): Promise<Result> {
+async function runToCompletion<Result>(run: () => Result | 'unfinished'): Promise<Result> {
   for (; ; await nextTurn()) {
     const result = run();
     if (result !== 'unfinished') return result;

@@ -7,18 +7,18 @@ import type { ScrubReport } from '../../../src/storage/store.ts';
 const scrubbed: ScrubReport = { records: 12, bytes: 3_400, corrupt: 1, sumMismatches: 0 };
 
 /** The fields of `MemoryNode` that the replies depend on. They are read again on each call. */
-interface OperatedNode {
+interface NodeState {
   readonly local: Pick<NodeApi['local'], 'get'>;
   readonly wallMs: number;
-  readonly awaitedBeforeRestart: readonly string[];
+  readonly stopBlockers: readonly string[];
   readonly repaired: (readonly number[] | undefined)[];
   readonly work: Promise<void> | undefined;
 }
 
-export function memoryOperator(node: OperatedNode): OperatorApi {
+export function memoryOperator(node: NodeState): OperatorApi {
   return {
     checkSafeToStop: async () => {
-      const waitingFor = node.awaitedBeforeRestart;
+      const waitingFor = node.stopBlockers;
       return await Promise.resolve({ spare: waitingFor.length === 0, possible: true, waitingFor });
     },
     traceKey: async (key) => {

@@ -3,7 +3,7 @@
 import { ReplyBudget } from '../../../src/frontends/memory/reply-budget.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../../src/frontends/memory/reservation.ts';
 
-export function budgetOf(bytesMax: number, waitMsMax = 60_000): ReplyBudget {
+export function createBudget(bytesMax: number, waitMsMax = 60_000): ReplyBudget {
   return new ReplyBudget({ bytesMax, requestBytesMax: 128 << 20, waitMsMax });
 }
 

@@ -12,7 +12,7 @@ import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { BackupSnapshots } from '../../../src/platform/disk/backup-snapshots.ts';
 import type { CoordinatedBackup } from '../../../src/replica/transactions/ledger-freeze.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { openTestStore } from '../storage/log-store-harness-contract.ts';
+import { openTestStore } from '../storage/log-store-harness.ts';
 import { memoryMembers } from './memory-members.ts';
 import { MemoryNode } from './memory-node.ts';
 import { startHarness } from './test-harness.ts';
@@ -30,7 +30,7 @@ export async function temporaryFolder(test: TestContext): Promise<string> {
 }
 
 /** Takes a backup of the nodes, and closes their stores. */
-export async function backupOf(
+export async function backUpNodes(
   folder: string,
   nodes: readonly StoredNode[],
   writeQuorum = 2,
@@ -62,15 +62,15 @@ export async function startStoredNode(
   const { id, folder, isRemote = false, segmentBytesMax = 4_000, partitioner } = options;
   const dataDirectory = join(folder, `data of ${id}`);
   const store = await openTestStore(new FileDisk({ root: dataDirectory }), { segmentBytesMax, partitioner });
-  const kept = new BackupSnapshots(dataDirectory);
+  const storeCopies = new BackupSnapshots(dataDirectory);
   const copies = {
     create: async (copyTo: (path: string) => Promise<void>) => {
-      const copy = await kept.create(copyTo);
+      const copy = await storeCopies.create(copyTo);
       return isRemote ? { ...copy, folder: '/elsewhere' } : copy;
     },
-    read: kept.read.bind(kept),
-    remove: kept.remove.bind(kept),
-    recordBackup: kept.recordBackup.bind(kept),
+    read: storeCopies.read.bind(storeCopies),
+    remove: storeCopies.remove.bind(storeCopies),
+    recordBackup: storeCopies.recordBackup.bind(storeCopies),
   };
   const node = new MemoryNode();
   Object.assign(node, { id }, options.members && { members: memoryMembers(options.members) });

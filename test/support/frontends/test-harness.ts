@@ -38,18 +38,18 @@ export interface Harness {
   /** Opens a connection. `halfOpen` keeps the client's side open after the server has closed its side. */
   connect(options?: { readonly halfOpen: boolean }): Promise<RawClient>;
   /** Sends one request on a new connection. */
-  request(method: string, target: string, options?: RequestParts): Promise<Reply>;
+  request(method: string, target: string, options?: RequestOptions): Promise<Reply>;
   stop(): Promise<void>;
   /** If set, receives the connections of Redis clients. */
   acceptRedis?: (socket: Socket) => void;
 }
 
-export interface RequestParts {
+export interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
 }
 
-export interface SiblingsOfNode {
+export interface SiblingOptions {
   /** The prefixes of keys that store concurrent versions (siblings); none by default. */
   readonly siblings?: readonly SiblingPrefix[];
 }
@@ -65,7 +65,7 @@ export async function startHarness(
     node = new MemoryNode(siblings),
     ...config
   }: Partial<HttpFrontendConfig> &
-    SiblingsOfNode & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
+    SiblingOptions & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
 ): Promise<Harness> {
   const counts = new Map<string, number>();
   const logged: string[] = [];
@@ -104,9 +104,9 @@ export async function startHarness(
     await client.connected;
     return client;
   }
-  async function request(method: string, target: string, parts: RequestParts = {}): Promise<Reply> {
+  async function request(method: string, target: string, options: RequestOptions = {}): Promise<Reply> {
     const client = await connectClient();
-    client.send(requestText(method, target, parts));
+    client.send(buildRequest(method, target, options));
     const reply = await client.reply(method === 'HEAD');
     client.close();
     return reply;
@@ -127,11 +127,11 @@ export async function startHarness(
 }
 
 /** The bytes of a request, with `Host` and `Content-Length` added. */
-export function requestText(method: string, target: string, parts: RequestParts = {}): Buffer {
-  const body = Buffer.from(parts.body ?? '');
+export function buildRequest(method: string, target: string, options: RequestOptions = {}): Buffer {
+  const body = Buffer.from(options.body ?? '');
   let head = `${method} ${target} HTTP/1.1\r\nHost: test\r\n`;
-  for (const [name, value] of Object.entries(parts.headers ?? {})) head += `${name}: ${value}\r\n`;
-  if (parts.body !== undefined) head += `Content-Length: ${body.length}\r\n`;
+  for (const [name, value] of Object.entries(options.headers ?? {})) head += `${name}: ${value}\r\n`;
+  if (options.body !== undefined) head += `Content-Length: ${body.length}\r\n`;
   return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), body]);
 }
 
@@ -170,9 +170,9 @@ export class RawClient {
 
   /** Reads the next reply. Rejects if the connection closes before the reply is complete. */
   async reply(withoutBody = false): Promise<Reply> {
-    let wantedBytes = 1;
+    let requiredBytes = 1;
     for (;;) {
-      if (this.#bytes >= wantedBytes) {
+      if (this.#bytes >= requiredBytes) {
         const received = this.#received();
         const parsed = parseReply(received, withoutBody);
         if (parsed.reply !== undefined) {
@@ -180,16 +180,16 @@ export class RawClient {
           this.#bytes -= parsed.bytes;
           return parsed.reply;
         }
-        wantedBytes = Math.max(parsed.bytes, this.#bytes + 1);
+        requiredBytes = Math.max(parsed.bytes, this.#bytes + 1);
       }
       if (this.#closed) throw new Error(`closed after "${this.#received().toString('latin1')}"`);
-      await this.#more();
+      await this.#waitForData();
     }
   }
 
   /** Waits until the server closes the connection, and returns the bytes that `reply` has not consumed. */
   async closed(): Promise<string> {
-    while (!this.#closed) await this.#more();
+    while (!this.#closed) await this.#waitForData();
     return this.#received().toString('latin1');
   }
 
@@ -199,7 +199,7 @@ export class RawClient {
     return received;
   }
 
-  #more(): Promise<void> {
+  #waitForData(): Promise<void> {
     return new Promise((resolve) => (this.#wake = resolve));
   }
 }
@@ -223,13 +223,13 @@ function parseReply(bytes: Buffer, withoutBody: boolean): { readonly reply?: Rep
 
 /** Polls a condition on every event-loop iteration. Use it only for conditions that do not depend on a timer. */
 export async function until(condition: () => boolean): Promise<void> {
-  for (let turn = 0; !condition(); turn++) {
-    assert.ok(turn < 1_000_000, 'what was waited for did not happen');
+  for (let tick = 0; !condition(); tick++) {
+    assert.ok(tick < 1_000_000, 'what was waited for did not happen');
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
 /** Waits until the frontend has no requests in flight, and no buffered replies or request bodies. */
-export async function nothingLeft({ frontend: { load } }: Harness): Promise<void> {
+export async function waitForIdle({ frontend: { load } }: Harness): Promise<void> {
   await until(() => load.requests + load.outputBytes + load.bodyBytes === 0);
 }

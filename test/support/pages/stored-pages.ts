@@ -15,7 +15,7 @@ export class StoredPages implements PageSource {
   }
 
   page(name: PageId): Page | undefined {
-    const bytes = this.#pages.get(textOfName(name));
+    const bytes = this.#pages.get(formatPageName(name));
     return bytes && decodePage(bytes);
   }
 
@@ -25,10 +25,12 @@ export class StoredPages implements PageSource {
     const root = decodePage(tree.write(pages));
     if (!isTreePage(root)) throw new Error('a root is a page of a tree');
     for (const { id, bytes } of pages.pages) {
-      const lacks = referencedIds(decodePage(bytes)).find((below) => !this.#pages.has(textOfName(below)));
-      if (lacks !== undefined) throw new Error('a page comes before one that it refers to');
-      if (this.#pages.has(textOfName(id))) throw new Error('a name is used twice');
-      this.#pages.set(textOfName(id), bytes);
+      const missing = referencedIds(decodePage(bytes)).find(
+        (descendants) => !this.#pages.has(formatPageName(descendants)),
+      );
+      if (missing !== undefined) throw new Error('a page comes before one that it refers to');
+      if (this.#pages.has(formatPageName(id))) throw new Error('a name is used twice');
+      this.#pages.set(formatPageName(id), bytes);
     }
     return {
       tree: new BTree(root, this, this.#limits),
@@ -37,16 +39,16 @@ export class StoredPages implements PageSource {
   }
 
   /** The bytes of all pages below a root. */
-  below(root: Page): Uint8Array[] {
+  descendants(root: Page): Uint8Array[] {
     return referencedIds(root).flatMap((name) => {
-      const bytes = this.#pages.get(textOfName(name));
+      const bytes = this.#pages.get(formatPageName(name));
       if (bytes === undefined) throw new Error('a page is missing');
-      return [bytes, ...this.below(decodePage(bytes))];
+      return [bytes, ...this.descendants(decodePage(bytes))];
     });
   }
 }
 
 /** A page name as a string, for sets and comparisons in tests. */
-export function textOfName(name: Uint8Array): string {
+export function formatPageName(name: Uint8Array): string {
   return name.join();
 }

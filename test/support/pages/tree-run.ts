@@ -10,12 +10,12 @@ import { buildRun, type EntryRun } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 
-/** `has` selects, by index, the pages to include. By default, all pages are included. */
-export function treeRun(
+/** `includesPage` selects, by index, the pages to include. By default, all pages are included. */
+export function buildBTreeRun(
   key: Uint8Array,
   dot: Dot,
   { trees, contentType }: { readonly trees: readonly BTree[]; readonly contentType?: string | undefined },
-  has: (page: number) => boolean = () => true,
+  includesPage: (page: number) => boolean = () => true,
 ): EntryRun {
   const began = encodeVersionId(dot);
   const added = new NewPages(dot);
@@ -32,6 +32,6 @@ export function treeRun(
   return buildRun(
     [root],
     crc32,
-    pages.filter((_, page) => has(page)),
+    pages.filter((_, page) => includesPage(page)),
   );
 }

@@ -11,7 +11,7 @@ import {
   contractFrameBytesMax,
   contractLog,
   RecordingHandler,
-  type RestartedLife,
+  type NextIncarnation,
   type TransportMember,
 } from '../ports/transport-contract.ts';
 import { RecordingAdmission } from '../ports/transport-contract-admission.ts';
@@ -55,8 +55,8 @@ export class RecordingObserver implements Observer {
     await this.#until(() => this.messages(event).some((logged) => message.test(logged)));
   }
 
-  async untilCounted(counter: string, least: number): Promise<void> {
-    await this.#until(() => (this.counters.get(counter) ?? 0) >= least);
+  async untilCounted(counter: string, minimum: number): Promise<void> {
+    await this.#until(() => (this.counters.get(counter) ?? 0) >= minimum);
   }
 
   async #until(condition: () => boolean): Promise<void> {
@@ -110,7 +110,7 @@ export class TcpMember implements TransportMember {
 
   async listen(): Promise<void> {
     // Look up the protocol on each connection, because the transport is created only after the port is listening.
-    const protocolOf = (index: number): PortProtocol => ({
+    const lazyProtocol = (index: number): PortProtocol => ({
       matches: (...first) => this.transport.protocols[index]?.matches(...first),
       accept: (socket) => this.transport.protocols[index]?.accept(socket),
       ...(this.#tls !== undefined && index === 0 ? { acceptsPaused: true } : {}),
@@ -118,7 +118,7 @@ export class TcpMember implements TransportMember {
     this.#shared = new SharedPort({
       host: '127.0.0.1',
       port: this.#port,
-      protocols: this.#tls === undefined ? [protocolOf(0)] : [protocolOf(0), protocolOf(1)],
+      protocols: this.#tls === undefined ? [lazyProtocol(0)] : [lazyProtocol(0), lazyProtocol(1)],
       clock: new SystemClock(),
       observer: this.observer,
     });
@@ -126,7 +126,7 @@ export class TcpMember implements TransportMember {
   }
 
   async restart(
-    next: RestartedLife = { incarnation: this.incarnation + 1, life: this.life, log: this.log },
+    next: NextIncarnation = { incarnation: this.incarnation + 1, life: this.life, log: this.log },
   ): Promise<void> {
     await this.close();
     this.incarnation = next.incarnation;
@@ -198,7 +198,7 @@ export async function withTcpMembers(
  * Runs `body` against node n2, while the test plays the role of n2's peer n1. Afterwards, checks that a third node, n3, can still reach n2
  * over its existing connection.
  */
-export function besideNeighbour(
+export function withConnectedPeer(
   body: (node: TcpMember, handler: RecordingHandler) => Promise<void>,
   options?: MemberOptions,
   withMembers = withTcpMembers,
@@ -213,14 +213,14 @@ export function besideNeighbour(
       await other.transport.start(otherHandler);
       await handler.until(() => node.transport.isConnected(n3));
       await otherHandler.until(() => other.transport.isConnected(n2));
-      const eventsOfNeighbour = (): number =>
+      const countPeerEvents = (): number =>
         handler.events.filter((event) => event.peer.id === n3 && event.kind !== 'frame').length;
       // There may already be several events, if a short timeout expired on a busy machine and n3 reconnected.
-      const before = eventsOfNeighbour();
+      const before = countPeerEvents();
       await body(node, handler);
       assert.equal(other.transport.send(n2, Uint8Array.of(7, 7)), true);
       await handler.until(() => handler.frames(n3).length === 1);
-      assert.equal(eventsOfNeighbour(), before);
+      assert.equal(countPeerEvents(), before);
     },
     options,
   );

@@ -28,10 +28,18 @@ export function lengthPrefix(length: number): Uint8Array {
 }
 
 /** A hello message that matches the members in `transport-contract-members.ts`. */
-export function helloOf(id: NodeId, changes: Partial<Hello> = {}): Hello {
+export function createHello(id: NodeId, changes: Partial<Hello> = {}): Hello {
   const log = { generation: 'k3f9xa', since: 0, entries: 0 };
-  const lives = { incarnation: 1, life: 1, log };
-  return { id, clusterName: 'test', ...lives, epoch: 1, fingerprint: 0xfeedface, siblings: '', ...changes };
+  const identity = { incarnation: 1, life: 1, log };
+  return {
+    id,
+    clusterName: 'test',
+    ...identity,
+    epoch: 1,
+    fingerprint: 0xfeedface,
+    siblings: '',
+    ...changes,
+  };
 }
 
 export class RawPeer {

@@ -16,21 +16,26 @@ type PeerFiles = CredentialFiles & { readonly ca: string };
 export const certificateFolder = join(import.meta.dirname, '..', '..', 'fixtures', 'peer-tls');
 
 /** The paths of the CA, certificate and key for a fixture name, such as `n1` or `n1-expired`. */
-export function filesOf(name: string, ca = 'ca'): PeerFiles {
-  const at = (file: string): string => join(certificateFolder, file);
-  return { ca: at(`${ca}.crt`), cert: at(`${name}.crt`), key: at(`${name}.key`) };
+export function certificateFiles(name: string, ca = 'ca'): PeerFiles {
+  const resolve = (file: string): string => join(certificateFolder, file);
+  return { ca: resolve(`${ca}.crt`), cert: resolve(`${name}.crt`), key: resolve(`${name}.key`) };
 }
 
 /** TLS options for a peer that the test controls. The certificate is not validated, so it may be invalid. */
-export function contextOf(name: string, ca = 'ca'): SecureContextOptions {
-  const files = filesOf(name, ca);
+export function readSecureContext(name: string, ca = 'ca'): SecureContextOptions {
+  const files = certificateFiles(name, ca);
   const read = (path: string): string => readFileSync(path, 'utf8');
   return { ca: read(files.ca), cert: read(files.cert), key: read(files.key) };
 }
 
-export function credentialsOf(name: string): TlsCredentials {
+export function loadCredentials(name: string): TlsCredentials {
   const clock = new SystemClock();
-  return new TlsCredentials({ files: filesOf(name), names: [name], clock, observer: silentObserver });
+  return new TlsCredentials({
+    files: certificateFiles(name),
+    names: [name],
+    clock,
+    observer: silentObserver,
+  });
 }
 
 /** The TLS configuration of a node. By default, it uses the certificate named after the node's id. */
@@ -39,7 +44,7 @@ export function tlsOf(id: NodeId, changes: Partial<PeerTlsOptions> = {}): PeerTl
   return new PeerTls({
     self: id,
     mode: 'required',
-    credentials: credentialsOf(id),
+    credentials: loadCredentials(id),
     names: (peer) => [peer],
     clock,
     ...changes,
@@ -54,6 +59,6 @@ export function withTlsMembers(
 ): Promise<void> {
   const { handshakeTimeoutMs } = options;
   const changes = handshakeTimeoutMs === undefined ? {} : { handshakeTimeoutMs };
-  const made = new Map(ids.map((id) => [id, tlsOf(id, changes)]));
-  return withTcpMembers(ids, body, { tlsOf: (id) => made.get(id), ...options });
+  const tlsById = new Map(ids.map((id) => [id, tlsOf(id, changes)]));
+  return withTcpMembers(ids, body, { tlsOf: (id) => tlsById.get(id), ...options });
 }

@@ -130,7 +130,7 @@ export function testDiskNames(
     });
 
     contract('every operation refuses a path that leaves the data directory', async (disk) => {
-      const climbing = [
+      const escapingPaths = [
         '../a',
         'x/../../a',
         '/etc/passwd',
@@ -142,7 +142,7 @@ export function testDiskNames(
         'x\\..\\a',
         'C:a',
       ];
-      for (const path of climbing) {
+      for (const path of escapingPaths) {
         const refused = (outcome: Promise<unknown>): Promise<void> =>
           rejectsWith(outcome, 'BAD_REQUEST', /path/);
         await refused(disk.open(path, 'create'));

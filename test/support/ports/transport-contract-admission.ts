@@ -21,14 +21,14 @@ export class RecordingAdmission implements PeerAdmission {
   onRefused: () => void = () => {};
   /** Simulates persisting a peer's incarnation: `persist` returns this hook's promise. If unset, `persist` completes immediately. */
   store: ((peer: NodeId) => Promise<void>) | undefined;
-  readonly #lives = new Map<NodeId, IncarnationWithLog>();
+  readonly #incarnations = new Map<NodeId, IncarnationWithLog>();
 
   get(peer: NodeId): IncarnationWithLog | undefined {
-    return this.#lives.get(peer);
+    return this.#incarnations.get(peer);
   }
 
   check(peer: PeerInfo, isPresent: (known: IncarnationWithLog) => boolean): IncarnationRefusal | undefined {
-    const known = this.#lives.get(peer.id);
+    const known = this.#incarnations.get(peer.id);
     if (known === undefined) return undefined;
     const verdict = checkIncarnation(peer, known, isPresent(known));
     if (verdict === 'welcome') return undefined;
@@ -36,9 +36,9 @@ export class RecordingAdmission implements PeerAdmission {
   }
 
   persist({ id, incarnation, life, log }: PeerInfo): Promise<void> | undefined {
-    const known = this.#lives.get(id);
+    const known = this.#incarnations.get(id);
     if (known !== undefined && isSameIncarnation(known, { incarnation, life })) return undefined;
-    this.#lives.set(id, { incarnation, life, log });
+    this.#incarnations.set(id, { incarnation, life, log });
     return this.store?.(id);
   }
 

@@ -15,7 +15,7 @@ import type { RecordingAdmission } from './transport-contract-admission.ts';
 import type { PeerIdentity, Transport, TransportHandler } from '../../../src/ports/transport.ts';
 
 /** The next incarnation of a member. */
-export interface RestartedLife extends IncarnationId {
+export interface NextIncarnation extends IncarnationId {
   /** The log position that the member reports to its peers; unchanged by default. */
   readonly log?: LogPosition;
 }
@@ -37,7 +37,7 @@ export interface TransportMember {
    * Restarts the member: stops its transport and creates a new one without starting it. By default, the incarnation is incremented and the
    * log position is unchanged.
    */
-  restart(life?: RestartedLife): Promise<void>;
+  restart(life?: NextIncarnation): Promise<void>;
 }
 
 /** The maximum frame size in these tests. */
@@ -68,15 +68,15 @@ export class RecordingHandler implements TransportHandler {
   readonly #waiting: (() => void)[] = [];
 
   onFrame(from: PeerIdentity, frame: Uint8Array): void {
-    this.#keep({ kind: 'frame', peer: from, frame });
+    this.#record({ kind: 'frame', peer: from, frame });
   }
 
   onConnected(peer: PeerIdentity): void {
-    this.#keep({ kind: 'connected', peer });
+    this.#record({ kind: 'connected', peer });
   }
 
   onDisconnected(peer: PeerIdentity, reason: string): void {
-    this.#keep({ kind: 'disconnected', peer, reason });
+    this.#record({ kind: 'disconnected', peer, reason });
   }
 
   onRefusedAsUnknown(by: NodeId, recordVersion: number): void {
@@ -100,7 +100,7 @@ export class RecordingHandler implements TransportHandler {
     await this.until(() => this.events.filter((event) => event.kind === kind).length >= count);
   }
 
-  #keep(event: TransportEvent): void {
+  #record(event: TransportEvent): void {
     this.events.push(event);
     this.onEvent(event);
     for (const resolve of this.#waiting.splice(0)) resolve();
@@ -164,16 +164,17 @@ export function testTransportContract(name: string, withTransports: WithTranspor
           contractFrameBytesMax,
           7,
         ];
-        const frames = lengths.map((length, index) => patterned(length, index));
+        const frames = lengths.map((length, index) => patternedBytes(length, index));
         for (const frame of frames) {
           assert.equal(left.transport.send(right.id, frame), true);
           assert.equal(right.transport.send(left.id, frame), true);
         }
         for (const handler of [fromRight, fromLeft]) {
           await handler.untilCount('frame', frames.length);
-          for (const isLong of [false, true]) {
-            const these = (frame: Uint8Array): boolean => frame.length > limits.peerFragmentBytes === isLong;
-            assertSameFrames(handler.frames().filter(these), frames.filter(these));
+          for (const isLarge of [false, true]) {
+            const isInSizeClass = (frame: Uint8Array): boolean =>
+              frame.length > limits.peerFragmentBytes === isLarge;
+            assertSameFrames(handler.frames().filter(isInSizeClass), frames.filter(isInSizeClass));
           }
         }
       },
@@ -187,7 +188,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
       const tails = [1, 40, peerCopiedFrameBytesMax + 1, peerFragmentBytes - 40, peerFragmentBytes + 9];
       for (const head of heads) {
         for (const tail of tails) {
-          const frame = patterned(head + tail, head);
+          const frame = patternedBytes(head + tail, head);
           const known = fromLeft.frames().length;
           assert.equal(left.transport.send(right.id, frame.subarray(0, head), frame.slice(head)), true);
           await fromLeft.untilCount('frame', known + 1);
@@ -198,15 +199,15 @@ export function testTransportContract(name: string, withTransports: WithTranspor
 
     pairContract('a thousand short frames in one turn arrive in order', async (left, right) => {
       const [, fromLeft] = await startPair(left, right);
-      const frames = Array.from({ length: 1_000 }, (_, index) => patterned(1 + (index % 90), index));
+      const frames = Array.from({ length: 1_000 }, (_, index) => patternedBytes(1 + (index % 90), index));
       for (const frame of frames) assert.equal(left.transport.send(right.id, frame), true);
       await fromLeft.untilCount('frame', frames.length);
       assertSameFrames(fromLeft.frames(), frames);
     });
 
     pairContract('a frame may be sent from within any call of the handler', async (left, right) => {
-      const ping = patterned(40, 1);
-      const pong = patterned(50, 2);
+      const ping = patternedBytes(40, 1);
+      const pong = patternedBytes(50, 2);
       const atLeft = new RecordingHandler();
       const atRight = new RecordingHandler();
       atLeft.onEvent = (event) => {
@@ -224,18 +225,18 @@ export function testTransportContract(name: string, withTransports: WithTranspor
     pairContract('a receiver owns its copy of a frame', async (left, right) => {
       const [, fromLeft] = await startPair(left, right);
       for (const length of [30, 70_000]) {
-        const sent = patterned(length, 3);
+        const sent = patternedBytes(length, 3);
         left.transport.send(right.id, sent);
         const known = fromLeft.frames().length;
         await fromLeft.untilCount('frame', known + 1);
         fromLeft.frames().at(-1)?.fill(0xff);
-        assert.deepEqual(sent, patterned(length, 3));
+        assert.deepEqual(sent, patternedBytes(length, 3));
       }
-      const kept = patterned(60, 4);
+      const kept = patternedBytes(60, 4);
       left.transport.send(right.id, kept);
       await fromLeft.untilCount('frame', 3);
       // Later traffic must not overwrite a frame that the handler has kept.
-      for (let round = 0; round < 50; round++) left.transport.send(right.id, patterned(4_000, round));
+      for (let round = 0; round < 50; round++) left.transport.send(right.id, patternedBytes(4_000, round));
       await fromLeft.untilCount('frame', 53);
       assertSameFrames(fromLeft.frames().slice(2, 3), [kept]);
     });
@@ -243,7 +244,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
     pairContract(
       'a frame for a node that is not connected, unknown, or oneself is dropped',
       async (left, right) => {
-        const frame = patterned(10, 1);
+        const frame = patternedBytes(10, 1);
         assert.equal(left.transport.send(right.id, frame), false, 'before the start');
         const [fromRight, fromLeft] = await startPair(left, right);
         assert.equal(left.transport.send('n9' as NodeId, frame), false);
@@ -264,13 +265,14 @@ export function testTransportContract(name: string, withTransports: WithTranspor
           await Promise.all(handlers.map((handler) => handler.untilCount('connected', 2)));
           for (const [index, member] of members.entries()) {
             for (const other of members) {
-              if (other !== member) assert.equal(member.transport.send(other.id, patterned(20, index)), true);
+              if (other !== member)
+                assert.equal(member.transport.send(other.id, patternedBytes(20, index)), true);
             }
           }
           for (const [index, handler] of handlers.entries()) {
             await handler.untilCount('frame', 2);
             for (const [other, member] of members.entries()) {
-              assertSameFrames(handler.frames(member.id), other === index ? [] : [patterned(20, other)]);
+              assertSameFrames(handler.frames(member.id), other === index ? [] : [patternedBytes(20, other)]);
             }
           }
         },
@@ -280,7 +282,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
       'when one end stops, the other hears the reason, and the stopped one hears nothing more',
       async (left, right) => {
         const [fromRight, fromLeft] = await startPair(left, right);
-        const told = fromLeft.events.length;
+        const eventCount = fromLeft.events.length;
         await Promise.all([right.transport.stop(), right.transport.stop()]);
         await fromRight.untilCount('disconnected', 1);
         const last = fromRight.events.at(-1);
@@ -291,9 +293,9 @@ export function testTransportContract(name: string, withTransports: WithTranspor
           [right, left],
         ] as const) {
           assert.equal(one.transport.isConnected(other.id), false);
-          assert.equal(one.transport.send(other.id, patterned(10, 1)), false);
+          assert.equal(one.transport.send(other.id, patternedBytes(10, 1)), false);
         }
-        assert.equal(fromLeft.events.length, told);
+        assert.equal(fromLeft.events.length, eventCount);
       },
     );
 
@@ -324,7 +326,7 @@ async function assertReconnected(staying: TransportMember, restarting: Transport
       ['connected', restarting.id, restarting.incarnation],
     ],
   );
-  assert.equal(restarting.transport.send(staying.id, patterned(10, 1)), true);
+  assert.equal(restarting.transport.send(staying.id, patternedBytes(10, 1)), true);
   await atStaying.untilCount('frame', 1);
   assert.equal(atStaying.events.at(-1)?.peer.incarnation, restarting.incarnation);
 }
@@ -350,7 +352,7 @@ export async function startPair(
 }
 
 /** Generates test bytes that vary by position and by seed. */
-export function patterned(length: number, seed: number): Uint8Array {
+export function patternedBytes(length: number, seed: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0; index < length; index++) bytes[index] = (index * 31 + seed * 7 + (index >>> 8)) & 0xff;
   return bytes;

@@ -34,10 +34,10 @@ export const noOutbox = new Outbox({
 /** A request, written as for `redis-cli`, and its expected reply. Errors begin with `-`, and maps are arrays of pairs. */
 export type Exchange = readonly [request: string, reply: unknown];
 
-type Held = Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'>;
+type StoredValue = Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'>;
 
 /** Page size limits small enough that a B+tree with only a few elements has several levels. */
-const shortPages = { pageBytesMax: 96, inlineBytesMax: 12 };
+const tinyPageLimits = { pageBytesMax: 96, inlineBytesMax: 12 };
 
 const someDot = { wallMs: 1, counter: 0, actor: 'n1' };
 
@@ -46,46 +46,46 @@ export class CommandKeys {
   protocol: ProtocolVersion = 2;
   valueBytesMax = Infinity;
   readonly #commands: ReadonlyMap<string, Command>;
-  readonly #held = new Map<string, Held>();
+  readonly #values = new Map<string, StoredValue>();
   readonly #encoder = new ReplyEncoder();
   #seed = 0;
 
-  readonly #pages = new StoredPages(shortPages);
-  readonly #treesFromBytes: number;
+  readonly #pages = new StoredPages(tinyPageLimits);
+  readonly #treeThresholdBytes: number;
 
-  /** Collections larger than `treesFromBytes` are stored as B+trees, which are written and read back after each command. */
-  constructor(commands: readonly Command[], treesFromBytes = Infinity) {
-    this.#treesFromBytes = treesFromBytes;
+  /** Collections larger than `treeThresholdBytes` are stored as B+trees, which are written and read back after each command. */
+  constructor(commands: readonly Command[], treeThresholdBytes = Infinity) {
+    this.#treeThresholdBytes = treeThresholdBytes;
     this.#commands = new Map(commands.map((command) => [command.name, command]));
   }
 
   /** Sends each request, and fails at the first unexpected reply. */
   play(exchanges: readonly Exchange[]): void {
     for (const [request, reply] of exchanges) {
-      assert.deepEqual(valueOfReply(this.run(wordsOf(request))), reply, request);
+      assert.deepEqual(parseReply(this.run(splitArgs(request))), reply, request);
     }
   }
 
   /** Runs a command and returns its raw reply as a latin1 string. */
-  run(words: readonly Buffer[]): string {
-    const name = toKeyword(words[0]);
+  run(args: readonly Buffer[]): string {
+    const name = toKeyword(args[0]);
     if (name === 'del')
-      return this.#encoded({ kind: 'integer', value: this.#held.delete(argToText(words[1])) ? 1 : 0 });
+      return this.#encode({ kind: 'integer', value: this.#values.delete(argToText(args[1])) ? 1 : 0 });
     const command = this.#commands.get(name);
     assert.ok(command?.onKey !== undefined, `there is no ${name} on one key`);
-    const key = argToText(extractKeys(command, words)[0]);
+    const key = argToText(extractKeys(command, args)[0]);
     this.#seed++;
-    if ((this.#held.get(key)?.expiresAtMs || Infinity) <= this.nowMs) this.#held.delete(key);
-    const first = this.#decide(command, words, this.#held.get(key));
-    const { change, reply } = this.#decide(command, words, this.#held.get(key));
-    assert.deepEqual({ change, reply }, first, `a second run of ${words.join(' ')} does something else`);
+    if ((this.#values.get(key)?.expiresAtMs || Infinity) <= this.nowMs) this.#values.delete(key);
+    const first = this.#decide(command, args, this.#values.get(key));
+    const { change, reply } = this.#decide(command, args, this.#values.get(key));
+    assert.deepEqual({ change, reply }, first, `a second run of ${args.join(' ')} does something else`);
     const isRead = command.flags.includes('readonly');
     assert.ok(!isRead || change.kind === 'keep', `${name} writes`);
-    if (change.kind === 'delete') this.#held.delete(key);
+    if (change.kind === 'delete') this.#values.delete(key);
     if (change.kind === 'put-trees') {
       const { contentType, expiresAtMs = 0 } = change;
       const trees = change.trees.map((tree) => this.#pages.commit(tree).tree);
-      this.#held.set(key, { value: new Uint8Array(0), trees, contentType, expiresAtMs, dot: someDot });
+      this.#values.set(key, { value: new Uint8Array(0), trees, contentType, expiresAtMs, dot: someDot });
     }
     if (change.kind === 'put') {
       this.put(key, change.value, change.contentType, change.expiresAtMs);
@@ -94,53 +94,53 @@ export class CommandKeys {
   }
 
   /** Returns the key's stored value and metadata. */
-  held(key: string): Held | undefined {
-    return this.#held.get(key);
+  get(key: string): StoredValue | undefined {
+    return this.#values.get(key);
   }
 
   put(key: string, value: Uint8Array, contentType = '', expiresAtMs = 0): void {
-    this.#held.set(key, { value, contentType, expiresAtMs, dot: someDot });
+    this.#values.set(key, { value, contentType, expiresAtMs, dot: someDot });
   }
 
   #decide(
     command: Command,
-    words: readonly Buffer[],
-    held: Held | undefined,
+    args: readonly Buffer[],
+    held: StoredValue | undefined,
   ): { readonly change: Mutation; readonly reply: string } {
     const { nowMs, valueBytesMax } = this;
     const step = {
       time: exactTime(nowMs),
       valueBytesMax,
       storesFieldExpiries: true,
-      treeThresholdBytes: this.#treesFromBytes,
+      treeThresholdBytes: this.#treeThresholdBytes,
       random: createSeededRandom(this.#seed),
       outbox: noOutbox,
     };
-    const [name = Buffer.alloc(0)] = extractKeys(command, words);
+    const [name = Buffer.alloc(0)] = extractKeys(command, args);
     const cell = new KeyCell(held && createCurrentValue(held, held.trees), step, { name, database: 0 });
     try {
-      if (!matchesArity(command, words.length)) throw arityError(command.name);
-      const reply = this.#encoded(command.onKey?.(cell, words) ?? { kind: 'null' });
+      if (!matchesArity(command, args.length)) throw arityError(command.name);
+      const reply = this.#encode(command.onKey?.(cell, args) ?? { kind: 'null' });
       return { change: cell.change, reply };
     } catch (error) {
-      return { change: { kind: 'keep' }, reply: this.#encoded(errorToReply(error)) };
+      return { change: { kind: 'keep' }, reply: this.#encode(errorToReply(error)) };
     }
   }
 
-  #encoded(reply: Reply): string {
+  #encode(reply: Reply): string {
     this.#encoder.encode(reply, this.protocol);
     return Buffer.concat(this.#encoder.take()).toString('latin1');
   }
 }
 
-export function wordsOf(request: string): readonly Buffer[] {
-  const words = splitInlineArguments(Buffer.from(request, 'latin1'));
-  assert.ok(words !== undefined, `the quotes of ${request} do not pair up`);
-  return words;
+export function splitArgs(request: string): readonly Buffer[] {
+  const args = splitInlineArguments(Buffer.from(request, 'latin1'));
+  assert.ok(args !== undefined, `the quotes of ${request} do not pair up`);
+  return args;
 }
 
 /** Parses a raw RESP reply. Integers beyond 2^53 and RESP3 doubles are returned as strings with their type prefix: `:123`, `,1.5`. */
-export function valueOfReply(raw: string): unknown {
+export function parseReply(raw: string): unknown {
   const lineEnd = raw.indexOf('\r\n');
   const line = raw.slice(1, lineEnd);
   const count = Number(line);
@@ -164,7 +164,7 @@ export function valueOfReply(raw: string): unknown {
       const items: unknown[] = [];
       for (let at = lineEnd + 2; at < raw.length;) {
         const end = replyEnd(raw, at);
-        items.push(valueOfReply(raw.slice(at, end)));
+        items.push(parseReply(raw.slice(at, end)));
         at = end;
       }
       if (raw[0] !== '%') return items;

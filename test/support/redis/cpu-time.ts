@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
 
 /** Mocks the process's CPU time so that it advances by 900 ms on each read. Returns a function that removes the mock. */
-export function hurryProcessorTime(context: TestContext): () => void {
+export function mockFastCpuTime(context: TestContext): () => void {
   let usedMs = 0;
   const usage = (): NodeJS.CpuUsage => ({ user: (usedMs += 900) * 1_000, system: 0 });
   const name = Object.hasOwn(process, 'threadCpuUsage') ? 'threadCpuUsage' : 'cpuUsage';

@@ -1,25 +1,25 @@
 /** A simulated cluster with key groups, and a way to connect Redis clients to it. */
 
-import { playOnStage, type Stage } from '../replica/stage-harness-contract.ts';
+import { withSimCluster, type SimHarness } from '../replica/sim-harness.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from './simulated-redis.ts';
 
 export interface GroupedRedis {
-  readonly stage: Stage;
+  readonly harness: SimHarness;
   /** Connects a new client to the node with this number, starting from 1. */
   readonly connect: (node: number) => SimulatedRedisClient;
 }
 
-export function playOnGroups(
-  story: (redis: GroupedRedis) => Promise<void>,
+export function withGroupedRedis(
+  body: (redis: GroupedRedis) => Promise<void>,
   groups: readonly string[] = ['{}', 'bull:'],
 ): Promise<void> {
-  return playOnStage({ groups }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
+  return withSimCluster({ groups }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
     const connect = (node: number): SimulatedRedisClient => {
-      const client = redis.connect(stage.machine(node));
+      const client = redis.connect(harness.machine(node));
       if (client === undefined) throw new Error(`n${node} does not serve`);
       return client;
     };
-    await story({ stage, connect });
+    await body({ harness, connect });
   });
 }

@@ -15,8 +15,8 @@ export interface CallOptions {
   readonly keyFor: (command: Command) => string;
 }
 
-const wrongWords = ['x', '-1', 'NX', 'COUNT', '1.5'];
-const mistakeShare = 0.15;
+const invalidArgs = ['x', '-1', 'NX', 'COUNT', '1.5'];
+const mistakeRate = 0.15;
 
 export function oneOf<Item>(items: readonly Item[], random: () => number): Item {
   return items[Math.floor(random() * items.length)] as Item;
@@ -26,7 +26,7 @@ export function randomCall(command: Command, options: CallOptions): string[] {
   const { random, vocabulary, keyFor } = options;
   const tokens = command.syntax.match(/[[\]<>|]|[^\s[\]<>|]+/g) ?? [];
   const names = expand(tokens.values(), random);
-  const words = names.map((name, at) => {
+  const args = names.map((name, at) => {
     if (!/[a-z]/.test(name)) return name;
     if (/^(?:(?!num)\w*key\d?|source|destination|src|dst)$/.test(name)) return keyFor(command);
     // `numkeys`, `numfields` and `numids` must equal the number of keys, fields or ids that follow.
@@ -36,7 +36,7 @@ export function randomCall(command: Command, options: CallOptions): string[] {
     if (choices === undefined) throw new Error(`no words for "${name}" of ${command.name}`);
     return oneOf(choices.split(' '), random);
   });
-  if (random() < mistakeShare) {
+  if (random() < mistakeRate) {
     const [removed, added] = oneOf(
       [
         [1, 0],
@@ -45,10 +45,10 @@ export function randomCall(command: Command, options: CallOptions): string[] {
       ] as const,
       random,
     );
-    const wrong = added === 0 ? [] : [oneOf(wrongWords, random)];
-    words.splice(Math.floor(random() * (words.length + 1)), removed, ...wrong);
+    const wrong = added === 0 ? [] : [oneOf(invalidArgs, random)];
+    args.splice(Math.floor(random() * (args.length + 1)), removed, ...wrong);
   }
-  return [command.name, ...words];
+  return [command.name, ...args];
 }
 
 /** Expands syntax tokens up to the next closing bracket, choosing at random among alternatives and optional parts. */

@@ -6,7 +6,7 @@ import type { Session } from '../../../src/frontends/redis/session.ts';
 import { runCommand, SimRedis } from '../../../src/sim/clients/sim-redis.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
-import { valueOfReply, wordsOf } from './command-keys.ts';
+import { parseReply, splitArgs } from './command-keys.ts';
 
 const encoder = new ReplyEncoder();
 
@@ -40,20 +40,20 @@ export class SimulatedRedisClient {
   }
 
   /** Sends a command. Resolves to the parsed reply, or to `lost` if the node has exited. */
-  ask(request: string): Promise<unknown> {
-    const words = wordsOf(request);
+  call(request: string): Promise<unknown> {
+    const args = splitArgs(request);
     if (!this.#scope.isAlive) return Promise.resolve(lost);
     return new Promise((resolve) => {
-      const forget = this.#scope.onKilled(() => resolve(lost));
+      const unsubscribe = this.#scope.onKilled(() => resolve(lost));
       const settle = (reply: Reply): void => {
         // The code of a dead simulated process may keep running, but its replies reach nobody.
         if (!this.#scope.isAlive) return;
-        forget();
+        unsubscribe();
         encoder.encode(reply, 2);
-        resolve(valueOfReply(Buffer.concat(encoder.take()).toString('latin1')));
+        resolve(parseReply(Buffer.concat(encoder.take()).toString('latin1')));
       };
       this.#scope.enter(() => {
-        void runCommand(this.session, words).then(settle);
+        void runCommand(this.session, args).then(settle);
       });
     });
   }
@@ -72,11 +72,11 @@ export class SimulatedRedisClient {
 }
 
 /** Returns an array that collects the parsed push messages sent to the client from now on. */
-export function pushedTo({ session }: SimulatedRedisClient): unknown[][] {
+export function collectPushes({ session }: SimulatedRedisClient): unknown[][] {
   const pushed: unknown[][] = [];
   session.push = (reply) => {
     encoder.encode(reply, 2);
-    pushed.push(valueOfReply(Buffer.concat(encoder.take()).toString('latin1')) as unknown[]);
+    pushed.push(parseReply(Buffer.concat(encoder.take()).toString('latin1')) as unknown[]);
   };
   return pushed;
 }

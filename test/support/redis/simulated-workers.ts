@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 
 import type { SimNode } from '../../../src/sim/sim-node.ts';
-import { playOnStage, type Stage, type StageOptions } from '../replica/stage-harness-contract.ts';
+import { withSimCluster, type SimHarness, type SimHarnessOptions } from '../replica/sim-harness.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from './simulated-redis.ts';
 
-export interface Workers extends Stage {
+export interface Workers extends SimHarness {
   /** The workers of the first node. */
   readonly workers: readonly SimNode[];
   readonly connect: (worker: SimNode) => SimulatedRedisClient;
@@ -16,10 +16,10 @@ export interface Workers extends Stage {
 
 export function withWorkers(
   workers: number,
-  options: StageOptions,
-  story: (stage: Workers) => Promise<void>,
+  options: SimHarnessOptions,
+  body: (stage: Workers) => Promise<void>,
 ): Promise<void> {
-  return playOnStage({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (stage) => {
+  return withSimCluster({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const connect = (worker: SimNode): SimulatedRedisClient =>
       redis.connect(worker) ?? assert.fail('the worker is down');
@@ -27,6 +27,6 @@ export function withWorkers(
     for (const worker of own) connect(worker);
     const count = (name: string): number =>
       stage.nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0);
-    await story({ ...stage, workers: own, connect, count });
+    await body({ ...stage, workers: own, connect, count });
   });
 }

@@ -14,7 +14,7 @@ export const commandsOnStreams: readonly Command[] = [
 ];
 
 /**
- * Request templates. Each capital letter is a placeholder for a random choice from `words`: A is a new entry's id, I an id, E a range
+ * Request templates. Each capital letter is a placeholder for a random choice from `placeholders`: A is a new entry's id, I an id, E a range
  * bound, G a group, N a consumer, F fields and values, C a count, and T an idle time. The other letters are options and subcommands.
  */
 const requests = `
@@ -77,7 +77,7 @@ xinfo consumers k G
 xinfo X k
 `;
 
-const words: Readonly<Record<string, string>> = {
+const placeholders: Readonly<Record<string, string>> = {
   A: '1-1 2-1 2-2 3-0 3-* 4 5-1 6-* 7-0 8-8 9 10-1 11-* 12-0 13 14-* 15-1 20-* 25-0 30-1 50-* 70-3 x 0-0 0-*',
   I: '0 0-0 1 1-1 2-1 2-2 3-0 3-1 4-0 5-1 6-0 7-0 8-8 9-0 10-1 12-0 13-0 14-0 20-0 25-0 30-1 99-0 x 1-x - y (3 18446744073709551615-18446744073709551615',
   E: '- - - + + + 1 2-1 (2-1 3 (3 4-0 6 8-8 (9-0 12 14 20 30 x (x ( (18446744073709551615-18446744073709551615',
@@ -94,22 +94,22 @@ const words: Readonly<Record<string, string>> = {
   X: 'create destroy setid stream groups consumers foo',
 };
 
-const forms = requests.trim().split('\n');
-const choices = new Map(Object.entries(words).map(([letter, list]) => [letter, list.split(' ')]));
+const templates = requests.trim().split('\n');
+const choices = new Map(Object.entries(placeholders).map(([letter, list]) => [letter, list.split(' ')]));
 
 /** Generates `count` calls on the stream `k`, preceded by a call that creates the stream. `random` must return numbers in [0, 1). */
 export function randomStreamCalls(random: () => number, count: number): readonly (readonly string[])[] {
-  const one = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
+  const pick = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
   const calls = Array.from({ length: count }, () =>
-    one(forms)
+    pick(templates)
       .split(' ')
-      .flatMap((word) => one(choices.get(word) ?? [word]).split('_')),
+      .flatMap((word) => pick(choices.get(word) ?? [word]).split('_')),
   );
   return [['xgroup', 'create', 'k', 'g', '0', 'mkstream'], ...calls];
 }
 
 /** Normalises a raw reply for comparison by masking timestamps, idle times and radix tree statistics. */
-export function comparable(raw: string): string {
+export function normalizeReply(raw: string): string {
   return raw
     .replace(/:\d{12,}/g, ':time')
     .replace(/(\r\n(?:idle|inactive|seen-time|radix-tree-keys|radix-tree-nodes)\r\n):\d+/g, '$1')

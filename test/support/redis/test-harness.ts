@@ -10,10 +10,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { createDeferred } from '../../../src/core/async/deferred.ts';
-import { replyEnd, valueOfReply, wordsOf } from './command-keys.ts';
+import { replyEnd, parseReply, splitArgs } from './command-keys.ts';
 import { withGroups } from '../frontends/grouped-node.ts';
 import { MemoryNode } from '../frontends/memory-node.ts';
-import type { SiblingsOfNode } from '../frontends/test-harness.ts';
+import type { SiblingOptions } from '../frontends/test-harness.ts';
 import { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import {
   createRedisFrontend,
@@ -31,7 +31,7 @@ export interface RedisHarness {
   readonly sockets: readonly Socket[];
   connect(): Promise<RawRedisClient>;
   /** Sends one request on a new connection and returns the raw reply. */
-  ask(...words: readonly (string | Uint8Array)[]): Promise<string>;
+  call(...args: readonly (string | Uint8Array)[]): Promise<string>;
 }
 
 /** Starts a frontend on a `MemoryNode`. */
@@ -43,7 +43,7 @@ export async function startRedisHarness(
     node = new MemoryNode(siblings),
     ...config
   }: Partial<RedisFrontendConfig> &
-    SiblingsOfNode & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
+    SiblingOptions & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
 ): Promise<RedisHarness> {
   const counts = new Map<string, number>();
   const frontend = createRedisFrontend({
@@ -78,9 +78,9 @@ export async function startRedisHarness(
     await client.connected;
     return client;
   }
-  async function ask(...words: readonly (string | Uint8Array)[]): Promise<string> {
+  async function call(...args: readonly (string | Uint8Array)[]): Promise<string> {
     const client = await connectClient();
-    client.send(multibulk(...words));
+    client.send(multibulk(...args));
     const reply = await client.reply();
     client.close();
     return reply;
@@ -90,16 +90,16 @@ export async function startRedisHarness(
     listener.close();
     await frontend.stop();
   });
-  return { node, port, frontend, counts, sockets, connect: connectClient, ask };
+  return { node, port, frontend, counts, sockets, connect: connectClient, call };
 }
 
 /** Encodes a request as a RESP array of bulk strings, as client libraries do. */
-export function multibulk(...words: readonly (string | Uint8Array)[]): Buffer {
-  const parts = words.flatMap((word) => {
-    const bytes = Buffer.from(word);
+export function multibulk(...args: readonly (string | Uint8Array)[]): Buffer {
+  const parts = args.flatMap((arg) => {
+    const bytes = Buffer.from(arg);
     return [Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')];
   });
-  return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
+  return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts]);
 }
 
 /** A TCP client that sends arbitrary bytes. */
@@ -146,7 +146,7 @@ export class RawRedisClient {
         return reply;
       }
       if (this.#closed) throw new Error(`closed after ${JSON.stringify(this.#received)}`);
-      await this.#more();
+      await this.#waitForData();
     }
   }
 
@@ -158,24 +158,24 @@ export class RawRedisClient {
 
   /** Waits until the server closes its side of the connection. Resolves to the bytes that `reply` has not consumed. */
   async ended(): Promise<string> {
-    while (!this.#closed) await this.#more();
+    while (!this.#closed) await this.#waitForData();
     return this.#received;
   }
 
-  #more(): Promise<void> {
+  #waitForData(): Promise<void> {
     return new Promise((resolve) => (this.#wake = resolve));
   }
 }
 
 /** Sends a command, written as for `redis-cli`, and returns the parsed reply. */
-export async function ask(client: RawRedisClient, request: string): Promise<unknown> {
-  client.send(multibulk(...wordsOf(request)));
-  return valueOfReply(await client.reply());
+export async function call(client: RawRedisClient, request: string): Promise<unknown> {
+  client.send(multibulk(...splitArgs(request)));
+  return parseReply(await client.reply());
 }
 
 /** Reads and parses the next reply, for example to a blocked command. */
 export async function next(client: RawRedisClient | undefined): Promise<unknown> {
-  return valueOfReply((await client?.reply()) ?? '');
+  return parseReply((await client?.reply()) ?? '');
 }
 
 /**
@@ -184,25 +184,25 @@ export async function next(client: RawRedisClient | undefined): Promise<unknown>
  * `act` triggers three updates: its own write, the update that takes data for the blocked client, and the update that puts the data back.
  * The client disconnects after the second update, and the promise resolves after the third.
  */
-export async function leaveUnserved(
+export async function disconnectBeforeServed(
   { node, sockets }: RedisHarness,
   client: RawRedisClient | undefined,
   act: () => Promise<unknown>,
 ): Promise<void> {
-  const left = new Promise((resolve) => sockets.at(-1)?.once('end', resolve));
+  const disconnected = new Promise((resolve) => sockets.at(-1)?.once('end', resolve));
   const change = node.changeRecords.bind(node);
-  const takenBack = createDeferred<void>();
+  const restored = createDeferred<void>();
   let changes = 0;
-  node.changeRecords = async (asked) => {
-    const outcome = await change(asked);
-    if (++changes === 3) takenBack.resolve();
+  node.changeRecords = async (request) => {
+    const outcome = await change(request);
+    if (++changes === 3) restored.resolve();
     if (changes === 2) {
       client?.close();
-      await left;
+      await disconnected;
     }
     return outcome;
   };
   await act();
-  await takenBack.promise;
+  await restored.promise;
   node.changeRecords = change;
 }

@@ -37,7 +37,7 @@ export function consensusPaths({ level }: OtherRelease): readonly string[] {
  * Runs at least `seeds` seeds, and continues until a node has run the earlier release and all code paths in `paths` are covered. Fails at
  * the first seed that violates a guarantee.
  */
-export async function playMixedSeeds(
+export async function runMixedVersionSeeds(
   otherRelease: OtherRelease,
   options: {
     readonly planOf: (seed: number) => SwarmPlan;

@@ -6,21 +6,21 @@ import type { NodeApi } from '../../../src/replica/node-api.ts';
 import type { Mutation, CurrentValue } from '../../../src/replica/requests/api/update-request.ts';
 import type { PutRequest } from '../../../src/replica/requests/api/request-outcomes.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
-import { apiOf, bytes, second, textOf, type Stage } from './stage-harness-contract.ts';
+import { apiOf, bytes, second, readText, type SimHarness } from './sim-harness.ts';
 
 export class SplitReplicas {
   readonly key: Uint8Array;
   readonly replicas: readonly [SimNode, SimNode, SimNode];
   /** The nodes that are not replicas of the key, in the order in which they are chosen to store hints. */
   readonly others: readonly SimNode[];
-  readonly #stage: Stage;
+  readonly #harness: SimHarness;
 
-  constructor(stage: Stage, name = 'session') {
-    this.#stage = stage;
+  constructor(harness: SimHarness, name = 'session') {
+    this.#harness = harness;
     this.key = bytes(name);
-    const { owners, fallbacks } = stage.node(1).placementOf(this.key);
+    const { owners, fallbacks } = harness.node(1).placementOf(this.key);
     const machines = (ids: readonly NodeId[]): SimNode[] =>
-      ids.flatMap((id) => stage.nodes.find((node) => node.id === id) ?? []);
+      ids.flatMap((id) => harness.nodes.find((node) => node.id === id) ?? []);
     const [a, b, c] = machines(owners);
     assert.ok(a !== undefined && b !== undefined && c !== undefined);
     this.replicas = [a, b, c];
@@ -33,7 +33,7 @@ export class SplitReplicas {
 
   /** Isolates each group in `sides` from all other nodes, and waits for the nodes to detect the partition. */
   async split(...sides: readonly (readonly SimNode[])[]): Promise<void> {
-    const { cluster, world } = this.#stage;
+    const { cluster, world } = this.#harness;
     cluster.network.heal();
     for (const side of sides) {
       const rest = cluster.nodes.filter((node) => !side.includes(node));
@@ -53,51 +53,51 @@ export class SplitReplicas {
       ? api.delete(request)
       : api.put({ ...request, value: bytes(value) }));
     assert.equal(outcome.kind, 'stored', JSON.stringify(outcome));
-    await this.#stage.world.sleep(second / 10);
+    await this.#harness.world.sleep(second / 10);
   }
 
   /** Performs an atomic update and asserts that it succeeds. */
-  async update(node: SimNode, change: (held: CurrentValue | undefined) => Mutation): Promise<void> {
-    await this.#change(apiOf(node), change, false);
+  async update(node: SimNode, change: (current: CurrentValue | undefined) => Mutation): Promise<void> {
+    await this.#update(apiOf(node), change, false);
   }
 
   /** Rewrites the current value under a higher Paxos ballot, as happens during recovery or after a failed conditional write. */
   async rewrite(node: SimNode): Promise<void> {
-    await this.#change(apiOf(node), () => ({ kind: 'keep' }), true);
+    await this.#update(apiOf(node), () => ({ kind: 'keep' }), true);
   }
 
-  async #change(
+  async #update(
     api: NodeApi,
-    change: (held: CurrentValue | undefined) => Mutation,
+    change: (current: CurrentValue | undefined) => Mutation,
     isRewrite: boolean,
   ): Promise<void> {
     const outcome = await api.update({
       key: this.key,
       isRewrite,
-      decide: (held) => ({ mutation: change(held), result: 0 }),
+      decide: (current) => ({ mutation: change(current), result: 0 }),
     });
     assert.equal(outcome.kind, 'done', JSON.stringify(outcome));
-    await this.#stage.world.sleep(second / 10);
+    await this.#harness.world.sleep(second / 10);
   }
 
   /** Heals the network and waits for all hints to be delivered. Asserts that all running nodes read the same value, and returns it. */
-  async settled(): Promise<string | undefined> {
-    const { cluster, world } = this.#stage;
+  async healAndRead(): Promise<string | undefined> {
+    const { cluster, world } = this.#harness;
     cluster.network.heal();
     await world.sleep(8 * second);
     const running = cluster.nodes.filter(({ api }) => api !== undefined);
     assert.ok(
-      await cluster.waitUntil(() => running.every((node) => hintsAt(node) === 0), 60 * second),
+      await cluster.waitUntil(() => running.every((node) => countHints(node) === 0), 60 * second),
       'hints drain',
     );
     const read = new Set<string | undefined>();
-    for (const node of running) read.add(textOf(await apiOf(node).get({ key: this.key })));
+    for (const node of running) read.add(readText(await apiOf(node).get({ key: this.key })));
     assert.equal(read.size, 1, [...read].join());
     return [...read][0];
   }
 }
 
-export function hintsAt(node: SimNode): number {
+export function countHints(node: SimNode): number {
   return apiOf(node).hints().count;
 }
 
@@ -107,7 +107,7 @@ export function set(value: string): () => Mutation {
 }
 
 /** An update function that changes only the expiry. */
-export function expire(held: CurrentValue | undefined): Mutation {
-  const { value, dot } = held ?? assert.fail('the key is there');
+export function expire(current: CurrentValue | undefined): Mutation {
+  const { value, dot } = current ?? assert.fail('the key is there');
   return { kind: 'put', value, expiresAtMs: dot.wallMs + 3_600_000, isExpiryOnly: true };
 }

@@ -18,11 +18,11 @@ export interface CountedOptions {
   readonly roundTripMs?: number;
   readonly syncMs?: number;
   /** Whether to configure a cache prefix and connect a client with `CLIENT TRACKING` enabled. */
-  readonly isWatched?: boolean;
+  readonly hasTracking?: boolean;
 }
 
 /** The kinds of internode message that client requests cause. */
-const ofClients: ReadonlySet<string> = new Set(
+const clientMessageKinds: ReadonlySet<string> = new Set(
   'put stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-turn end-turn turn publish published'.split(
     ' ',
   ),
@@ -59,7 +59,9 @@ export class CountedCluster {
     let count = 0;
     network.beforeSend = (_, frame) => {
       const message = decodeMessage(frame, murmur3);
-      count += Number(ofClients.has((message.type === 'request' ? message.request : message.reply).kind));
+      count += Number(
+        clientMessageKinds.has((message.type === 'request' ? message.request : message.reply).kind),
+      );
     };
     await action();
     await this.world.sleep(200_000);
@@ -78,14 +80,14 @@ export class CountedCluster {
   }
 
   /** Cuts a node's power, which sends no connection resets. Resolves to the time in milliseconds until all other nodes mark it as down. */
-  async timeUntilAllMiss(victim: SimNode): Promise<number> {
+  async measureFailureDetection(victim: SimNode): Promise<number> {
     const { cluster, world } = this;
-    const beganAtMicros = world.scheduler.nowMicros;
+    const startMicros = world.scheduler.nowMicros;
     victim.crash({ kind: 'powerLost', unsynced: 'lose' });
-    const isMissed = ({ api }: SimNode): boolean =>
+    const seesVictimDown = ({ api }: SimNode): boolean =>
       api?.peers().some(({ id, up }) => id === victim.id && up) !== true;
-    assert.ok(await cluster.waitUntil(() => cluster.nodes.every(isMissed), 60e6, 20_000));
-    return (world.scheduler.nowMicros - beganAtMicros) / 1_000;
+    assert.ok(await cluster.waitUntil(() => cluster.nodes.every(seesVictimDown), 60e6, 20_000));
+    return (world.scheduler.nowMicros - startMicros) / 1_000;
   }
 
   /** Counts the round trips between nodes that an action waits for, on an idle cluster. */
@@ -93,20 +95,20 @@ export class CountedCluster {
     const roundTripMs = this.#roundTripMs ?? assert.fail('round trips need an exact delay');
     const { scheduler } = this.world;
     await this.world.sleep(2_000 * roundTripMs);
-    const beganAtMicros = scheduler.nowMicros;
+    const startMicros = scheduler.nowMicros;
     await action();
-    return Math.round((scheduler.nowMicros - beganAtMicros) / 1_000 / roundTripMs);
+    return Math.round((scheduler.nowMicros - startMicros) / 1_000 / roundTripMs);
   }
 }
 
-export async function playCounted(
-  { nodes, config, roundTripMs, syncMs, isWatched = false }: CountedOptions,
-  story: (counted: CountedCluster) => Promise<void>,
+export async function withCountedCluster(
+  { nodes, config, roundTripMs, syncMs, hasTracking = false }: CountedOptions,
+  run: (counted: CountedCluster) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world, {
       nodes,
-      config: isWatched ? { ...config, caches: [{ prefix: 'cache:', bytes: 1e6 }] } : { ...config },
+      config: hasTracking ? { ...config, caches: [{ prefix: 'cache:', bytes: 1e6 }] } : { ...config },
     });
     assert.ok(await cluster.startAll(60e6));
     await world.sleep(6e6);
@@ -118,12 +120,12 @@ export async function playCounted(
         node.latency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
     }
     const counted = new CountedCluster(world, cluster, roundTripMs);
-    if (isWatched) {
+    if (hasTracking) {
       const tracking = counted.connect(cluster.nodes.at(-1));
-      await tracking.ask('HELLO 3');
-      assert.equal(await tracking.ask('CLIENT TRACKING ON BCAST'), 'OK');
+      await tracking.call('HELLO 3');
+      assert.equal(await tracking.call('CLIENT TRACKING ON BCAST'), 'OK');
     }
-    await story(counted);
+    await run(counted);
   };
   await inMacrotask(() => runWorld({ seed: 1 }, body));
 }

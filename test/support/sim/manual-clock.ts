@@ -62,7 +62,7 @@ export class ManualClock implements Clock {
   }
 
   /** Simulates a stalled process: advances the wall and monotonic clocks first, then runs all overdue timers. */
-  sleepThrough(byMs: number): void {
+  stall(byMs: number): void {
     this.#moveTo(this.#elapsedMs + byMs);
     this.advance(0);
   }

@@ -33,15 +33,15 @@ const clients = 4;
 const operationsPerClient = 60;
 const putPerMillion = 400_000;
 const deletePerMillion = 50_000;
-const restMicros = 15_000_000;
+const settleMicros = 15_000_000;
 
 /** Returns a copy of the plan with no clock offset, drift or jumps. */
-export function withTrueClocks(plan: SwarmPlan): SwarmPlan {
+export function withPerfectClocks(plan: SwarmPlan): SwarmPlan {
   const faults = { ...plan.faults, clockJumps: false, clockSteps: false, clockStepsOfAll: false };
   return { ...plan, clockOffsetMsMax: 0, clockDriftPerMillionMax: 0, faults };
 }
 
-export async function oneRegister(
+export async function runRegisterScenario(
   world: World,
   options: {
     readonly plan: SwarmPlan;
@@ -53,8 +53,8 @@ export async function oneRegister(
   const cluster = createPlannedCluster(world, plan, openStore);
   const history = new History();
   await cluster.startAll(startTimeoutMicros);
-  const shown = new Map<string, Dot>();
-  const run = { world, cluster, plan, discipline, history, shown };
+  const newestDots = new Map<string, Dot>();
+  const run = { world, cluster, plan, discipline, history, newestDots };
   const random = world.random.fork('register clients');
   await injectFaultsDuring(run, () =>
     Promise.all(
@@ -62,7 +62,7 @@ export async function oneRegister(
     ),
   );
   await cluster.startAll(startTimeoutMicros);
-  await world.sleep(restMicros);
+  await world.sleep(settleMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   for (let key = 0; key < keys; key++) await client.get(random.pick(cluster.nodes), keyName(key));
   return history.operations;
@@ -76,11 +76,11 @@ async function runClient(
     readonly discipline: WriteDiscipline;
     readonly history: History;
     /** The id of the newest version of each key that any client has seen. */
-    readonly shown: Map<string, Dot>;
+    readonly newestDots: Map<string, Dot>;
   },
   random: SimRandom,
 ): Promise<void> {
-  const { world, cluster, plan, discipline, history, shown } = run;
+  const { world, cluster, plan, discipline, history, newestDots } = run;
   const client = new SimClient({ world, history, random: random.fork('travel') });
   for (let done = 0; done < operationsPerClient; done++) {
     // Send half of the operations without a pause, because only back-to-back operations expose small clock skews.
@@ -90,7 +90,7 @@ async function runClient(
     const node = random.pick(cluster.nodes);
     const writeNode =
       discipline === 'one-coordinator' ? (cluster.nodes[index % cluster.nodes.length] ?? node) : node;
-    const known = discipline === 'hand-on' ? shown.get(key) : undefined;
+    const known = discipline === 'hand-on' ? newestDots.get(key) : undefined;
     const context = known === undefined ? {} : { context: known };
     const kind = random.below(1_000_000);
     let operation: Operation;
@@ -100,7 +100,7 @@ async function runClient(
       operation = await client.delete(writeNode, key, context);
     else operation = await client.get(node, key);
     const dot = returnedDot(operation) ?? acknowledgedDot(operation);
-    const newest = shown.get(key);
-    if (dot !== undefined && (newest === undefined || compareDots(dot, newest) > 0)) shown.set(key, dot);
+    const newest = newestDots.get(key);
+    if (dot !== undefined && (newest === undefined || compareDots(dot, newest) > 0)) newestDots.set(key, dot);
   }
 }

@@ -13,7 +13,7 @@ const seedsMax = 20;
  * Runs a plan with successive seeds until every code path in `paths` is covered. Fails if a guarantee is violated, or if a path is still
  * not covered after `seedsMax` seeds. Resolves to the hit count of each path and the number of acknowledged updates.
  */
-export async function playRarePaths(
+export async function coverRarePaths(
   plan: SwarmPlan,
   options: {
     readonly paths: readonly string[];
@@ -21,20 +21,20 @@ export async function playRarePaths(
     /** The minimum number of seeds to run, even if all paths are covered sooner. */
     readonly seedsMin?: number;
   },
-): Promise<{ readonly sometimes: Coverage; readonly acknowledged: number }> {
+): Promise<{ readonly coverage: Coverage; readonly acknowledged: number }> {
   const { firstSeed, seedsMin = 1 } = options;
-  const sometimes = new Coverage();
+  const coverage = new Coverage();
   let missing = options.paths;
   let acknowledged = 0;
   const isEnough = (played: number): boolean =>
     played >= seedsMin && (missing.length === 0 || played >= seedsMax);
   for (let seed = firstSeed; !isEnough(seed - firstSeed); seed++) {
-    const verdict = await inMacrotask(() => runSeed(seed, { plan }));
-    assert.deepEqual(verdict.violations, [], `seed ${seed}`);
-    sometimes.addAll(verdict.coverage);
-    acknowledged += verdict.acknowledged;
-    missing = missing.filter((name) => sometimes.read(name) === 0);
+    const result = await inMacrotask(() => runSeed(seed, { plan }));
+    assert.deepEqual(result.violations, [], `seed ${seed}`);
+    coverage.addAll(result.coverage);
+    acknowledged += result.acknowledged;
+    missing = missing.filter((name) => coverage.read(name) === 0);
   }
   assert.deepEqual(missing, []);
-  return { sometimes, acknowledged };
+  return { coverage, acknowledged };
 }

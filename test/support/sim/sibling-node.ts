@@ -11,71 +11,72 @@ import { formatDot } from '../../../src/core/record/dot.ts';
 import { encodeContextToken, parseContextToken } from '../../../src/core/siblings/context-token.ts';
 import { joinContexts, emptyContext, contextForDot } from '../../../src/core/siblings/causal-context.ts';
 import { joinStates, type Sibling, type SiblingState } from '../../../src/core/siblings/sibling-state.ts';
-import { answer, lostConnection } from './simulated-fetch.ts';
+import { createResponse, lostConnection } from './simulated-fetch.ts';
 
 export class SiblingNode {
   /** The HTTP method and status of each executed request, before any injected failure. */
   readonly done: string[] = [];
   readonly #random: () => number;
-  readonly #failing: number;
+  readonly #failureRate: number;
   #state: SiblingState = { siblings: [], causalContext: emptyContext };
   #nowMs = 1_000;
 
-  /** `failing` is the fraction of requests that fail. */
-  constructor(random: () => number = () => 0.5, failing = 0) {
+  /** `failureRate` is the fraction of requests that fail. */
+  constructor(random: () => number = () => 0.5, failureRate = 0) {
     this.#random = random;
-    this.#failing = failing;
+    this.#failureRate = failureRate;
   }
 
   readonly fetch: ClientEnvironment['fetch'] = async (url, init) => {
-    await this.#travel();
+    await this.#delay();
     const key = new TextEncoder().encode(decodeURIComponent(new URL(url).pathname.slice('/kv/'.length)));
-    const failure = this.#random() < this.#failing ? Math.floor(this.#random() * 3) : undefined;
+    const failure = this.#random() < this.#failureRate ? Math.floor(this.#random() * 3) : undefined;
     if (failure === 0) throw lostConnection(this.#random() < 0.5 ? 'lost' : 'not-sent');
     const reply = init.method === 'GET' ? this.#read(key) : this.#write(key, init);
     this.done.push(`${init.method ?? ''} ${reply.status}`);
-    await this.#travel();
+    await this.#delay();
     if (failure === 1) throw lostConnection('lost');
     if (failure === undefined) return reply;
     const context = reply.headers.get('x-causal-context');
     const headers: Record<string, string> = context === null ? {} : { 'X-Causal-Context': context };
-    return answer(503, headers, '{"code":"QUORUM_NOT_MET","outcome":"unknown"}');
+    return createResponse(503, headers, '{"code":"QUORUM_NOT_MET","outcome":"unknown"}');
   };
 
-  async #travel(): Promise<void> {
-    for (let turns = this.#random() * 20; turns > 0; turns--) await undefined;
+  async #delay(): Promise<void> {
+    for (let ticks = this.#random() * 20; ticks > 0; ticks--) await undefined;
   }
 
   #read(key: Uint8Array): Response {
     const { siblings, causalContext } = this.#state;
     const [first] = siblings;
-    if (first === undefined) return answer(404, { 'X-Replicas-Answered': '2' }, '{"code":"NOT_FOUND"}');
+    if (first === undefined)
+      return createResponse(404, { 'X-Replicas-Answered': '2' }, '{"code":"NOT_FOUND"}');
     const headers = { 'X-Causal-Context': encodeContextToken(key, causalContext, crc32) };
     if (siblings.length === 1) {
       const { contentType, dot, value } = first;
-      const own = { ...headers, 'Content-Type': contentType, ETag: `"${formatDot(dot)}"` };
-      return answer(200, own, new TextDecoder().decode(value));
+      const valueHeaders = { ...headers, 'Content-Type': contentType, ETag: `"${formatDot(dot)}"` };
+      return createResponse(200, valueHeaders, new TextDecoder().decode(value));
     }
-    const body = JSON.stringify({ siblings: siblings.map(entryOf) });
-    return answer(300, { ...headers, 'Content-Type': 'application/json', Vary: 'Accept' }, body);
+    const body = JSON.stringify({ siblings: siblings.map(toSiblingJson) });
+    return createResponse(300, { ...headers, 'Content-Type': 'application/json', Vary: 'Accept' }, body);
   }
 
   #write(key: Uint8Array, { method, headers, body }: RequestInit): Response {
     const sent = new Headers(headers);
-    const given = sent.get('x-causal-context') ?? '';
-    const read = given === '' ? emptyContext : parseContextToken(key, given, crc32);
-    if (read === undefined) return answer(400, {}, '{"code":"BAD_REQUEST"}');
+    const contextHeader = sent.get('x-causal-context') ?? '';
+    const read = contextHeader === '' ? emptyContext : parseContextToken(key, contextHeader, crc32);
+    if (read === undefined) return createResponse(400, {}, '{"code":"BAD_REQUEST"}');
     const dot = { wallMs: ++this.#nowMs, counter: 0, actor: 'n1.a' };
     const value = typeof body === 'string' ? new TextEncoder().encode(body) : (body as Uint8Array);
     const sibling = { dot, contentType: sent.get('content-type') ?? '', expiresAtMs: 0, value };
     const causalContext = joinContexts(read, contextForDot(dot));
     this.#state = joinStates(this.#state, { siblings: method === 'PUT' ? [sibling] : [], causalContext });
     const context = encodeContextToken(key, causalContext, crc32);
-    return answer(204, { 'X-Causal-Context': context, ETag: `"${formatDot(dot)}"` }, '');
+    return createResponse(204, { 'X-Causal-Context': context, ETag: `"${formatDot(dot)}"` }, '');
   }
 }
 
-function entryOf({ value, contentType, dot }: Sibling): object {
+function toSiblingJson({ value, contentType, dot }: Sibling): object {
   const isText = !contentType.startsWith('application/octet-stream');
   return {
     ...(isText

@@ -3,22 +3,22 @@
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
 import type { SimulatedCluster, SimulatedRead, SimulatedWrite } from '../../../src/sim/simulation-api.ts';
 
-export function environmentOf(cluster: SimulatedCluster): ClientEnvironment {
+export function createEnvironment(cluster: SimulatedCluster): ClientEnvironment {
   return {
-    fetch: async (url, init) => await answerOf(cluster, new URL(url), init),
+    fetch: async (url, init) => await handleFetch(cluster, new URL(url), init),
     now: () => cluster.nowMs,
     after: (delayMs, callback) => {
-      let isWanted = true;
+      let isActive = true;
       void cluster.sleep(delayMs).then(() => {
-        if (isWanted) callback();
+        if (isActive) callback();
       });
-      return () => void (isWanted = false);
+      return () => void (isActive = false);
     },
     random: () => cluster.random(),
   };
 }
 
-async function answerOf(cluster: SimulatedCluster, url: URL, init: RequestInit): Promise<Response> {
+async function handleFetch(cluster: SimulatedCluster, url: URL, init: RequestInit): Promise<Response> {
   const { signal } = init;
   const aborted = new Promise<never>((_, reject) => {
     signal?.addEventListener('abort', () => reject(new Error('aborted')));
@@ -26,28 +26,28 @@ async function answerOf(cluster: SimulatedCluster, url: URL, init: RequestInit):
   const client = cluster.client(url.hostname);
   const key = decodeURIComponent(url.pathname.slice('/kv/'.length));
   const context = new Headers(init.headers).get('x-causal-context')?.replaceAll('"', '');
-  if (init.method === 'GET') return readAnswer(await Promise.race([client.get(key), aborted]));
+  if (init.method === 'GET') return toReadResponse(await Promise.race([client.get(key), aborted]));
   const write =
     init.method === 'PUT'
       ? client.put(key, init.body as string, { context })
       : client.delete(key, { context });
-  return writeAnswer(await Promise.race([write, aborted]));
+  return toWriteResponse(await Promise.race([write, aborted]));
 }
 
-function readAnswer({ kind, code, context, text }: SimulatedRead): Response {
+function toReadResponse({ kind, code, context, text }: SimulatedRead): Response {
   const headers = { 'Content-Type': 'text/plain', ETag: `"${context ?? ''}"` };
-  if (kind === 'found') return answer(200, headers, text ?? '');
-  if (kind === 'missing') return answer(404, { ...headers, 'X-Replicas-Answered': '2' }, '');
-  if (kind === 'unavailable') return answer(503, headers, JSON.stringify({ code }));
+  if (kind === 'found') return createResponse(200, headers, text ?? '');
+  if (kind === 'missing') return createResponse(404, { ...headers, 'X-Replicas-Answered': '2' }, '');
+  if (kind === 'unavailable') return createResponse(503, headers, JSON.stringify({ code }));
   throw lostConnection(kind);
 }
 
-function writeAnswer({ kind, code, context }: SimulatedWrite): Response {
+function toWriteResponse({ kind, code, context }: SimulatedWrite): Response {
   const headers = { ETag: `"${context ?? ''}"` };
-  if (kind === 'stored') return answer(204, headers, '');
+  if (kind === 'stored') return createResponse(204, headers, '');
   if (kind === 'lost' || kind === 'not-sent') throw lostConnection(kind);
   const outcome = kind === 'unknown' ? 'unknown' : 'not-applied';
-  return answer(503, headers, JSON.stringify({ code, outcome }));
+  return createResponse(503, headers, JSON.stringify({ code, outcome }));
 }
 
 /** Creates the error that Node's `fetch` throws when a connection is lost or refused. */
@@ -57,7 +57,7 @@ export function lostConnection(kind: 'lost' | 'not-sent'): TypeError {
 }
 
 /** Creates a stub `Response`. A real `Response` cannot be used in a simulation, because its streams need the event loop. */
-export function answer(status: number, headers: Record<string, string>, text: string): Response {
+export function createResponse(status: number, headers: Record<string, string>, text: string): Response {
   const body = new TextEncoder().encode(text);
   return {
     status,

@@ -10,7 +10,7 @@ import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
 import { createDefaultCluster } from '../../../src/sim/default-cluster.ts';
 import { addWanLatency, linkRegions } from '../../../src/sim/region-clusters.ts';
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
-import { apiOf, keyOf, someValue } from '../replica/stage-harness-contract.ts';
+import { apiOf, keyOf, someValue } from '../replica/sim-harness.ts';
 
 export const second = 1_000_000;
 /** The number of keys that `writeAll` writes. */
@@ -23,68 +23,68 @@ export interface TwoRegions {
   /** Makes `us` replicate from `eu`, and waits for the initial sync to finish. */
   join(): Promise<void>;
   /** Waits for a newly linked follower region to finish its initial sync. */
-  filled(follower: SimCluster): Promise<void>;
-  cut(): void;
-  mend(): void;
+  waitForInitialSync(follower: SimCluster): Promise<void>;
+  partition(): void;
+  heal(): void;
   until(condition: () => boolean, seconds?: number): Promise<void>;
 }
 
 /** Runs the test body `story` on two clusters that are not yet linked as regions. */
-export function playInRegions(
+export function withTwoRegions(
   {
     seed = 7,
     nodes = 3,
     timing = {},
-    isAged = false,
+    startsNearWraparound = false,
     ...settings
   }: {
     readonly seed?: number;
     readonly nodes?: number;
     readonly timing?: Partial<Timing>;
-    readonly isAged?: boolean;
+    readonly startsNearWraparound?: boolean;
   } & Pick<NodeConfig, 'foundingLevel' | 'upgrade'> &
     Partial<Pick<NodeConfig, 'valueBytesMax'>>,
-  story: (regions: TwoRegions) => Promise<void>,
+  run: (regions: TwoRegions) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const config = { ...settings, timing: { ...defaultTiming, ...timing } };
-    const named = (letter: string): string[] =>
+    const nodeNames = (letter: string): string[] =>
       Array.from({ length: nodes }, (_, at) => `${letter}${at + 1}`);
-    const eu = createDefaultCluster(world, { names: named('e'), config, startsNearWraparound: isAged });
+    const eu = createDefaultCluster(world, { names: nodeNames('e'), config, startsNearWraparound });
     const us = createDefaultCluster(world, {
-      names: named('u'),
+      names: nodeNames('u'),
       config,
-      startsNearWraparound: isAged,
+      startsNearWraparound,
       network: eu.network,
     });
     const both = [eu, us];
     const ids = both.map((cluster) => cluster.nodes.map(({ id }) => id));
-    const [ofEu = [], ofUs = []] = ids;
+    const [euIds = [], usIds = []] = ids;
     const until = async (condition: () => boolean, seconds = 60): Promise<void> => {
       assert.ok(await eu.waitUntil(condition, seconds * second), `it comes to pass: ${String(condition)}`);
     };
-    const filled = async (follower: SimCluster): Promise<void> => {
+    const waitForInitialSync = async (follower: SimCluster): Promise<void> => {
       // Wait until each of the follower's nodes has learned that its peers are empty too.
       await world.sleep(2 * second);
       await until(() => follower.nodes.every(({ api }) => api?.readiness().read === true));
     };
-    addWanLatency(eu.network, ofEu, ofUs, { fromMs: 20, toMs: 75 });
+    addWanLatency(eu.network, euIds, usIds, { fromMs: 20, toMs: 75 });
     for (const cluster of both) assert.ok(await cluster.startAll(10 * second));
     await world.sleep(3 * second);
-    await story({
+    await run({
       world,
       eu,
       us,
       until,
       join: async () => {
         await linkRegions(eu, us);
-        await filled(us);
+        await waitForInitialSync(us);
       },
-      filled,
-      cut: () => eu.network.partition(ofEu, ofUs),
-      mend: () => {
-        for (const one of ofEu) {
-          for (const other of ofUs) {
+      waitForInitialSync,
+      partition: () => eu.network.partition(euIds, usIds),
+      heal: () => {
+        for (const one of euIds) {
+          for (const other of usIds) {
             eu.network.unblock(one, other);
             eu.network.unblock(other, one);
           }

@@ -37,7 +37,7 @@ type Space = Map<string, StoredRecord>;
 
 export class MemoryStore implements ModelledStore {
   readonly #partitions: number;
-  readonly #own: Space = new Map();
+  readonly #records: Space = new Map();
   readonly #hints = new Map<string, Space>();
 
   constructor(options: { readonly partitions: number }) {
@@ -45,7 +45,7 @@ export class MemoryStore implements ModelledStore {
   }
 
   get(key: Uint8Array): StoredRecord | undefined {
-    return this.#own.get(keyText(key));
+    return this.#records.get(keyText(key));
   }
 
   /** Records are in memory, so reading one needs no more of it. */
@@ -58,11 +58,11 @@ export class MemoryStore implements ModelledStore {
   }
 
   merge(record: StoredRecord): Promise<MergeResult> {
-    return Promise.resolve(mergeInto(this.#own, record));
+    return Promise.resolve(mergeInto(this.#records, record));
   }
 
   mergeRun({ records }: EntryRun): Promise<readonly MergeResult[]> {
-    return Promise.resolve(records.map((record) => mergeInto(this.#own, record)));
+    return Promise.resolve(records.map((record) => mergeInto(this.#records, record)));
   }
 
   /** The cursor is a plain offset, which is safe because the test does not write during a scan. */
@@ -134,12 +134,12 @@ export class MemoryStore implements ModelledStore {
   }
 
   #inOrder(): StoredRecord[] {
-    return [...this.#own.values()].sort((left, right) => compareTokens(left.token, right.token));
+    return [...this.#records.values()].sort((left, right) => compareTokens(left.token, right.token));
   }
 
   #sum(isCounted: (record: StoredRecord) => boolean): RangeHash {
     const sum = new RunningHash();
-    for (const record of this.#own.values()) {
+    for (const record of this.#records.values()) {
       if (isCounted(record))
         sum.add({ ...record.version.dot, token: record.token, checksum: record.version.checksum });
     }

@@ -4,7 +4,7 @@ import { SimulatedCrash } from '../../../src/sim/disk/disk-faults.ts';
 import type { SimDisk } from '../../../src/sim/disk/sim-disk.ts';
 
 /** Runs `work`, and cuts the power after `at` further disk operations. Resolves to true if `work` finished before the power cut. */
-export async function endsBeforeCut(
+export async function finishesBeforePowerCut(
   disk: SimDisk,
   at: number,
   work: () => Promise<unknown> | undefined,

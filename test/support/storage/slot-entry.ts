@@ -3,7 +3,7 @@
 import type { SlotEntry } from '../../../src/storage/index/index-slot.ts';
 
 /** Returns a slot entry with the given fields. All other fields are 0 or false. */
-export function slotEntryOf(fields: Partial<SlotEntry>): SlotEntry {
+export function createSlotEntry(fields: Partial<SlotEntry>): SlotEntry {
   return {
     tokenHigh: 0,
     tokenLow: 0,

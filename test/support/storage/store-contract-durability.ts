@@ -8,7 +8,14 @@ import fc from 'fast-check';
 
 import { supersedes } from '../../../src/core/record/merge.ts';
 import type { StoredRecord } from '../../../src/core/record/record.ts';
-import { assertHeld, digestOf, heldAfter, keyText, recordOf, scanAll } from './store-contract-records.ts';
+import {
+  assertStored,
+  digestOf,
+  storedAfter,
+  keyText,
+  createRecord,
+  scanAll,
+} from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 
@@ -20,10 +27,10 @@ async function assertNotOlder(store: Store, record: StoredRecord): Promise<void>
   assert.deepEqual(digestOf(read?.version ?? record.version), digestOf(held));
 }
 
-export function contractOfDurability(withStore: WithStore): void {
+export function testDurabilityContract(withStore: WithStore): void {
   withStore('every acknowledged merge survives a crash', async (store, harness) => {
     const records = Array.from({ length: 300 }, (_, index) =>
-      recordOf({ key: `key ${index % 100}`, value: `value ${index}`, wallMs: 1_000 + index }),
+      createRecord({ key: `key ${index % 100}`, value: `value ${index}`, wallMs: 1_000 + index }),
     );
     for (const record of records.slice(0, 50)) await store.merge(record);
     await Promise.all(records.slice(50).map((record) => store.merge(record)));
@@ -36,7 +43,7 @@ export function contractOfDurability(withStore: WithStore): void {
     const acknowledged: StoredRecord[] = [];
     const outcomes: Promise<void>[] = [];
     for (let index = 0; index < 200; index++) {
-      const record = recordOf({ key: `key ${index}`, value: 'v'.repeat(index * 10) });
+      const record = createRecord({ key: `key ${index}`, value: 'v'.repeat(index * 10) });
       const merged = store.merge(record).then(
         () => void acknowledged.push(record),
         // The crash may reject a pending write. Ignore the error, since that write was never acknowledged.
@@ -54,22 +61,22 @@ export function contractOfDurability(withStore: WithStore): void {
   withStore(
     'a write that loses against a held version is acknowledged only when that one is durable',
     async (store, harness) => {
-      const newer = recordOf({ key: 'a', value: 'newer', wallMs: 2_000 });
-      const older = recordOf({ key: 'a', value: 'older', wallMs: 1_000 });
+      const newer = createRecord({ key: 'a', value: 'newer', wallMs: 2_000 });
+      const older = createRecord({ key: 'a', value: 'older', wallMs: 1_000 });
       // Do not await the newer write: acknowledging the older write must by itself guarantee that the newer write is durable.
       store.merge(newer).catch(() => undefined);
       const result = await store.merge(older);
       const after = await harness.crash();
       const held = await after.fingerprint(older.key, older.token);
-      assert.ok(held !== undefined && !supersedes(heldAfter(older, result), held));
+      assert.ok(held !== undefined && !supersedes(storedAfter(older, result), held));
     },
   );
 
   withStore('a read shows nothing that a crash could take back', async (store, harness) => {
     const records = Array.from({ length: 40 }, (_, index) =>
-      recordOf({ key: 'hot', value: `value ${index}`, wallMs: 1_000 + index }),
+      createRecord({ key: 'hot', value: `value ${index}`, wallMs: 1_000 + index }),
     );
-    const { key, token } = recordOf({ key: 'hot' });
+    const { key, token } = createRecord({ key: 'hot' });
     for (const record of records) store.merge(record).catch(() => undefined);
     let seen = await store.fingerprint(key, token);
     for (let reads = 0; reads < 200 && seen === undefined; reads++)
@@ -84,7 +91,7 @@ export function contractOfDurability(withStore: WithStore): void {
     let opened = store;
     for (let round = 0; round < 6; round++) {
       const records = Array.from({ length: 40 }, (_, index) =>
-        recordOf({ key: `key ${(round * 13 + index) % 60}`, wallMs: 1_000 + round, value: `${round}` }),
+        createRecord({ key: `key ${(round * 13 + index) % 60}`, wallMs: 1_000 + round, value: `${round}` }),
       );
       await Promise.all(records.map((record) => opened.merge(record)));
       for (const record of records) acknowledged.set(keyText(record.key), record);
@@ -109,14 +116,14 @@ export function contractOfDurability(withStore: WithStore): void {
     const property = fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 30 }), async (steps) => {
       for (const { kind, key } of steps) {
         if (kind === 'merge') {
-          const record = recordOf({ key: `key ${key}`, wallMs: wallMs++, tombstone: wallMs % 5 === 0 });
+          const record = createRecord({ key: `key ${key}`, wallMs: wallMs++, tombstone: wallMs % 5 === 0 });
           await opened.merge(record);
           expected.set(keyText(record.key), record);
         } else {
           opened = kind === 'crash' ? await harness.crash() : await harness.reopen();
         }
       }
-      await assertHeld(opened, ...expected.values());
+      await assertStored(opened, ...expected.values());
     });
     // Disable shrinking, because it would need a new store for each run.
     await fc.assert(property, { numRuns: 10, endOnFailure: true });
@@ -126,7 +133,7 @@ export function contractOfDurability(withStore: WithStore): void {
     withStore(
       `durability ${durability.mode} keeps everything over a clean close`,
       async (store, harness) => {
-        const records = Array.from({ length: 100 }, (_, index) => recordOf({ key: `key ${index}` }));
+        const records = Array.from({ length: 100 }, (_, index) => createRecord({ key: `key ${index}` }));
         await Promise.all(records.map((record) => store.merge(record)));
         for (const record of records) await assertNotOlder(store, record);
         const after = await harness.reopen();
@@ -138,7 +145,7 @@ export function contractOfDurability(withStore: WithStore): void {
     withStore(
       `durability ${durability.mode} keeps writes over a crash after an explicit fsync`,
       async (store, harness) => {
-        const records = Array.from({ length: 100 }, (_, index) => recordOf({ key: `key ${index}` }));
+        const records = Array.from({ length: 100 }, (_, index) => createRecord({ key: `key ${index}` }));
         await Promise.all(records.map((record) => store.merge(record)));
         await store.sync();
         const after = await harness.crash();
@@ -152,19 +159,19 @@ export function contractOfDurability(withStore: WithStore): void {
     'a backup opens as a store and holds all that was acknowledged before it',
     async (store, harness) => {
       const before = Array.from({ length: 100 }, (_, index) =>
-        recordOf({ key: `key ${index}`, value: 'before' }),
+        createRecord({ key: `key ${index}`, value: 'before' }),
       );
       await Promise.all(before.map((record) => store.merge(record)));
-      const during = Array.from({ length: 50 }, (_, index) => recordOf({ key: `during ${index}` }));
+      const during = Array.from({ length: 50 }, (_, index) => createRecord({ key: `during ${index}` }));
       await Promise.all([store.backup('backup/first'), ...during.map((record) => store.merge(record))]);
-      const later = recordOf({ key: 'key 0', value: 'later', wallMs: 9_000 });
+      const later = createRecord({ key: 'key 0', value: 'later', wallMs: 9_000 });
       await store.merge(later);
 
       const backup = await harness.openBackup('backup/first');
       try {
-        await assertHeld(backup, ...before);
+        await assertStored(backup, ...before);
         // The copy is independent: a write to it does not reach the original.
-        const apart = recordOf({ key: 'apart' });
+        const apart = createRecord({ key: 'apart' });
         await backup.merge(apart);
         assert.equal(await store.get(apart.key, apart.token), undefined);
       } finally {

@@ -7,19 +7,19 @@ import assert from 'node:assert/strict';
 
 import { Fingerprints, pushToken } from '../../../src/core/record/fingerprint.ts';
 import type { StoredRecord } from '../../../src/core/record/record.ts';
-import { collidingKeys, recordOf } from './store-contract-records.ts';
+import { collidingKeys, createRecord } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 
 type Expected = StoredRecord | 'nothing' | 'unsure';
 
-async function holds(
+async function assertFingerprints(
   store: Store,
-  tokensOf: readonly StoredRecord[],
+  records: readonly StoredRecord[],
   expected: readonly Expected[],
 ): Promise<void> {
   const tokens: number[] = [];
-  for (const { token } of tokensOf) pushToken(tokens, token);
+  for (const { token } of records) pushToken(tokens, token);
   const fingerprints = new Fingerprints();
   for (const each of expected) {
     if (each === 'nothing') fingerprints.addAbsent();
@@ -29,40 +29,40 @@ async function holds(
   assert.deepEqual((await store.fingerprints(tokens)).words, fingerprints.words);
 }
 
-export function contractOfFingerprints(withStore: WithStore): void {
+export function testFingerprintContract(withStore: WithStore): void {
   withStore('each token has the fingerprint of the newest version', async (store, harness) => {
-    const apples = [1_000, 2_000].map((wallMs) => recordOf({ key: 'apple', value: 'a', wallMs }));
+    const apples = [1_000, 2_000].map((wallMs) => createRecord({ key: 'apple', value: 'a', wallMs }));
     const [apple, newerApple] = apples;
-    const pear = recordOf({ key: 'pear', tombstone: true, counter: 0xffff });
-    const plum = recordOf({ key: 'plum' });
+    const pear = createRecord({ key: 'pear', tombstone: true, counter: 0xffff });
+    const plum = createRecord({ key: 'plum' });
     assert.ok(apple !== undefined && newerApple !== undefined);
-    await holds(store, [apple, pear], ['nothing', 'nothing']);
+    await assertFingerprints(store, [apple, pear], ['nothing', 'nothing']);
     for (const record of [apple, pear]) await store.merge(record);
-    await holds(store, [pear, plum, apple], [pear, 'nothing', apple]);
+    await assertFingerprints(store, [pear, plum, apple], [pear, 'nothing', apple]);
     await store.merge(newerApple);
-    await holds(store, [apple], [newerApple]);
-    await holds(await harness.reopen(), [apple, pear], [newerApple, pear]);
+    await assertFingerprints(store, [apple], [newerApple]);
+    await assertFingerprints(await harness.reopen(), [apple, pear], [newerApple, pear]);
   });
 
   withStore('two keys with one token have no certain fingerprint', async (store) => {
-    const [one, another] = collidingKeys(2).map((key) => recordOf({ key }));
+    const [one, another] = collidingKeys(2).map((key) => createRecord({ key }));
     assert.ok(one !== undefined && another !== undefined);
     await store.merge(one);
     // The store matches only the token, so it returns the fingerprint of `one`. The checksum in it distinguishes the two keys' versions.
-    await holds(store, [another], [one]);
+    await assertFingerprints(store, [another], [one]);
     await store.merge(another);
-    await holds(store, [one, another], ['unsure', 'unsure']);
+    await assertFingerprints(store, [one, another], ['unsure', 'unsure']);
   });
 
   withStore('a corrupt version has no certain fingerprint until it is repaired', async (store, harness) => {
-    const record = recordOf({ key: 'k', value: 'rotten' });
+    const record = createRecord({ key: 'k', value: 'rotten' });
     await store.merge(record);
     await store.checkpoint();
-    const opened = await harness.rot(record);
+    const opened = await harness.corrupt(record);
     await assert.rejects(Promise.resolve(opened.get(record.key, record.token)), { code: 'RECORD_CORRUPT' });
-    await holds(opened, [record], ['unsure']);
+    await assertFingerprints(opened, [record], ['unsure']);
     await opened.merge(record);
-    await holds(opened, [record], [record]);
+    await assertFingerprints(opened, [record], [record]);
   });
 
   withStore('a closed store has no fingerprints', async (store) => {

@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 
 import type { NodeId } from '../../../src/core/config.ts';
 import type { StoredRecord } from '../../../src/core/record/record.ts';
-import { bytesOf, collidingKeys, digestOf, keyText, recordOf } from './store-contract-records.ts';
+import { bytesOf, collidingKeys, digestOf, keyText, createRecord } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { HintSummary, Store } from '../../../src/storage/store.ts';
 
@@ -31,16 +31,16 @@ function summaryOf(store: Store, target: NodeId): HintSummary | undefined {
   return store.hints().find((summary) => summary.target === target);
 }
 
-export function contractOfHints(withStore: WithStore): void {
+export function testHintContract(withStore: WithStore): void {
   withStore('a new store has no hints', async (store) => {
-    const { key, token } = recordOf({ key: 'a' });
+    const { key, token } = createRecord({ key: 'a' });
     assert.deepEqual(store.hints(), []);
     assert.deepEqual(await store.readHints(n2, 10), []);
     assert.equal(await store.findHint(key, token), undefined);
   });
 
   withStore('a hint is kept byte for byte, separate from the own records', async (store) => {
-    const record = recordOf({ key: 'a', value: 'for n2', contentType: 'text/plain' });
+    const record = createRecord({ key: 'a', value: 'for n2', contentType: 'text/plain' });
     await store.putHint(n2, record);
     const [hint, ...others] = await store.readHints(n2, 10);
     assert.deepEqual(Buffer.from(hint?.bytes ?? []), Buffer.from(record.bytes));
@@ -51,9 +51,9 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore('each target has its own hints', async (store) => {
-    const forN2 = recordOf({ key: 'a', value: '2', wallMs: 3_000 });
-    const forN3 = recordOf({ key: 'a', value: '3', wallMs: 1_000 });
-    const forN22 = recordOf({ key: 'a', value: '22', wallMs: 2_000 });
+    const forN2 = createRecord({ key: 'a', value: '2', wallMs: 3_000 });
+    const forN3 = createRecord({ key: 'a', value: '3', wallMs: 1_000 });
+    const forN22 = createRecord({ key: 'a', value: '22', wallMs: 2_000 });
     await Promise.all([store.putHint(n2, forN2), store.putHint(n3, forN3), store.putHint(n22, forN22)]);
     assert.deepEqual(await hintValues(store, n2), valuesOf(forN2));
     assert.deepEqual(await hintValues(store, n3), valuesOf(forN3));
@@ -65,17 +65,17 @@ export function contractOfHints(withStore: WithStore): void {
 
   withStore('only the newest version of a key is kept', async (store) => {
     const versions = [2_000, 3_000, 1_000].map((wallMs) =>
-      recordOf({ key: 'a', value: `${wallMs}`, wallMs }),
+      createRecord({ key: 'a', value: `${wallMs}`, wallMs }),
     );
     for (const version of versions) await store.putHint(n2, version);
-    assert.deepEqual(await hintValues(store, n2), valuesOf(recordOf({ key: 'a', value: '3000' })));
+    assert.deepEqual(await hintValues(store, n2), valuesOf(createRecord({ key: 'a', value: '3000' })));
     assert.equal(summaryOf(store, n2)?.count, 1);
     await Promise.all(versions.map((version) => store.putHint(n3, version)));
-    assert.deepEqual(await hintValues(store, n3), valuesOf(recordOf({ key: 'a', value: '3000' })));
+    assert.deepEqual(await hintValues(store, n3), valuesOf(createRecord({ key: 'a', value: '3000' })));
   });
 
   withStore('a delivered hint is forgotten', async (store) => {
-    const [first, second] = [recordOf({ key: 'a' }), recordOf({ key: 'b', tombstone: true })];
+    const [first, second] = [createRecord({ key: 'a' }), createRecord({ key: 'b', tombstone: true })];
     await Promise.all([store.putHint(n2, first), store.putHint(n2, second)]);
     await store.removeHint(n2, first);
     assert.deepEqual(await hintValues(store, n2), valuesOf(second));
@@ -85,8 +85,8 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore('removing an old version does not touch a newer one', async (store) => {
-    const delivered = recordOf({ key: 'a', value: 'delivered', wallMs: 1_000 });
-    const newer = recordOf({ key: 'a', value: 'newer', wallMs: 2_000 });
+    const delivered = createRecord({ key: 'a', value: 'delivered', wallMs: 1_000 });
+    const newer = createRecord({ key: 'a', value: 'newer', wallMs: 2_000 });
     await store.putHint(n2, delivered);
     await Promise.all([store.putHint(n2, newer), store.removeHint(n2, delivered)]);
     assert.deepEqual(await hintValues(store, n2), valuesOf(newer));
@@ -95,21 +95,21 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore('removing a newer version forgets the older one in the store', async (store) => {
-    await store.putHint(n2, recordOf({ key: 'a', wallMs: 1_000 }));
-    await store.removeHint(n2, recordOf({ key: 'a', wallMs: 2_000 }));
+    await store.putHint(n2, createRecord({ key: 'a', wallMs: 1_000 }));
+    await store.removeHint(n2, createRecord({ key: 'a', wallMs: 2_000 }));
     assert.deepEqual(await store.readHints(n2, 10), []);
   });
 
   withStore('removing a missing hint does nothing', async (store) => {
-    const kept = recordOf({ key: 'a' });
+    const kept = createRecord({ key: 'a' });
     await store.putHint(n2, kept);
-    await store.removeHint(n2, recordOf({ key: 'b' }));
+    await store.removeHint(n2, createRecord({ key: 'b' }));
     await store.removeHint(n3, kept);
     assert.deepEqual(await hintValues(store, n2), valuesOf(kept));
   });
 
   withStore('a forgotten hint can be kept again', async (store, harness) => {
-    const record = recordOf({ key: 'a', value: 'again' });
+    const record = createRecord({ key: 'a', value: 'again' });
     await store.putHint(n2, record);
     await store.removeHint(n2, record);
     await store.putHint(n2, record);
@@ -120,7 +120,7 @@ export function contractOfHints(withStore: WithStore): void {
   withStore(
     'a read returns at least one hint and at most the limit, and repeated reads return all hints',
     async (store) => {
-      const records = Array.from({ length: 50 }, (_, index) => recordOf({ key: `key ${index}` }));
+      const records = Array.from({ length: 50 }, (_, index) => createRecord({ key: `key ${index}` }));
       await Promise.all(records.map((record) => store.putHint(n2, record)));
       assert.equal((await store.readHints(n2, 1)).length, 1);
       const delivered = new Set<string>();
@@ -138,7 +138,7 @@ export function contractOfHints(withStore: WithStore): void {
   );
 
   withStore('the hints of a range of tokens can be read separately', async (store) => {
-    const records = Array.from({ length: 20 }, (_, index) => recordOf({ key: `key ${index}` }));
+    const records = Array.from({ length: 20 }, (_, index) => createRecord({ key: `key ${index}` }));
     await Promise.all(records.map((record) => store.putHint(n2, record)));
     const middle = { high: 0x8000_0000, low: 0 };
     const end = { high: 0xffff_ffff, low: 0xffff_ffff };
@@ -153,8 +153,8 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore('the summary counts hints and their bytes', async (store, harness) => {
-    const small = recordOf({ key: 'a', value: 'x' });
-    const large = recordOf({ key: 'b', value: 'y'.repeat(5_000) });
+    const small = createRecord({ key: 'a', value: 'x' });
+    const large = createRecord({ key: 'b', value: 'y'.repeat(5_000) });
     await Promise.all([store.putHint(n2, small), store.putHint(n2, large), store.putHint(n3, small)]);
     const checkSummary = (opened: Store) => {
       assert.deepEqual(
@@ -179,8 +179,8 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore('hints and their removal survive a reopen and a crash', async (store, harness) => {
-    const kept = collidingKeys(3).map((key) => recordOf({ key, value: 'kept' }));
-    const removed = recordOf({ key: 'removed' });
+    const kept = collidingKeys(3).map((key) => createRecord({ key, value: 'kept' }));
+    const removed = createRecord({ key: 'removed' });
     await Promise.all([...kept, removed].map((record) => store.putHint(n2, record)));
     await store.removeHint(n2, removed);
     assert.deepEqual(await hintValues(await harness.crash(), n2), valuesOf(...kept));
@@ -191,8 +191,8 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore('the newest hint of a key is found among all targets', async (store) => {
-    const older = recordOf({ key: 'a', value: 'older', wallMs: 1_000 });
-    const newest = recordOf({ key: 'a', value: 'newest', wallMs: 2_000 });
+    const older = createRecord({ key: 'a', value: 'older', wallMs: 1_000 });
+    const newest = createRecord({ key: 'a', value: 'newest', wallMs: 2_000 });
     await Promise.all([store.putHint(n2, older), store.putHint(n3, newest)]);
     const found = await store.findHint(older.key, older.token);
     assert.deepEqual(digestOf(found?.version ?? older.version), digestOf(newest.version));
@@ -202,14 +202,14 @@ export function contractOfHints(withStore: WithStore): void {
     assert.equal(await store.findHint(older.key, older.token, n3), undefined);
     const left = await store.findHint(older.key, older.token);
     assert.deepEqual(Buffer.from(left?.bytes ?? []), Buffer.from(older.bytes));
-    const other = recordOf({ key: bytesOf('b') });
+    const other = createRecord({ key: bytesOf('b') });
     assert.equal(await store.findHint(other.key, other.token), undefined);
   });
 
   withStore(
     'hints past the limit of a target are refused, and taken again once there is space',
     async (store) => {
-      const [first, second] = ['a', 'b'].map((key) => recordOf({ key, value: 'x'.repeat(600) }));
+      const [first, second] = ['a', 'b'].map((key) => createRecord({ key, value: 'x'.repeat(600) }));
       assert.ok(first !== undefined && second !== undefined);
       await store.putHint(n2, first);
       await assert.rejects(store.putHint(n2, second), { name: 'StoreError', code: 'HINTS_FULL' });
@@ -226,7 +226,7 @@ export function contractOfHints(withStore: WithStore): void {
   withStore(
     'hints past the limit of all targets together are refused',
     async (store) => {
-      const record = recordOf({ key: 'a', value: 'x'.repeat(600) });
+      const record = createRecord({ key: 'a', value: 'x'.repeat(600) });
       await store.putHint(n2, record);
       await assert.rejects(store.putHint(n3, record), { name: 'StoreError', code: 'HINTS_FULL' });
     },

@@ -7,24 +7,24 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 
-import { runOf } from '../core/entry-run-contract.ts';
+import { encodeRun } from '../core/encode-run.ts';
 import { mergeRecords, supersedes } from '../../../src/core/record/merge.ts';
 import { StoreError } from '../../../src/core/errors.ts';
 import type { StoredRecord } from '../../../src/core/record/record.ts';
 import { partitionOf } from '../../../src/core/ring/token.ts';
-import { collidingKeys, digestOf, heldAfter, keyText, recordOf } from './store-contract-records.ts';
+import { collidingKeys, digestOf, storedAfter, keyText, createRecord } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { Store } from '../../../src/storage/store.ts';
 
 type MergeMany = (store: Store, records: readonly StoredRecord[]) => ReturnType<Store['mergeRun']>;
 
-const waysToMergeMany: readonly (readonly [string, MergeMany])[] = [
+const mergeStrategies: readonly (readonly [string, MergeMany])[] = [
   [
     'each by itself',
     async (store, records) =>
-      (await Promise.all(records.map((record) => store.mergeRun(runOf([record]))))).flat(),
+      (await Promise.all(records.map((record) => store.mergeRun(encodeRun([record]))))).flat(),
   ],
-  ['as a run', (store, records) => store.mergeRun(runOf(records))],
+  ['as a run', (store, records) => store.mergeRun(encodeRun(records))],
 ];
 
 async function assertHolds(store: Store, expected: StoredRecord): Promise<void> {
@@ -36,15 +36,15 @@ async function assertHolds(store: Store, expected: StoredRecord): Promise<void> 
   assert.deepEqual(digestOf(digest), digestOf(expected.version));
 }
 
-export function contractOfMerging(withStore: WithStore): void {
+export function testMergeContract(withStore: WithStore): void {
   withStore('an empty store holds nothing', async (store) => {
-    const { key, token } = recordOf({ key: 'absent' });
+    const { key, token } = createRecord({ key: 'absent' });
     assert.equal(await store.get(key, token), undefined);
     assert.equal(await store.fingerprint(key, token), undefined);
   });
 
   withStore('a merged record is read back byte for byte', async (store) => {
-    const record = recordOf({ key: 'a', value: 'one', contentType: 'text/plain', counter: 7 });
+    const record = createRecord({ key: 'a', value: 'one', contentType: 'text/plain', counter: 7 });
     const result = await store.merge(record);
     assert.equal(result.changed, true);
     await assertHolds(store, record);
@@ -54,34 +54,34 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   withStore('an older record changes nothing, and the answer names the held version', async (store) => {
-    const newer = recordOf({ key: 'a', value: 'new', wallMs: 2_000 });
+    const newer = createRecord({ key: 'a', value: 'new', wallMs: 2_000 });
     await store.merge(newer);
-    const result = await store.merge(recordOf({ key: 'a', value: 'old', wallMs: 1_000 }));
+    const result = await store.merge(createRecord({ key: 'a', value: 'old', wallMs: 1_000 }));
     assert.equal(result.changed, false);
     assert.deepEqual(digestOf(result.stored), digestOf(newer.version));
     await assertHolds(store, newer);
   });
 
   withStore('the same record again changes nothing', async (store) => {
-    const record = recordOf({ key: 'a', value: 'one' });
+    const record = createRecord({ key: 'a', value: 'one' });
     assert.equal((await store.merge(record)).changed, true);
     assert.equal((await store.merge(record)).changed, false);
-    assert.equal((await store.merge(recordOf({ key: 'a', value: 'one' }))).changed, false);
+    assert.equal((await store.merge(createRecord({ key: 'a', value: 'one' }))).changed, false);
     await assertHolds(store, record);
   });
 
   withStore('a newer record replaces an older one of any length', async (store) => {
     for (const [index, value] of ['short', 'a much longer value than before', ''].entries()) {
-      const record = recordOf({ key: 'a', value, wallMs: 1_000 + index });
+      const record = createRecord({ key: 'a', value, wallMs: 1_000 + index });
       assert.equal((await store.merge(record)).changed, true);
       await assertHolds(store, record);
     }
   });
 
   withStore('the counter, then the actor, orders versions of one millisecond', async (store) => {
-    const first = recordOf({ key: 'a', counter: 1, actor: 'n9.test' });
-    const second = recordOf({ key: 'a', counter: 2, actor: 'n1.test' });
-    const third = recordOf({ key: 'a', counter: 2, actor: 'n2.test' });
+    const first = createRecord({ key: 'a', counter: 1, actor: 'n9.test' });
+    const second = createRecord({ key: 'a', counter: 2, actor: 'n1.test' });
+    const third = createRecord({ key: 'a', counter: 2, actor: 'n2.test' });
     await store.merge(third);
     assert.equal((await store.merge(first)).changed, false);
     assert.equal((await store.merge(second)).changed, false);
@@ -89,8 +89,8 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   withStore('two contents under one dot give the same result in either order', async (store) => {
-    const left = recordOf({ key: 'a', value: 'left' });
-    const right = recordOf({ key: 'a', value: 'right' });
+    const left = createRecord({ key: 'a', value: 'left' });
+    const right = createRecord({ key: 'a', value: 'right' });
     await store.merge(left);
     await store.merge(right);
     await assertHolds(store, mergeRecords(left, right));
@@ -99,20 +99,23 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   withStore('a tombstone wins over an older value and is kept as a record', async (store) => {
-    await store.merge(recordOf({ key: 'a', value: 'one', wallMs: 1_000 }));
-    const tombstone = recordOf({ key: 'a', tombstone: true, wallMs: 2_000 });
+    await store.merge(createRecord({ key: 'a', value: 'one', wallMs: 1_000 }));
+    const tombstone = createRecord({ key: 'a', tombstone: true, wallMs: 2_000 });
     await store.merge(tombstone);
     await assertHolds(store, tombstone);
-    assert.equal((await store.merge(recordOf({ key: 'a', value: 'late', wallMs: 1_500 }))).changed, false);
+    assert.equal(
+      (await store.merge(createRecord({ key: 'a', value: 'late', wallMs: 1_500 }))).changed,
+      false,
+    );
     await assertHolds(store, tombstone);
-    const reborn = recordOf({ key: 'a', value: 'again', wallMs: 3_000 });
+    const reborn = createRecord({ key: 'a', value: 'again', wallMs: 3_000 });
     await store.merge(reborn);
     await assertHolds(store, reborn);
   });
 
   withStore('expiry is kept in the digest, however far away, and over a reopen', async (store, harness) => {
-    const soon = recordOf({ key: 'soon', expiresAtMs: 5 });
-    const late = recordOf({ key: 'late', expiresAtMs: 2 ** 48 - 1, value: 'x' });
+    const soon = createRecord({ key: 'soon', expiresAtMs: 5 });
+    const late = createRecord({ key: 'late', expiresAtMs: 2 ** 48 - 1, value: 'x' });
     await Promise.all([store.merge(soon), store.merge(late)]);
     await assertHolds(store, soon);
     await assertHolds(store, late);
@@ -122,7 +125,7 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   withStore('an empty value is a value', async (store) => {
-    const record = recordOf({ key: 'empty', value: '', contentType: 'text/plain' });
+    const record = createRecord({ key: 'empty', value: '', contentType: 'text/plain' });
     await store.merge(record);
     await assertHolds(store, record);
     assert.equal((await store.get(record.key, record.token))?.version.tombstone, false);
@@ -133,7 +136,7 @@ export function contractOfMerging(withStore: WithStore): void {
       ...[[0xff], [0xfe], [0x00], [0x00, 0x00], [0x2f], [0x61, 0x2f], [0x61], [0x61, 0x00]],
       ...[[0xc3, 0x28], [0xef, 0xbf, 0xbd], new Array<number>(4096).fill(0xff)],
     ].map((bytes) => Uint8Array.from(bytes));
-    const records = keys.map((key, index) => recordOf({ key, value: `value ${index}` }));
+    const records = keys.map((key, index) => createRecord({ key, value: `value ${index}` }));
     await Promise.all(records.map((record) => store.merge(record)));
     for (const record of records) await assertHolds(store, record);
     const reopened = await harness.reopen();
@@ -141,7 +144,7 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   withStore('different keys of one token stay different keys', async (store, harness) => {
-    const records = collidingKeys(20).map((key, index) => recordOf({ key, value: `value ${index}` }));
+    const records = collidingKeys(20).map((key, index) => createRecord({ key, value: `value ${index}` }));
     const [absent, ...held] = records;
     assert.ok(absent !== undefined);
     assert.ok(held.every((record) => record.token.high === absent.token.high));
@@ -157,7 +160,7 @@ export function contractOfMerging(withStore: WithStore): void {
   withStore('large values are read back whole', async (store, harness) => {
     const sizes = [64 * 1024 - 1, 64 * 1024, 300_000, 3 * 1024 * 1024];
     const records = sizes.map((size, index) =>
-      recordOf({ key: `large ${size}`, value: patterned(size, index) }),
+      createRecord({ key: `large ${size}`, value: patterned(size, index) }),
     );
     await Promise.all(records.map((record) => store.merge(record)));
     for (const record of records) await assertHolds(store, record);
@@ -166,42 +169,42 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   withStore('a returned record does not change under a later merge', async (store) => {
-    const first = recordOf({ key: 'a', value: 'first', wallMs: 1_000 });
+    const first = createRecord({ key: 'a', value: 'first', wallMs: 1_000 });
     await store.merge(first);
     const handedOut = await store.get(first.key, first.token);
-    await store.merge(recordOf({ key: 'a', value: 'other', wallMs: 2_000 }));
+    await store.merge(createRecord({ key: 'a', value: 'other', wallMs: 2_000 }));
     assert.deepEqual(Buffer.from(handedOut?.bytes ?? []), Buffer.from(first.bytes));
   });
 
   withStore('concurrent merges on one key end with the greatest', async (store) => {
     const records = Array.from({ length: 200 }, (_, index) =>
-      recordOf({ key: 'hot', wallMs: 1_000 + ((index * 77) % 200), value: `value ${index}` }),
+      createRecord({ key: 'hot', wallMs: 1_000 + ((index * 77) % 200), value: `value ${index}` }),
     );
     const results = await Promise.all(records.map((record) => store.merge(record)));
     for (const [index, record] of records.entries()) {
       const result = results[index];
-      assert.ok(result !== undefined && !supersedes(record.version, heldAfter(record, result)));
+      assert.ok(result !== undefined && !supersedes(record.version, storedAfter(record, result)));
     }
     await assertHolds(store, records.reduce(mergeRecords));
   });
 
   withStore('concurrent merges on many keys are all held', async (store) => {
     const records = Array.from({ length: 1_000 }, (_, index) =>
-      recordOf({ key: `key ${index}`, value: `value ${index}` }),
+      createRecord({ key: `key ${index}`, value: `value ${index}` }),
     );
     const results = await Promise.all(records.map((record) => store.merge(record)));
     assert.ok(results.every((result) => result.changed));
     for (const record of records) await assertHolds(store, record);
   });
 
-  for (const [how, mergeMany] of waysToMergeMany) {
+  for (const [how, mergeMany] of mergeStrategies) {
     withStore(`records merged at once ${how} are each judged separately`, async (store, harness) => {
-      const held = recordOf({ key: 'held', value: 'held', wallMs: 5_000 });
+      const held = createRecord({ key: 'held', value: 'held', wallMs: 5_000 });
       await store.merge(held);
-      const older = recordOf({ key: 'held', value: 'older', wallMs: 4_000 });
-      const first = recordOf({ key: 'a', value: 'first', wallMs: 1_000 });
-      const second = recordOf({ key: 'a', value: 'second', wallMs: 2_000 });
-      const other = recordOf({ key: 'b', value: 'other' });
+      const older = createRecord({ key: 'held', value: 'older', wallMs: 4_000 });
+      const first = createRecord({ key: 'a', value: 'first', wallMs: 1_000 });
+      const second = createRecord({ key: 'a', value: 'second', wallMs: 2_000 });
+      const other = createRecord({ key: 'b', value: 'other' });
       const outcomes = await mergeMany(store, [older, first, second, first, other]);
       const changed = outcomes.map((outcome) => outcome instanceof Error || outcome.changed);
       assert.deepEqual(changed, [false, true, true, false, true]);
@@ -220,12 +223,12 @@ export function contractOfMerging(withStore: WithStore): void {
       `when records are merged at once ${how}, a refused record does not affect the others`,
       async (store, harness) => {
         const floorMs = 10_000;
-        const stale = recordOf({ key: 'a', value: 'stale', wallMs: floorMs - 1 });
+        const stale = createRecord({ key: 'a', value: 'stale', wallMs: floorMs - 1 });
         const { token } = stale;
         await store.raiseFloors([{ partition: partitionOf(token, harness.partitions), floorMs }]);
         store.setAuthoritative(partitionOf(token, harness.partitions), true);
-        const fine = recordOf({ key: 'b', value: 'fine', wallMs: floorMs + 1 });
-        const also = recordOf({ key: 'c', value: 'also', wallMs: floorMs + 1 });
+        const fine = createRecord({ key: 'b', value: 'fine', wallMs: floorMs + 1 });
+        const also = createRecord({ key: 'c', value: 'also', wallMs: floorMs + 1 });
         const outcomes = await mergeMany(store, [fine, stale, also]);
         const [ofFine, ofStale, ofAlso] = outcomes;
         assert.ok(ofStale instanceof StoreError);
@@ -259,10 +262,10 @@ export function contractOfMerging(withStore: WithStore): void {
       async (sketches, atOnce) => {
         // Give each run its own keys, so that all runs can share one store.
         const prefix = `run ${run++} `;
-        const records = sketches.map((each) => recordOf({ ...each, key: prefix + each.key }));
-        const given = [...records, ...[...records].reverse()];
-        if (atOnce) await Promise.all(given.map((record) => store.merge(record)));
-        else for (const record of given) await store.merge(record);
+        const records = sketches.map((each) => createRecord({ ...each, key: prefix + each.key }));
+        const inputs = [...records, ...[...records].reverse()];
+        if (atOnce) await Promise.all(inputs.map((record) => store.merge(record)));
+        else for (const record of inputs) await store.merge(record);
         const expected = new Map<string, StoredRecord>();
         for (const record of records) {
           const before = expected.get(keyText(record.key));

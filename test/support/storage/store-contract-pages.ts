@@ -13,11 +13,11 @@ import { buildRun, type RunPage } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { recordOf } from './store-contract-records.ts';
+import { createRecord } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
-import { textOfName } from '../pages/stored-pages.ts';
+import { formatPageName } from '../pages/stored-pages.ts';
 
-const key = recordOf({ key: 'board' });
+const key = createRecord({ key: 'board' });
 const tree = formatTreeName(key.token, encodeVersionId({ wallMs: 1, counter: 0, actor: 'n1.a' }));
 const other = formatTreeName(key.token, encodeVersionId({ wallMs: 2, counter: 0, actor: 'n1.a' }));
 
@@ -39,7 +39,7 @@ function pageOf(wallMs: number, number: number, of = tree): RunPage {
 
 /** Builds a version: a root record and two pages that no other version shares. */
 function versionAt(wallMs: number): { readonly root: StoredRecord; readonly pages: readonly RunPage[] } {
-  const root = recordOf({ key: 'board', wallMs, value: `root ${wallMs}`, agreed: true });
+  const root = createRecord({ key: 'board', wallMs, value: `root ${wallMs}`, isConsensus: true });
   return { root, pages: [pageOf(wallMs, 0), pageOf(wallMs, 1)] };
 }
 
@@ -55,16 +55,16 @@ async function readable(store: Store, versions: readonly number[], of = tree): P
   for (const name of versions.flatMap((wallMs) => [nameOf(wallMs, 0), nameOf(wallMs, 1)])) {
     const record = await store.pages.get(of, name);
     assert.equal(record !== undefined, store.pages.has(of, name));
-    if (record !== undefined) found.push(textOfName(record.key));
+    if (record !== undefined) found.push(formatPageName(record.key));
   }
   return found;
 }
 
 function namesOf(...versions: readonly number[]): string[] {
-  return versions.flatMap((wallMs) => [nameOf(wallMs, 0), nameOf(wallMs, 1)].map(textOfName));
+  return versions.flatMap((wallMs) => [nameOf(wallMs, 0), nameOf(wallMs, 1)].map(formatPageName));
 }
 
-export function contractOfPages(withStore: WithStore): void {
+export function testPageContract(withStore: WithStore): void {
   withStore(
     'pages are there with the version that came with them, across any restart',
     async (first, harness) => {
@@ -93,7 +93,7 @@ export function contractOfPages(withStore: WithStore): void {
       const { root, pages } = versionAt(wallMs);
       // Queue large values first. Each gets its own batch, which smaller entries may overtake, so the log can be written out of order.
       const long = [0, 1].map((at) =>
-        store.merge(recordOf({ key: `long ${at}`, wallMs, value: 'x'.repeat(1_200_000) })),
+        store.merge(createRecord({ key: `long ${at}`, wallMs, value: 'x'.repeat(1_200_000) })),
       );
       const written = store.mergeRun(buildRun([root], crc32, pages), 'write');
       for (let turn = 0; turn < wallMs % 6; turn++) await new Promise((resolve) => setImmediate(resolve));
@@ -105,7 +105,7 @@ export function contractOfPages(withStore: WithStore): void {
   });
 
   withStore('pages are in no sum, no list and no hint', async (store) => {
-    await store.mergeRun(buildRun([recordOf({ key: 'a' })], crc32));
+    await store.mergeRun(buildRun([createRecord({ key: 'a' })], crc32));
     const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
     await store.pages.put(buildRun([], crc32, [pageOf(5, 0), pageOf(5, 1)]));
     assert.deepEqual(
@@ -125,7 +125,7 @@ export function contractOfPages(withStore: WithStore): void {
       const live = [nameOf(1_000, 1)];
       assert.equal(await store.pages.deleteUnreferenced(tree, { live, until: dotAt(1_001) }), 3);
       assert.deepEqual(await readable(store, [1_000, 1_001, 1_002]), [
-        textOfName(nameOf(1_000, 1)),
+        formatPageName(nameOf(1_000, 1)),
         ...namesOf(1_002),
       ]);
       assert.equal(await store.pages.deleteUnreferenced(other, { live: [], until: dotAt(1_001) }), 1);
@@ -146,10 +146,10 @@ export function contractOfPages(withStore: WithStore): void {
     await write(first, 1_000);
     const [page] = versionAt(1_000).pages;
     assert.ok(page !== undefined);
-    const store = await harness.rot(page.record);
+    const store = await harness.corrupt(page.record);
     await store.scrub({ bytesPerSecond: 1e9 });
     assert.deepEqual(store.pages.stored(), [{ tree, pages: 2, corruptPages: 1 }]);
-    assert.deepEqual(await readable(store, [1_000]), [textOfName(nameOf(1_000, 1))]);
+    assert.deepEqual(await readable(store, [1_000]), [formatPageName(nameOf(1_000, 1))]);
     await store.pages.put(buildRun([], crc32, [page]));
     assert.deepEqual(await readable(await harness.reopen(), [1_000]), namesOf(1_000));
   });

@@ -1,5 +1,5 @@
 /**
- * Helpers for the store contract tests. `recordOf` builds a record from a few fields, encoded as a coordinator would encode it.
+ * Helpers for the store contract tests. `createRecord` builds a record from a few fields, encoded as a coordinator would encode it.
  *
  * `collidingKeys` generates distinct keys with the same token (key hash). The hash is not cryptographic: for any two hash states, an input
  * block can be computed that leads from the first to the second. A hostile client can generate such collisions too, so a store must
@@ -17,7 +17,7 @@ import { emptyRangeHash, RunningHash, type RangeHash } from '../../../src/core/m
 import type { MergeResult, Store, ScanCursor, ScanEntry } from '../../../src/storage/store.ts';
 
 /** The fields of a record that matter to a test; the others have defaults. */
-export interface RecordSketch {
+export interface RecordFields {
   readonly key: string | Uint8Array;
   readonly value?: string | Uint8Array;
   readonly wallMs?: number;
@@ -27,30 +27,30 @@ export interface RecordSketch {
   readonly expiresAtMs?: number;
   readonly contentType?: string;
   /** Whether the version was written through consensus. */
-  readonly agreed?: boolean;
-  /** The id of the version from which this version was computed. Setting it implies `agreed`. */
+  readonly isConsensus?: boolean;
+  /** The id of the version from which this version was computed. Setting it implies `isConsensus`. */
   readonly from?: Dot;
 }
 
 const encoder = new TextEncoder();
 
-/** Encodes a record, using defaults for the fields that `sketch` omits. */
-export function recordOf(sketch: RecordSketch): StoredRecord {
+/** Encodes a record, using defaults for the fields that `fields` omits. */
+export function createRecord(fields: RecordFields): StoredRecord {
   return encodeRecord(
     {
-      key: bytesOf(sketch.key),
-      value: bytesOf(sketch.value ?? ''),
+      key: bytesOf(fields.key),
+      value: bytesOf(fields.value ?? ''),
       dot: {
-        wallMs: sketch.wallMs ?? 1_000,
-        counter: sketch.counter ?? 0,
-        actor: sketch.actor ?? 'n1.test',
+        wallMs: fields.wallMs ?? 1_000,
+        counter: fields.counter ?? 0,
+        actor: fields.actor ?? 'n1.test',
       },
-      tombstone: sketch.tombstone ?? false,
-      expiresAtMs: sketch.expiresAtMs ?? 0,
-      contentType: sketch.contentType ?? '',
+      tombstone: fields.tombstone ?? false,
+      expiresAtMs: fields.expiresAtMs ?? 0,
+      contentType: fields.contentType ?? '',
       history:
-        sketch.agreed === true || sketch.from !== undefined
-          ? nextHistory(sketch.from && { ...sketch.from, history: undefined })
+        fields.isConsensus === true || fields.from !== undefined
+          ? nextHistory(fields.from && { ...fields.from, history: undefined })
           : undefined,
     },
     crc32,
@@ -74,7 +74,7 @@ export function digestOf(version: VersionFingerprint): VersionFingerprint {
 }
 
 /** Returns the digest of the version that the store holds after merging the record, according to the merge's `result`. */
-export function heldAfter({ version }: StoredRecord, result: MergeResult): VersionFingerprint {
+export function storedAfter({ version }: StoredRecord, result: MergeResult): VersionFingerprint {
   return result.changed ? version : result.stored;
 }
 
@@ -94,12 +94,12 @@ export async function scanAll(
 }
 
 /** Computes the expected range hash (`RangeHash`) from a scan of the store, excluding the keys of the records in `without`. */
-export async function sumOfScan(
+export async function computeHashByScan(
   store: Pick<Store, 'scan'>,
   options: { readonly partition?: number; readonly without?: readonly StoredRecord[] } = {},
 ): Promise<RangeHash> {
   const { partition, without = [] } = options;
-  const left = new Set(without.map((record) => keyText(record.key)));
+  const excluded = new Set(without.map((record) => keyText(record.key)));
   const sum = new RunningHash();
   const limit = 1_000;
   for (const { key, token, fingerprint } of await scanAll(
@@ -107,13 +107,13 @@ export async function sumOfScan(
     partition === undefined ? { limit } : { limit, partition },
   )) {
     const { wallMs, counter } = fingerprint.dot;
-    if (!left.has(keyText(key))) sum.add({ token, wallMs, counter, checksum: fingerprint.checksum });
+    if (!excluded.has(keyText(key))) sum.add({ token, wallMs, counter, checksum: fingerprint.checksum });
   }
   return sum.value();
 }
 
 /** Returns the range hash that the store reports for the whole ring, which excludes hints. */
-export async function wholeSum(store: Store): Promise<RangeHash> {
+export async function wholeRingHash(store: Store): Promise<RangeHash> {
   const sums = await store.hashRanges([wholeRing], Number.POSITIVE_INFINITY);
   return sums[0] ?? emptyRangeHash;
 }
@@ -132,11 +132,11 @@ export function keyText(key: Uint8Array): string {
 export function collidingKeys(count: number): readonly Uint8Array[] {
   const keys: Uint8Array[] = [];
   for (let index = 0; index < count; index++) {
-    const words = [index, 0x5ca1ab1e, 0, index];
-    words.push(...blockToZero(stateAfter(words)));
+    const args = [index, 0x5ca1ab1e, 0, index];
+    args.push(...blockToZero(stateAfter(args)));
     const key = new Uint8Array(32);
     const view = new DataView(key.buffer);
-    for (const [position, word] of words.entries()) view.setUint32(position * 4, word >>> 0, true);
+    for (const [position, word] of args.entries()) view.setUint32(position * 4, word >>> 0, true);
     keys.push(key);
   }
   return keys;
@@ -151,15 +151,15 @@ const lanes = [
 ] as const;
 
 /** Returns the hash state after processing one block of four 32-bit words, starting from the all-zero state. */
-function stateAfter(words: readonly number[]): number[] {
+function stateAfter(args: readonly number[]): number[] {
   const state = [0, 0, 0, 0];
   for (const [lane, constants] of lanes.entries()) {
     const mixed = Math.imul(
-      rotateLeft(Math.imul(words[lane] ?? 0, constants.in), constants.wordRotation),
+      rotateLeft(Math.imul(args[lane] ?? 0, constants.in), constants.wordRotation),
       constants.out,
     );
-    const turned = rotateLeft((state[lane] ?? 0) ^ mixed, constants.stateRotation);
-    state[lane] = (Math.imul(turned + (state[(lane + 1) % 4] ?? 0), 5) + constants.addend) | 0;
+    const rotated = rotateLeft((state[lane] ?? 0) ^ mixed, constants.stateRotation);
+    state[lane] = (Math.imul(rotated + (state[(lane + 1) % 4] ?? 0), 5) + constants.addend) | 0;
   }
   return state;
 }
@@ -168,8 +168,8 @@ function stateAfter(words: readonly number[]): number[] {
 function blockToZero(start: readonly number[]): number[] {
   const state = [...start];
   return lanes.map((constants, lane) => {
-    const turned = Math.imul(-constants.addend, inverseOf(5)) - (state[(lane + 1) % 4] ?? 0);
-    const mixed = rotateLeft(turned | 0, 32 - constants.stateRotation) ^ (state[lane] ?? 0);
+    const rotated = Math.imul(-constants.addend, inverseOf(5)) - (state[(lane + 1) % 4] ?? 0);
+    const mixed = rotateLeft(rotated | 0, 32 - constants.stateRotation) ^ (state[lane] ?? 0);
     state[lane] = 0;
     return Math.imul(
       rotateLeft(Math.imul(mixed, inverseOf(constants.out)), 32 - constants.wordRotation),
@@ -190,7 +190,7 @@ function rotateLeft(value: number, bits: number): number {
 }
 
 /** Asserts that the store returns exactly these records for their keys. */
-export async function assertHeld(
+export async function assertStored(
   store: Pick<Store, 'get'>,
   ...records: readonly StoredRecord[]
 ): Promise<void> {

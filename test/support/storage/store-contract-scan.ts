@@ -9,7 +9,14 @@ import assert from 'node:assert/strict';
 import { isNodeId } from '../../../src/core/config.ts';
 import type { StoredRecord } from '../../../src/core/record/record.ts';
 import { compareTokens, partitionOf } from '../../../src/core/ring/token.ts';
-import { bytesOf, collidingKeys, digestOf, keyText, recordOf, scanAll } from './store-contract-records.ts';
+import {
+  bytesOf,
+  collidingKeys,
+  digestOf,
+  keyText,
+  createRecord,
+  scanAll,
+} from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { ScanEntry } from '../../../src/storage/store.ts';
 
@@ -17,7 +24,7 @@ const keyCount = 300;
 
 function manyRecords(prefix: string): readonly StoredRecord[] {
   return Array.from({ length: keyCount }, (_, index) =>
-    recordOf({
+    createRecord({
       key: `${prefix} ${index}`,
       value: 'v'.repeat(index),
       tombstone: index % 10 === 0,
@@ -26,7 +33,7 @@ function manyRecords(prefix: string): readonly StoredRecord[] {
   );
 }
 
-export function contractOfScans(withStore: WithStore): void {
+export function testScanContract(withStore: WithStore): void {
   withStore('an empty store scans as one empty page', async (store) => {
     assert.deepEqual(await store.scan({ limit: 10 }), { entries: [], next: undefined });
     assert.deepEqual(await store.scan({ limit: 10, partition: 0 }), { entries: [], next: undefined });
@@ -76,7 +83,7 @@ export function contractOfScans(withStore: WithStore): void {
   });
 
   withStore('keys of one token are neither lost nor doubled at a page border', async (store, harness) => {
-    const records = collidingKeys(23).map((key) => recordOf({ key }));
+    const records = collidingKeys(23).map((key) => createRecord({ key }));
     await Promise.all([...records, ...manyRecords('other')].map((record) => store.merge(record)));
     const token = records[0]?.token;
     assert.ok(token !== undefined);
@@ -92,8 +99,8 @@ export function contractOfScans(withStore: WithStore): void {
   });
 
   withStore('an overwritten key is scanned once, with its newest version', async (store) => {
-    const newest = recordOf({ key: 'a', value: 'two', wallMs: 2_000 });
-    await store.merge(recordOf({ key: 'a', value: 'one', wallMs: 1_000 }));
+    const newest = createRecord({ key: 'a', value: 'two', wallMs: 2_000 });
+    await store.merge(createRecord({ key: 'a', value: 'one', wallMs: 1_000 }));
     await store.merge(newest);
     const entries = await scanAll(store, { limit: 10 });
     assert.deepEqual(
@@ -110,7 +117,7 @@ export function contractOfScans(withStore: WithStore): void {
     for (let round = 0; ; round++) {
       seen.push(...page.entries.map((entry) => keyText(entry.key)));
       if (page.next === undefined) break;
-      const fresh = Array.from({ length: 20 }, (_, index) => recordOf({ key: `new ${round} ${index}` }));
+      const fresh = Array.from({ length: 20 }, (_, index) => createRecord({ key: `new ${round} ${index}` }));
       await Promise.all(fresh.map((record) => store.merge(record)));
       page = await store.scan({ limit: 20, after: page.next });
     }
@@ -123,7 +130,7 @@ export function contractOfScans(withStore: WithStore): void {
     await Promise.all(records.map((record) => store.merge(record)));
     const first = await store.scan({ limit: 10 });
     for (const entry of first.entries) {
-      await store.merge(recordOf({ key: entry.key, value: 'newer and longer', wallMs: 2_000 }));
+      await store.merge(createRecord({ key: entry.key, value: 'newer and longer', wallMs: 2_000 }));
     }
     const second = await store.scan({ limit: 10, after: first.next });
     const seen = [...first.entries, ...second.entries].map((entry) => keyText(entry.key));
@@ -131,7 +138,7 @@ export function contractOfScans(withStore: WithStore): void {
   });
 
   withStore('the order and the pages are the same after a reopen', async (store, harness) => {
-    const records = [...manyRecords('key'), ...collidingKeys(5).map((key) => recordOf({ key }))];
+    const records = [...manyRecords('key'), ...collidingKeys(5).map((key) => createRecord({ key }))];
     await Promise.all(records.map((record) => store.merge(record)));
     const before = await scanAll(store, { limit: 11 });
     const after = await scanAll(await harness.reopen(), { limit: 11 });
@@ -144,7 +151,7 @@ export function contractOfScans(withStore: WithStore): void {
   withStore('hints are not part of a scan', async (store) => {
     const target = 'n2';
     assert.ok(isNodeId(target));
-    await store.putHint(target, recordOf({ key: bytesOf('hinted') }));
+    await store.putHint(target, createRecord({ key: bytesOf('hinted') }));
     assert.deepEqual((await store.scan({ limit: 10 })).entries, []);
   });
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 
 import { createDeferred } from '../../../src/core/async/deferred.ts';
-import { recordOf, wholeSum } from './store-contract-records.ts';
+import { createRecord, wholeRingHash } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { ScrubReport, Store } from '../../../src/storage/store.ts';
 
@@ -11,15 +11,15 @@ const fast = { bytesPerSecond: 1e12 };
 
 async function fill(store: Store): Promise<void> {
   const records = Array.from({ length: 200 }, (_, index) =>
-    recordOf({ key: `key ${index}`, value: 'v'.repeat(index % 50 === 0 ? 90_000 : index) }),
+    createRecord({ key: `key ${index}`, value: 'v'.repeat(index % 50 === 0 ? 90_000 : index) }),
   );
   await Promise.all(records.map((record) => store.merge(record)));
 }
 
-export function contractOfScrubs(withStore: WithStore): void {
+export function testScrubContract(withStore: WithStore): void {
   withStore('a scrub of an intact store reads all of it and finds nothing', async (store) => {
     await fill(store);
-    const before = await wholeSum(store);
+    const before = await wholeRingHash(store);
     const seen: ScrubReport[] = [];
     const report = await store.scrub({ ...fast, onProgress: (each) => seen.push(each) });
     const { records, bytes, corrupt, sumMismatches } = report;
@@ -29,7 +29,7 @@ export function contractOfScrubs(withStore: WithStore): void {
     for (const [index, each] of seen.entries()) {
       assert.ok(each.records >= (seen[index - 1]?.records ?? 0) && each.records <= 200);
     }
-    assert.deepEqual(await wholeSum(store), before);
+    assert.deepEqual(await wholeRingHash(store), before);
     assert.deepEqual(store.status().quarantined, []);
   });
 

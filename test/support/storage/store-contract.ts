@@ -5,21 +5,21 @@
 
 import { describe, test } from 'node:test';
 
-import { LogStoreHarness, type TestOptions } from './log-store-harness-contract.ts';
-import { contractOfAgreement } from './store-contract-consensus.ts';
-import { contractOfDamage } from './store-contract-damage.ts';
-import { contractOfDurability } from './store-contract-durability.ts';
-import { contractOfVouching } from './store-contract-vouching.ts';
-import { contractOfFingerprints } from './store-contract-fingerprints.ts';
-import { contractOfFloors } from './store-contract-floor.ts';
-import { contractOfHints } from './store-contract-hints.ts';
-import { contractOfMerging } from './store-contract-merge.ts';
-import { contractOfPages } from './store-contract-pages.ts';
-import { contractOfRemoval } from './store-contract-removal.ts';
-import { contractOfScans } from './store-contract-scan.ts';
-import { contractOfScrubs } from './store-contract-scrub.ts';
-import { contractOfStatus } from './store-contract-status.ts';
-import { contractOfTrees } from './store-contract-tree.ts';
+import { LogStoreHarness, type TestOptions } from './log-store-harness.ts';
+import { testConsensusContract } from './store-contract-consensus.ts';
+import { testCorruptionContract } from './store-contract-corruption.ts';
+import { testDurabilityContract } from './store-contract-durability.ts';
+import { testAuthorityContract } from './store-contract-authority.ts';
+import { testFingerprintContract } from './store-contract-fingerprints.ts';
+import { testFloorContract } from './store-contract-floor.ts';
+import { testHintContract } from './store-contract-hints.ts';
+import { testMergeContract } from './store-contract-merge.ts';
+import { testPageContract } from './store-contract-pages.ts';
+import { testRemovalContract } from './store-contract-removal.ts';
+import { testScanContract } from './store-contract-scan.ts';
+import { testScrubContract } from './store-contract-scrub.ts';
+import { testStatusContract } from './store-contract-status.ts';
+import { testRangeContract } from './store-contract-ranges.ts';
 import type { WithStore } from './with-store.ts';
 
 /** Registers the whole suite under `name`. Every store is opened with `settings`. */
@@ -35,19 +35,19 @@ export function storeContract(name: string, settings: TestOptions = {}): void {
     });
   };
   describe(`store contract: ${name}`, () => {
-    describe('merging', () => contractOfMerging(withStore));
-    describe('scans', () => contractOfScans(withStore));
-    describe('sums and ranges', () => contractOfTrees(withStore));
-    describe('fingerprints', () => contractOfFingerprints(withStore));
-    describe('vouching', () => contractOfVouching(withStore));
-    describe('hints', () => contractOfHints(withStore));
-    describe('consensus', () => contractOfAgreement(withStore));
-    describe('pages', () => contractOfPages(withStore));
-    describe('removal', () => contractOfRemoval(withStore));
-    describe('tombstone floors', () => contractOfFloors(withStore));
-    describe('durability', () => contractOfDurability(withStore));
-    describe('corruption', () => contractOfDamage(withStore));
-    describe('scrubs', () => contractOfScrubs(withStore));
-    describe('status and close', () => contractOfStatus(withStore));
+    describe('merging', () => testMergeContract(withStore));
+    describe('scans', () => testScanContract(withStore));
+    describe('sums and ranges', () => testRangeContract(withStore));
+    describe('fingerprints', () => testFingerprintContract(withStore));
+    describe('vouching', () => testAuthorityContract(withStore));
+    describe('hints', () => testHintContract(withStore));
+    describe('consensus', () => testConsensusContract(withStore));
+    describe('pages', () => testPageContract(withStore));
+    describe('removal', () => testRemovalContract(withStore));
+    describe('tombstone floors', () => testFloorContract(withStore));
+    describe('durability', () => testDurabilityContract(withStore));
+    describe('corruption', () => testCorruptionContract(withStore));
+    describe('scrubs', () => testScrubContract(withStore));
+    describe('status and close', () => testStatusContract(withStore));
   });
 }

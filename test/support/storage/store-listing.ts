@@ -39,7 +39,7 @@ export async function keysUnder(store: Store, prefix: string, limit = 100): Prom
 }
 
 /** Returns the number of keys in each branch (top-level key prefix, such as `cart/`). */
-export function branchesOf(store: Store, nowMs = 0): Record<string, number> {
+export function countKeysByBranch(store: Store, nowMs = 0): Record<string, number> {
   return Object.fromEntries(
     store.branches(nowMs).branches.map(({ name, keys }) => [decoder.decode(name), keys]),
   );

@@ -1,5 +1,5 @@
 import type { Store } from '../../../src/storage/store.ts';
-import type { LogStoreHarness, TestOptions } from './log-store-harness-contract.ts';
+import type { LogStoreHarness, TestOptions } from './log-store-harness.ts';
 
 /** Registers a contract test whose body runs with a new store. */
 export type WithStore = (

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { requestText, startHarness } from '../../../../test/support/frontends/test-harness.ts';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { buildRequest, startHarness } from '../../../../test/support/frontends/test-harness.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { parseOrigin } from './cors.ts';
 import { checkCrossOrigin, isLoopbackName } from './cross-origin-guard.ts';
 import { FastPathRequestReader } from '../connection/fast-path-request.ts';
@@ -112,7 +112,7 @@ test('a cross-origin page reaches no route, and a refused write was not applied'
       assert.equal(reply.headers['access-control-allow-origin'], undefined);
     }
   }
-  assert.equal(node.puts.length + node.gets.length + node.changes.length, 0);
+  assert.equal(node.puts.length + node.gets.length + node.updates.length, 0);
   const headers = { Origin: 'http://evil.example', Accept: 'application/json' };
   const refusal = await request('PUT', '/kv/a', { headers, body: 'x' });
   assert.match(refusal.body.toString(), /"code":"FOREIGN_PAGE".*evil\.example.*"outcome":"not-applied"/);
@@ -121,18 +121,18 @@ test('a cross-origin page reaches no route, and a refused write was not applied'
 test('a connection that served a non-browser client still refuses a later cross-origin request', async (t) => {
   const { connect } = await startHarness(t, { loopbackNames: [] });
   const client = await connect();
-  client.send(requestText('PUT', '/kv/a', { body: 'x' }));
+  client.send(buildRequest('PUT', '/kv/a', { body: 'x' }));
   assert.equal((await client.reply()).status, 204);
-  client.send(requestText('GET', '/kv/a', { headers: { 'Accept-Language': 'en' } }));
+  client.send(buildRequest('GET', '/kv/a', { headers: { 'Accept-Language': 'en' } }));
   const reply = await client.reply();
   assert.equal(reply.status, 403);
   assert.match(reply.body.toString(), /does not recognise the host name "test"; use localhost/);
-  client.send(requestText('GET', '/kv/a'));
+  client.send(buildRequest('GET', '/kv/a'));
   assert.equal((await client.reply()).status, 200);
 });
 
 test('a page of an allowed origin passes its preflight without a user, and may read every reply', async (t) => {
-  const { access } = accessWith({ alice: { write: [''] } });
+  const { access } = createAccess({ alice: { write: [''] } });
   const origin = 'https://app.example';
   const { request } = await startHarness(t, { access, allowedOrigins: [origin] });
   const page = { Origin: origin, 'Sec-Fetch-Site': 'cross-site' };

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import fc from 'fast-check';
-import { accessWith, usersWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Harness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { murmurHash, formatToken } from '../../../core/ring/token.ts';
 import { permissionForKey } from '../../access/permission.ts';
 import type { BackupSnapshotStore } from '../admin/backup-routes.ts';
 
-const rights = {
+const permissions = {
   alice: { read: ['shared/'], write: ['cart/', 'Ä'] },
   ops: { isAdmin: true },
 };
@@ -18,7 +18,7 @@ function basic(name: string, secret = `${name}-token`): string {
   return `Basic ${Buffer.from(`${name}:${secret}`).toString('base64')}`;
 }
 
-type Ask = (method: string, target: string, authorization?: string) => Promise<Reply>;
+type SendRequest = (method: string, target: string, authorization?: string) => Promise<Reply>;
 
 const noCopies: BackupSnapshotStore = {
   create: () => Promise.resolve({ name: '', folder: '', files: [] }),
@@ -27,13 +27,13 @@ const noCopies: BackupSnapshotStore = {
   recordBackup: () => Promise.resolve(),
 };
 
-async function openDoor(
+async function startWithUsers(
   context: TestContext,
-  given: Parameters<typeof accessWith>[0] = rights,
-): Promise<Harness & ReturnType<typeof accessWith> & { readonly ask: Ask }> {
-  const door = accessWith(given);
+  given: Parameters<typeof createAccess>[0] = permissions,
+): Promise<Harness & ReturnType<typeof createAccess> & { readonly ask: SendRequest }> {
+  const door = createAccess(given);
   const harness = await startHarness(context, { access: door.access, copies: noCopies });
-  const ask: Ask = (method, target, authorization) =>
+  const ask: SendRequest = (method, target, authorization) =>
     harness.request(method, target, {
       headers: authorization === undefined ? {} : { Authorization: authorization },
       ...(method === 'PUT' ? { body: 'x' } : {}),
@@ -42,7 +42,7 @@ async function openDoor(
 }
 
 test('no route answers without its declared permission', async (context) => {
-  const { access, frontend, ask, node } = await openDoor(context);
+  const { access, frontend, ask, node } = await startWithUsers(context);
   const keys = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'].map(
     (method) => [`${method} /kv/ab/1`, permissionForKey(method)] as const,
   );
@@ -53,7 +53,7 @@ test('no route answers without its declared permission', async (context) => {
   const property = fc.asyncProperty(
     ...[fc.constantFrom(...keys, ...routes), prefixes, prefixes, who],
     async ([route, permission], read, write, who) => {
-      access.users = usersWith({
+      access.users = createUsers({
         eve: { read, write, isMonitor: who === 'monitor', isAdmin: who === 'admin' },
       });
       const asked = node.gets.length + node.puts.length;
@@ -81,7 +81,7 @@ test('no route answers without its declared permission', async (context) => {
 });
 
 test('an unknown route is not found, and an unsupported method is reported as not allowed', async (context) => {
-  const { ask } = await openDoor(context);
+  const { ask } = await startWithUsers(context);
   assert.equal((await ask('PATCH', '/kv/a', basic('alice'))).status, 405);
   assert.equal((await ask('GET', '/nothing', basic('alice'))).status, 404);
   assert.equal((await ask('DELETE', '/metrics', basic('alice'))).status, 405);
@@ -90,7 +90,7 @@ test('an unknown route is not found, and an unsupported method is reported as no
 });
 
 test('name and password, or a token, open the keys of their user', async (context) => {
-  const { ask, logged } = await openDoor(context);
+  const { ask, logged } = await startWithUsers(context);
   assert.equal((await ask('PUT', '/kv/cart/1', basic('alice'))).status, 204);
   assert.equal((await ask('GET', '/kv/cart%2F1', 'Bearer alice-token')).body.toString(), 'x');
   assert.equal((await ask('GET', '/kv/cart%2F1', 'bearer ops-token')).status, 200);
@@ -116,7 +116,7 @@ test('name and password, or a token, open the keys of their user', async (contex
 });
 
 test('an unauthenticated client that tries many names and paths does not fill the log', async (context) => {
-  const { ask, logged } = await openDoor(context);
+  const { ask, logged } = await startWithUsers(context);
   for (let time = 0; time < 20; time++) {
     await ask('GET', `/nothing/${time}`);
     await ask('GET', '/kv/a', `Bearer ${time}`);
@@ -126,7 +126,7 @@ test('an unauthenticated client that tries many names and paths does not fill th
 });
 
 test('a list of keys leaves out those that the user may not read', async (context) => {
-  const { ask } = await openDoor(context);
+  const { ask } = await startWithUsers(context);
   for (const key of ['cart/1', 'shared/1', 'other']) await ask('PUT', `/kv/${key}`, basic('ops'));
   const keysOf = async (name: string): Promise<unknown> => {
     const { keys }: { readonly keys: readonly { readonly key: string }[] } = JSON.parse(
@@ -145,7 +145,7 @@ test('a list of keys leaves out those that the user may not read', async (contex
 });
 
 test('a cursor does not reveal whether a forbidden key exists', async (context) => {
-  const { ask } = await openDoor(context);
+  const { ask } = await startWithUsers(context);
   for (const key of ['cart/1', 'cart/2', 'secret/1']) await ask('PUT', `/kv/${key}`, basic('ops'));
   const cursorAt = async (name: string, key: string, after = 0n): Promise<unknown> => {
     const place = BigInt(`0x${formatToken(murmurHash(Buffer.from(key)))}`) + after;
@@ -163,7 +163,7 @@ test('a cursor does not reveal whether a forbidden key exists', async (context) 
 });
 
 test('the monitor permission reveals no key names', async (context) => {
-  const { ask } = await openDoor(context, { ...rights, prometheus: { isMonitor: true } });
+  const { ask } = await startWithUsers(context, { ...permissions, prometheus: { isMonitor: true } });
   const damaged = async (name: string): Promise<readonly [number, number]> => {
     const { unreadable } = JSON.parse((await ask('GET', '/debug/ae', basic(name))).body.toString());
     return [unreadable.count, unreadable.keys.length];
@@ -173,7 +173,7 @@ test('the monitor permission reveals no key names', async (context) => {
 });
 
 test('an unauthenticated client has the permissions of "default", and must authenticate for anything else', async (context) => {
-  const { ask } = await openDoor(context, { ...rights, default: { read: ['public/'] } });
+  const { ask } = await startWithUsers(context, { ...permissions, default: { read: ['public/'] } });
   assert.equal((await ask('GET', '/kv/public/1')).status, 404);
   assert.equal((await ask('PUT', '/kv/public/1')).status, 401);
   assert.equal((await ask('GET', '/keys')).status, 200);
@@ -181,7 +181,7 @@ test('an unauthenticated client has the permissions of "default", and must authe
 });
 
 test('a page of another origin is refused although its browser knows the password', async (context) => {
-  const { request } = await openDoor(context);
+  const { request } = await startWithUsers(context);
   const headers = { Authorization: basic('ops'), 'Accept-Language': 'en', 'Sec-Fetch-Site': 'cross-site' };
   assert.equal((await request('PUT', '/kv/a', { headers, body: 'x' })).status, 403);
   const own = { ...headers, 'Sec-Fetch-Site': 'same-origin' };
@@ -189,7 +189,7 @@ test('a page of another origin is refused although its browser knows the passwor
 });
 
 test("statistics are fetched from the other members with the client's credentials", async (context) => {
-  const { access } = accessWith(rights);
+  const { access } = createAccess(permissions);
   const asked: (string | undefined)[] = [];
   const peerClient = {
     urlOf: () => undefined,

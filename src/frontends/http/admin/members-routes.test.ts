@@ -7,14 +7,14 @@ import { StoreError } from '../../../core/errors.ts';
 import { supportedLevelHeader } from './joining-members.ts';
 import { startHarness, type Harness } from '../../../../test/support/frontends/test-harness.ts';
 
-interface Answer {
+interface Reply {
   readonly status: number;
   // The tests look into answers of many shapes.
   // oxlint-disable-next-line typescript/no-explicit-any
   readonly body: any;
 }
 
-async function ask(harness: Harness, method: string, path: string, body?: unknown): Promise<Answer> {
+async function request(harness: Harness, method: string, path: string, body?: unknown): Promise<Reply> {
   const reply = await harness.request(method, path, {
     headers: { Accept: 'application/json' },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
@@ -28,12 +28,12 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   const harness = await startHarness(t, {
     joinConfig: { settings: { clusterName: 'shop', n: 3 }, needsCertificate: false, needsNodesFile: false },
   });
-  const joined = await ask(harness, 'POST', '/cluster/members', { members: [n4] });
+  const joined = await request(harness, 'POST', '/cluster/members', { members: [n4] });
   assert.deepEqual([joined.status, joined.body.version], [202, 2]);
   assert.deepEqual(joined.body.settings, { clusterName: 'shop', n: 3 });
   assert.equal(parseClusterRecord(JSON.stringify(joined.body.record)).members.at(-1)?.clients, n4.address);
 
-  const plan = await ask(harness, 'GET', '/cluster/plan');
+  const plan = await request(harness, 'GET', '/cluster/plan');
   assert.deepEqual(
     [plan.status, plan.body.version, plan.body.moving, plan.body.copies, plan.body.endangered],
     [200, 2, 12, 48, []],
@@ -41,14 +41,14 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   assert.deepEqual(plan.body.members[3], { id: 'n4', node: 'n4', owns: 0, will_own: 12, wish: null });
   assert.equal(typeof plan.body.bytes, 'number');
 
-  const old = await ask(harness, 'POST', '/cluster/apply', { version: 1 });
+  const old = await request(harness, 'POST', '/cluster/apply', { version: 1 });
   assert.deepEqual([old.status, old.body.code], [409, 'CONDITION_FAILED']);
   assert.match(old.body.message, /review the current plan \(2\)/);
-  assert.deepEqual(await ask(harness, 'POST', '/cluster/apply', { version: 2 }), {
+  assert.deepEqual(await request(harness, 'POST', '/cluster/apply', { version: 2 }), {
     status: 202,
     body: { version: 3 },
   });
-  const cluster = await ask(harness, 'GET', '/cluster');
+  const cluster = await request(harness, 'GET', '/cluster');
   assert.deepEqual([cluster.body.version, cluster.body.changing], [3, true]);
   assert.deepEqual(cluster.body.members[3], {
     id: 'n4',
@@ -70,23 +70,23 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   });
   assert.equal(parseClusterRecord(JSON.stringify(cluster.body.record)).version, 3);
 
-  const second = await ask(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n1', go: 'leave' }] });
+  const second = await request(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n1', go: 'leave' }] });
   assert.deepEqual([second.status, second.body.code], [409, 'CONDITION_FAILED']);
   assert.match(second.body.message, /a membership change is still moving partitions/);
-  assert.equal((await ask(harness, 'POST', '/cluster/cancel')).status, 202);
-  assert.equal((await ask(harness, 'POST', '/cluster/cancel', {})).status, 400);
+  assert.equal((await request(harness, 'POST', '/cluster/cancel')).status, 202);
+  assert.equal((await request(harness, 'POST', '/cluster/cancel', {})).status, 400);
 });
 
 test('an operator raises the compatibility level, and a node that does not support it cannot join', async (t) => {
   const harness = await startHarness(t);
-  const before = await ask(harness, 'GET', '/cluster');
-  const upgraded = await ask(harness, 'POST', '/cluster/upgrade');
+  const before = await request(harness, 'GET', '/cluster');
+  const upgraded = await request(harness, 'POST', '/cluster/upgrade');
   assert.deepEqual(
     [before.body.level, upgraded.status, upgraded.body],
     [1, 202, { version: 2, level: latestLevel }],
   );
   // Release 0.1.0 sends no compatibility level.
-  const older = await ask(harness, 'POST', '/cluster/members', { members: [n4] });
+  const older = await request(harness, 'POST', '/cluster/members', { members: [n4] });
   assert.equal(older.status, 400);
   assert.match(
     older.body.message,
@@ -99,11 +99,11 @@ test('settings of all nodes change by one request, and a node that joins gets th
     joinConfig: { settings: { n: 3, siblings: ['old/'] }, needsCertificate: false, needsNodesFile: false },
   });
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
-  const early = await ask(harness, 'POST', '/cluster/settings', { siblings });
+  const early = await request(harness, 'POST', '/cluster/settings', { siblings });
   assert.equal(early.status, 400);
   assert.match(early.body.message, /once all members run this version/);
-  await ask(harness, 'POST', '/cluster/upgrade');
-  assert.deepEqual(await ask(harness, 'POST', '/cluster/settings', { siblings }), {
+  await request(harness, 'POST', '/cluster/upgrade');
+  assert.deepEqual(await request(harness, 'POST', '/cluster/settings', { siblings }), {
     status: 202,
     body: {
       version: 3,
@@ -113,7 +113,7 @@ test('settings of all nodes change by one request, and a node that joins gets th
       groups_taking_in: [],
     },
   });
-  const { body: cluster } = await ask(harness, 'GET', '/cluster');
+  const { body: cluster } = await request(harness, 'GET', '/cluster');
   assert.deepEqual([cluster.settings, cluster.settings_agreed], [{ siblings, groups: [] }, ['siblings']]);
   const { members } = harness.node;
   const joined = { ...members.record, settings: { siblings: [] } };
@@ -125,7 +125,7 @@ test('settings of all nodes change by one request, and a node that joins gets th
     return (JSON.parse(reply.body.toString()) as { readonly settings: unknown }).settings;
   };
   assert.deepEqual(await join('n4'), { n: 3, siblings });
-  assert.equal((await ask(harness, 'POST', '/cluster/settings', { siblings: [] })).status, 202);
+  assert.equal((await request(harness, 'POST', '/cluster/settings', { siblings: [] })).status, 202);
   assert.deepEqual(await join('n5'), { n: 3 });
 });
 
@@ -159,7 +159,7 @@ test('an invalid body is refused with its field, and other errors with their rea
     ['cancel', { now: true }, /^now: unknown field$/],
   ];
   for (const [route, body, message] of refused) {
-    const answer = await ask(harness, 'POST', `/cluster/${route}`, body);
+    const answer = await request(harness, 'POST', `/cluster/${route}`, body);
     assert.equal(answer.status, 400, JSON.stringify(answer));
     assert.match(answer.body.message, message);
   }
@@ -172,8 +172,8 @@ test('two restarting members may swap their addresses', async (t) => {
   const { node } = harness;
   const [peer] = node.peers();
   assert.ok(peer !== undefined);
-  const move = (id: string, port: number): Promise<Answer> =>
-    ask(harness, 'POST', '/cluster/members', { members: [{ id, address: `127.0.0.1:${port}` }] });
+  const move = (id: string, port: number): Promise<Reply> =>
+    request(harness, 'POST', '/cluster/members', { members: [{ id, address: `127.0.0.1:${port}` }] });
   assert.match((await move('n2', 9003)).body.message, /127\.0\.0\.1:9003 is the address of n3/);
   node.peers = () => ['n2', 'n3'].map((id) => ({ ...peer, id: id as NodeId, up: false }));
   assert.equal((await move('n2', 9003)).status, 202);
@@ -186,35 +186,35 @@ test('without a majority the answer is 503 with the silent members', async (t) =
   const harness = await startHarness(t);
   harness.node.members.cancel = () =>
     Promise.reject(new StoreError('NO_MAJORITY', 'silent: n2, n3', { retryable: true }));
-  const answer = await ask(harness, 'POST', '/cluster/cancel');
+  const answer = await request(harness, 'POST', '/cluster/cancel');
   assert.deepEqual(answer, { status: 503, body: { code: 'NO_MAJORITY', message: 'silent: n2, n3' } });
 });
 
 test('an unreachable member can be replaced, but cannot hand over its data', async (t) => {
   const harness = await startHarness(t);
   const { members } = harness.node;
-  await ask(harness, 'POST', '/cluster/members', { members: [n4] });
+  await request(harness, 'POST', '/cluster/members', { members: [n4] });
   const status = await members.status();
   members.status = () =>
     Promise.resolve(status.map((each) => (each.member.id === 'n3' ? { ...each, isUp: false } : each)));
-  const leaving = await ask(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n3', go: 'leave' }] });
+  const leaving = await request(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n3', go: 'leave' }] });
   assert.deepEqual([leaving.status, leaving.body.code], [400, 'BAD_REQUEST']);
   assert.match(leaving.body.message, /^n3 is down and can't hand over/);
   const wishes = [{ id: 'n3', replaced_by: 'n4' }];
-  assert.equal((await ask(harness, 'POST', '/cluster/wishes', { wishes })).status, 202);
+  assert.equal((await request(harness, 'POST', '/cluster/wishes', { wishes })).status, 202);
   assert.deepEqual(members.record.members[2]?.wish, { go: 'remove', replacedBy: 'n4' });
 });
 
 test('lost members are given up without a vote, if the loss is accepted', async (t) => {
   const harness = await startHarness(t);
   const members = ['n2', 'n3'];
-  const refused = await ask(harness, 'POST', '/cluster/give-up', { members });
+  const refused = await request(harness, 'POST', '/cluster/give-up', { members });
   assert.equal(refused.status, 400);
   assert.match(refused.body.message, /^without n2, n3, writes may be lost in partitions 0, 1, .* and 8 more/);
-  const accepted = await ask(harness, 'POST', '/cluster/give-up', { members, accept_loss: true });
+  const accepted = await request(harness, 'POST', '/cluster/give-up', { members, accept_loss: true });
   assert.equal(accepted.status, 202);
   assert.equal(
-    (await ask(harness, 'POST', '/cluster/give-up', { members: ['n9'], accept_loss: true })).status,
+    (await request(harness, 'POST', '/cluster/give-up', { members: ['n9'], accept_loss: true })).status,
     400,
   );
 });
@@ -230,21 +230,24 @@ test('the workers of a node join and leave with it, and are replaced by the same
       ...(zone === undefined ? {} : { zone }),
     })),
   });
-  const withoutZone = await ask(harness, 'POST', '/cluster/members', workers('n4', 2));
+  const withoutZone = await request(harness, 'POST', '/cluster/members', workers('n4', 2));
   assert.match(withoutZone.body.message, /n4 has several workers, but the members .* have no zones/);
   for (const [node, count] of [
     ['n4', 2],
     ['n5', 2],
     ['n6', 1],
   ] as const) {
-    assert.equal((await ask(harness, 'POST', '/cluster/members', workers(node, count, node))).status, 202);
+    assert.equal(
+      (await request(harness, 'POST', '/cluster/members', workers(node, count, node))).status,
+      202,
+    );
   }
-  const wish = async (...wishes: readonly unknown[]): Promise<Answer> =>
-    await ask(harness, 'POST', '/cluster/wishes', { wishes });
+  const wish = async (...wishes: readonly unknown[]): Promise<Reply> =>
+    await request(harness, 'POST', '/cluster/wishes', { wishes });
   assert.match((await wish({ id: 'n4-2', go: 'leave' })).body.message, /a worker of n4: specify n4/);
   assert.match((await wish({ id: 'n4', replaced_by: 'n6' })).body.message, /n4 has 2 workers and n6 has 1/);
   assert.equal((await wish({ id: 'n4', replaced_by: 'n5' })).status, 202);
-  const { body } = await ask(harness, 'GET', '/cluster/plan');
+  const { body } = await request(harness, 'GET', '/cluster/plan');
   const wished = Object.fromEntries(
     (body.members as { id: string; wish: unknown }[]).map((member) => [member.id, member.wish]),
   );
@@ -259,9 +262,9 @@ test('a node without a certificate does not join a cluster that needs one', asyn
     joinConfig: { settings: {}, needsCertificate: true, needsNodesFile: false },
   });
   assert.match(
-    (await ask(harness, 'POST', '/cluster/members', { members: [n4] })).body.message,
+    (await request(harness, 'POST', '/cluster/members', { members: [n4] })).body.message,
     /--peer-cert/,
   );
   const withOne = { members: [n4], has_certificate: true };
-  assert.equal((await ask(harness, 'POST', '/cluster/members', withOne)).status, 202);
+  assert.equal((await request(harness, 'POST', '/cluster/members', withOne)).status, 202);
 });

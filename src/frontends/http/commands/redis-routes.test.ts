@@ -3,27 +3,27 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import {
-  requestText,
+  buildRequest,
   startHarness,
   until,
   type Harness,
 } from '../../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-type Ask = (
+type SendRequest = (
   method: string,
   path: string,
   body?: unknown,
   headers?: Record<string, string>,
 ) => Promise<unknown>;
 
-async function openDoor(
+async function startFrontend(
   context: TestContext,
   config: Parameters<typeof startHarness>[1] = {},
-): Promise<{ readonly http: Harness; readonly ask: Ask }> {
+): Promise<{ readonly http: Harness; readonly ask: SendRequest }> {
   const node = new MemoryNode();
   const redis = await startRedisHarness(context, { node, ...(config.access && { access: config.access }) });
   const http = await startHarness(context, {
@@ -43,7 +43,7 @@ async function openDoor(
 }
 
 test('a command comes as JSON or in the path, where the body precedes the arguments in the query', async (t) => {
-  const { ask } = await openDoor(t);
+  const { ask } = await startFrontend(t);
   assert.deepEqual(await ask('POST', '', ['SET', 'a', 5]), [200, { result: 'OK' }]);
   assert.deepEqual(await ask('GET', '/incrby/a/2'), [200, { result: 7 }]);
   assert.deepEqual(await ask('POST', '/set/b%2F1?EX=100&NX', 'two words'), [200, { result: 'OK' }]);
@@ -56,7 +56,7 @@ test('a command comes as JSON or in the path, where the body precedes the argume
 });
 
 test('several commands run as a pipeline, or as one transaction', async (t) => {
-  const { ask } = await openDoor(t);
+  const { ask } = await startFrontend(t);
   const commands = [
     ['INCR', 'n'],
     ['HGET', 'n', 'field'],
@@ -80,7 +80,7 @@ test('several commands run as a pipeline, or as one transaction', async (t) => {
 });
 
 test('commands of a pipeline that depend on each other keep their order', async (t) => {
-  const { ask } = await openDoor(t);
+  const { ask } = await startFrontend(t);
   const calls = Array.from({ length: 30 }, (_, index) => [
     ['SET', `key/${index}`, index],
     ['GET', `key/${index}`],
@@ -99,7 +99,7 @@ test('commands of a pipeline that depend on each other keep their order', async 
 });
 
 test('all strings except OK are in base64 on request, so that binary data is preserved', async (t) => {
-  const { ask } = await openDoor(t);
+  const { ask } = await startFrontend(t);
   const headers = { 'Upstash-Encoding': 'base64' };
   assert.deepEqual(await ask('POST', '/set/raw', 'ä', headers), [200, { result: 'OK' }]);
   assert.deepEqual(await ask('GET', '/mget/raw/none', undefined, headers), [200, { result: ['w6Q=', null] }]);
@@ -107,8 +107,8 @@ test('all strings except OK are in base64 on request, so that binary data is pre
 });
 
 test("a user's token is accepted in the header or in the query", async (t) => {
-  const { access } = accessWith({ alice: { write: ['cart/'] } });
-  const { ask } = await openDoor(t, { access });
+  const { access } = createAccess({ alice: { write: ['cart/'] } });
+  const { ask } = await startFrontend(t, { access });
   const [status, refused] = (await ask('GET', '/get/cart')) as [number, object];
   assert.deepEqual([status, Object.keys(refused)], [401, ['error']]);
   const headers = { Authorization: 'Bearer alice-token' };
@@ -121,11 +121,11 @@ test("a user's token is accepted in the header or in the query", async (t) => {
 });
 
 test('pub/sub messages are lines of comma-separated elements', async (t) => {
-  const { http, ask } = await openDoor(t);
+  const { http, ask } = await startFrontend(t);
   const client = await http.connect();
   let heard = '';
   client.socket.on('data', (chunk: Buffer) => (heard += chunk.toString()));
-  client.send(requestText('GET', '/redis/psubscribe/n*'));
+  client.send(buildRequest('GET', '/redis/psubscribe/n*'));
   await until(() => heard.includes('data: psubscribe,n*,1\n\n'));
   assert.deepEqual(await ask('GET', '/publish/news/a%0Ab'), [200, { result: 1 }]);
   await until(() => heard.includes('data: pmessage,n*,news,a\ndata: b\n\n'));
@@ -133,7 +133,7 @@ test('pub/sub messages are lines of comma-separated elements', async (t) => {
 });
 
 test('numbers of 64 bits keep their digits, by REST and in /commands', async (t) => {
-  const { ask, http } = await openDoor(t);
+  const { ask, http } = await startFrontend(t);
   const pipeline =
     '[["SET","id",1234567890123456789],["GET","id"],["INCRBY","sum",9007199254740993],' +
     '["SADD","ids",1234567890123456789,1234567890123456788],["EXPIRE","id",60.0]]';
@@ -147,7 +147,7 @@ test('numbers of 64 bits keep their digits, by REST and in /commands', async (t)
 });
 
 test('an invalid argument fails its own command of a pipeline, and a whole transaction', async (t) => {
-  const { ask } = await openDoor(t);
+  const { ask } = await startFrontend(t);
   const error = (what: string): string => `argument 2 is ${what}; it must be a string, a number or a boolean`;
   const commands = [
     ['INCR', 'n'],
@@ -167,8 +167,8 @@ test('an invalid argument fails its own command of a pipeline, and a whole trans
 });
 
 test('a forbidden write is refused as such, and the log has neither keys nor values', async (t) => {
-  const { access, logged } = accessWith({ alice: { read: [''] } });
-  const { ask } = await openDoor(t, { access });
+  const { access, logged } = createAccess({ alice: { read: [''] } });
+  const { ask } = await startFrontend(t, { access });
   assert.deepEqual(await ask('GET', '/set/secret-key/secret-value?_token=alice-token'), [
     400,
     { error: 'NOPERM No permissions to access a key' },
@@ -187,7 +187,7 @@ const browsers: readonly Record<string, string>[] = [
 ];
 
 test('a browser changes nothing by GET or HEAD, whatever token a page makes up', async (t) => {
-  const { ask, http } = await openDoor(t);
+  const { ask, http } = await startFrontend(t);
   await ask('GET', '/set/kept/1');
   const changes = [
     'set/a/1',
@@ -219,8 +219,8 @@ test('a browser changes nothing by GET or HEAD, whatever token a page makes up',
 });
 
 test('a GET cannot write with credentials that a browser has cached, but can with a token', async (t) => {
-  const { access } = accessWith({ alice: { write: [''] }, default: { write: [''] } });
-  const { http } = await openDoor(t, { access });
+  const { access } = createAccess({ alice: { write: [''] }, default: { write: [''] } });
+  const { http } = await startFrontend(t, { access });
   const status = async (query: string, headers: Record<string, string>): Promise<number> =>
     (await http.request('GET', `/redis/set/a/1${query}`, { headers })).status;
   const login = { Authorization: `Basic ${btoa('alice:alice-token')}` };
@@ -234,7 +234,7 @@ test('a GET cannot write with credentials that a browser has cached, but can wit
 });
 
 test('a long pipeline lets the event loop run between its commands', async (t) => {
-  const { http, ask } = await openDoor(t);
+  const { http, ask } = await startFrontend(t);
   // By this clock every reading takes a millisecond, whatever the machine does.
   let nowMs = performance.now();
   t.mock.method(performance, 'now', () => ++nowMs);
@@ -257,7 +257,7 @@ test('a long pipeline lets the event loop run between its commands', async (t) =
 });
 
 test('a request that exceeds the JSON heap budget is refused, and requests release their budget', async (t) => {
-  const { ask } = await openDoor(t, { limits: { heapBytes: 2 << 20 } });
+  const { ask } = await startFrontend(t, { limits: { heapBytes: 2 << 20 } });
   const pings = (length: number): string[][] => Array.from({ length }, () => ['PING']);
   const statuses: number[] = [];
   for (const length of [2_000, 1_000, 1_000, 1_000])
@@ -266,7 +266,7 @@ test('a request that exceeds the JSON heap budget is refused, and requests relea
 });
 
 test('once the replies of a pipeline are too large, it skips its reads and still writes', async (t) => {
-  const { ask, http } = await openDoor(t);
+  const { ask, http } = await startFrontend(t);
   await http.request('PUT', '/kv/long', { body: 'x'.repeat(1 << 20) });
   const reads = Array.from({ length: 200 }, () => ['GET', 'long']);
   const [, results] = (await ask('POST', '/pipeline', [...reads, ['SET', 'a', 1]])) as [

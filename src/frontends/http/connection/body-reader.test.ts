@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
-  nothingLeft,
+  waitForIdle,
   until,
-  requestText,
+  buildRequest,
   startHarness,
 } from '../../../../test/support/frontends/test-harness.ts';
 
@@ -33,7 +33,7 @@ test('a body is assembled from chunks, with or without a declared length', async
   for (const key of ['announced', 'chunked']) {
     assert.deepEqual((await harness.request('GET', `/kv/${key}`)).body, value);
   }
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a value at the limit is stored, one byte more is refused without reading it', async (t) => {
@@ -78,7 +78,7 @@ test('a chunked body is counted and refused at the limit', async (t) => {
   assert.equal(reply.headers['connection'], 'close');
   assert.equal(harness.node.puts.length, 0);
   await client.closed();
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a body in one-byte chunks takes no more memory than twice its length', async (t) => {
@@ -150,7 +150,7 @@ test('bodies share a budget, charged for received bytes instead of announced one
   assert.equal((await hog.reply()).status, 204);
   assert.equal((await harness.request('PUT', '/kv/b', { body: 'xx' })).status, 204);
   for (const client of idle) client.close();
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a value counts toward the budget until its write has finished', async (t) => {
@@ -161,12 +161,12 @@ test('a value counts toward the budget until its write has finished', async (t) 
       finish = () => resolve({ kind: 'refused', code: 'OVERLOADED', message: 'no' });
     });
   const client = await harness.connect();
-  client.send(requestText('PUT', '/kv/a', { body: 'hello' }));
+  client.send(buildRequest('PUT', '/kv/a', { body: 'hello' }));
   await until(() => harness.node.puts.length === 1);
   assert.equal(harness.frontend.load.bodyBytes, 5);
   finish();
   assert.equal((await client.reply()).status, 503);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a client that aborts in the middle of a body leaves nothing behind', async (t) => {
@@ -179,12 +179,12 @@ test('a client that aborts in the middle of a body leaves nothing behind', async
     client.send(head);
     await until(() => harness.frontend.load.bodyBytes === 5);
     client.close();
-    await nothingLeft(harness);
+    await waitForIdle(harness);
     const resetting = await harness.connect();
     resetting.send(head);
     await until(() => harness.frontend.load.bodyBytes === 5);
     resetting.socket.resetAndDestroy();
-    await nothingLeft(harness);
+    await waitForIdle(harness);
   }
   assert.equal(harness.node.puts.length, 0);
 });

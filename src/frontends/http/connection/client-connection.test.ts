@@ -3,28 +3,28 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
 import type { WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
-import { found, holdReads, stored } from '../../../../test/support/frontends/held-operations.ts';
-import { budgetOf } from '../../../../test/support/frontends/reply-budgets.ts';
+import { found, suspendReads, stored } from '../../../../test/support/frontends/suspended-operations.ts';
+import { createBudget } from '../../../../test/support/frontends/reply-budgets.ts';
 import {
-  nothingLeft,
+  waitForIdle,
   until,
-  requestText,
+  buildRequest,
   startHarness,
 } from '../../../../test/support/frontends/test-harness.ts';
 
 function gets(count: number, target = (index: number) => `/kv/k${index}`): Buffer {
-  return Buffer.concat(Array.from({ length: count }, (_, index) => requestText('GET', target(index))));
+  return Buffer.concat(Array.from({ length: count }, (_, index) => buildRequest('GET', target(index))));
 }
 
 test('pipelined reads run concurrently and are answered in order', async (t) => {
   const harness = await startHarness(t);
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   client.send(gets(3));
   await until(() => reads.length === 3);
-  for (const read of reads.toReversed()) read.answer();
+  for (const read of reads.toReversed()) read.complete();
   for (const key of ['k0', 'k1', 'k2']) assert.equal((await client.reply()).body.toString(), key);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a pipelined read sees the write before it', async (t) => {
@@ -40,7 +40,7 @@ test('a pipelined read sees the write before it', async (t) => {
     return found(key);
   };
   const client = await connect();
-  client.send(Buffer.concat([gets(1), requestText('PUT', '/kv/a', { body: 'x' }), gets(2)]));
+  client.send(Buffer.concat([gets(1), buildRequest('PUT', '/kv/a', { body: 'x' }), gets(2)]));
   await until(() => order.length >= 2);
   assert.equal((await client.reply()).status, 200);
   assert.deepEqual(order, ['read', 'write']);
@@ -53,52 +53,52 @@ test('a pipelined read sees the write before it', async (t) => {
 
 test('a write waits for the reads before it', async (t) => {
   const harness = await startHarness(t);
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
-  client.send(Buffer.concat([gets(2), requestText('DELETE', '/kv/a'), gets(1)]));
+  client.send(Buffer.concat([gets(2), buildRequest('DELETE', '/kv/a'), gets(1)]));
   await until(() => reads.length === 2 && harness.frontend.load.requests === 4);
   let written = false;
   harness.node.write = async () => {
     written = true;
     return stored;
   };
-  reads[0]?.answer();
+  reads[0]?.complete();
   assert.equal((await client.reply()).status, 200);
   assert.equal(written, false);
-  reads[1]?.answer();
+  reads[1]?.complete();
   assert.equal((await client.reply()).status, 200);
   assert.equal((await client.reply()).status, 204);
   await until(() => reads.length === 3);
-  reads[2]?.answer();
+  reads[2]?.complete();
   assert.equal((await client.reply()).status, 200);
 });
 
 test('no more requests of one connection run than its pipeline limit', async (t) => {
   const harness = await startHarness(t, { limits: { pipelineMax: 4, outputBytesMax: 1 << 30 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   client.send(gets(20));
   for (let answered = 0; answered < 20; answered++) {
     await until(() => reads.length === Math.min(20, answered + 4));
-    reads[answered]?.answer();
+    reads[answered]?.complete();
     assert.equal((await client.reply()).body.toString(), `k${answered}`);
   }
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('reads start only while the output cap has space for a maximum-size value per read', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 1000, limits: { outputBytesMax: 3000 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   client.send(gets(10));
   await until(() => harness.frontend.load.requests === 10 && reads.length > 0);
   assert.equal(reads.length, 3);
   for (let answered = 0; answered < 10; answered++) {
     await until(() => reads.length > answered);
-    reads[answered]?.answer();
+    reads[answered]?.complete();
     await client.reply();
   }
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('thousands of pipelined requests in one packet are all served, while reading stops', async (t) => {
@@ -107,12 +107,12 @@ test('thousands of pipelined requests in one packet are all served, while readin
   const client = await harness.connect();
   client.send(gets(3000, () => '/kv/a'));
   for (let answered = 0; answered < 3000; answered++) assert.equal((await client.reply()).status, 200);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('nothing more is read from a connection while its requests wait', async (t) => {
   const harness = await startHarness(t, { limits: { pipelineMax: 1 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   client.send(gets(10));
   await until(() => harness.frontend.load.requests === 10);
@@ -124,28 +124,28 @@ test('nothing more is read from a connection while its requests wait', async (t)
   assert.equal(harness.frontend.load.requests, 10);
   for (let answered = 0; answered < 20; answered++) {
     await until(() => reads.length > answered);
-    reads[answered]?.answer();
+    reads[answered]?.complete();
     assert.equal((await client.reply()).status, 200);
   }
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a connection that exceeds the limit of held requests is closed', async (t) => {
   const harness = await startHarness(t, { limits: { queuedMax: 10 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   client.send(
-    Buffer.concat([requestText('GET', '/kv/first'), ...Array(12).fill(requestText('DELETE', '/kv/a'))]),
+    Buffer.concat([buildRequest('GET', '/kv/first'), ...Array(12).fill(buildRequest('DELETE', '/kv/a'))]),
   );
   await client.closed();
   assert.equal(reads.length, 1);
   assert.equal(harness.counts.get('http.disconnected.pipelined_too_many'), 1);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('past the limit of requests in flight the reply is OVERLOADED, and earlier requests are served', async (t) => {
   const harness = await startHarness(t, { limits: { requestsMax: 2 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const [first, second] = [await harness.connect(), await harness.connect()];
   first.send(gets(1));
   second.send(gets(1));
@@ -154,20 +154,20 @@ test('past the limit of requests in flight the reply is OVERLOADED, and earlier 
   assert.equal(refused.status, 503);
   assert.match(refused.body.toString(), /OVERLOADED/);
   assert.equal(refused.headers['retry-after'], '1');
-  for (const read of reads) read.answer();
+  for (const read of reads) read.complete();
   assert.equal((await first.reply()).status, 200);
   assert.equal((await second.reply()).status, 200);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('past the limit of requests in flight a pipelining connection is closed', async (t) => {
   const harness = await startHarness(t, { limits: { requestsMax: 2 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
-  client.send(Buffer.concat([gets(1), requestText('DELETE', '/kv/a'), requestText('DELETE', '/kv/b')]));
+  client.send(Buffer.concat([gets(1), buildRequest('DELETE', '/kv/a'), buildRequest('DELETE', '/kv/b')]));
   await client.closed();
   assert.equal(reads.length, 1);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a client that pipelines and never reads is disconnected at the byte cap', async (t) => {
@@ -193,13 +193,13 @@ test('a client that pipelines and never reads is disconnected at the byte cap', 
   await until(() => harness.node.gets.length > 8);
   const other = await harness.connect();
   while (harness.counts.get('http.disconnected.not_reading') === undefined) {
-    other.send(requestText('PUT', '/kv/a', { body: 'x' }));
+    other.send(buildRequest('PUT', '/kv/a', { body: 'x' }));
     assert.equal((await other.reply()).status, 204);
   }
   assert.ok(worst <= outputBytesMax + 8 * 1024, `${worst} bytes were queued or being fetched`);
   // The bytes in the kernel's buffers plus the cap, not the requested 1.5 GB.
   assert.ok(harness.node.gets.length < 100, `${harness.node.gets.length} values were fetched`);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a slow reader at the byte cap is served to the end', async (t) => {
@@ -217,13 +217,13 @@ test('a slow reader at the byte cap is served to the end', async (t) => {
     assert.equal((await client.reply()).body.length, valueBytes);
     client.socket.pause();
   }
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 /** Starts a frontend whose budget is filled by one client that does not read. Every key except `small` has a large value. */
 async function withFullBudget(t: TestContext, limits: { readonly readStallMs: number }) {
   const valueBytes = 16 << 20;
-  const replyBudget = budgetOf(1.5 * valueBytes);
+  const replyBudget = createBudget(1.5 * valueBytes);
   const harness = await startHarness(t, {
     valueBytesMax: valueBytes,
     replyBudget,
@@ -279,7 +279,7 @@ test('a client that reads nothing of a reply is disconnected after a while', asy
   client.socket.pause();
   client.send(gets(1));
   await until(() => harness.counts.get('http.disconnected.not_reading') === 1);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a client that does not read the reply of an operator route is disconnected too', async (t) => {
@@ -287,9 +287,9 @@ test('a client that does not read the reply of an operator route is disconnected
   await harness.request('PUT', '/kv/a', { body: Buffer.alloc(16 << 20) });
   const client = await harness.connect();
   client.socket.pause();
-  client.send(requestText('POST', '/internal/get', { body: '{"key":"a"}' }));
+  client.send(buildRequest('POST', '/internal/get', { body: '{"key":"a"}' }));
   await until(() => harness.counts.get('http.disconnected.not_reading') === 1);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a client is not disconnected while it waits for a slow coordinator', async (t) => {
@@ -303,13 +303,13 @@ test('a client is not disconnected while it waits for a slow coordinator', async
 
 test('a client that disconnects leaves nothing behind, whatever was waiting or running', async (t) => {
   const harness = await startHarness(t);
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   let finishInspection: () => void = () => assert.fail('the test has not begun');
   harness.node.inspection = new Promise((resolve) => (finishInspection = resolve));
   const [waiting, running] = [await harness.connect(), await harness.connect()];
   const inspecting = await harness.connect();
-  inspecting.send(requestText('POST', '/internal/get', { body: '{"key":"a"}' }));
-  waiting.send(Buffer.concat([gets(2), requestText('PUT', '/kv/a', { body: 'x' }), gets(5)]));
+  inspecting.send(buildRequest('POST', '/internal/get', { body: '{"key":"a"}' }));
+  waiting.send(Buffer.concat([gets(2), buildRequest('PUT', '/kv/a', { body: 'x' }), gets(5)]));
   running.send(gets(1));
   await until(() => reads.length === 3 && harness.frontend.load.requests === 10);
   // A client that closes only its own side may still wait for the reply. A reset proves that it doesn't.
@@ -319,27 +319,27 @@ test('a client that disconnects leaves nothing behind, whatever was waiting or r
   // A connection with held requests is not read, so its close is noticed only when those requests start.
   waiting.close();
   harness.node.read = undefined;
-  for (const read of reads) read.answer();
+  for (const read of reads) read.complete();
   finishInspection();
-  await nothingLeft(harness);
+  await waitForIdle(harness);
   assert.equal((await harness.request('GET', '/health')).status, 200);
-  await nothingLeft(harness);
+  await waitForIdle(harness);
 });
 
 test('a client that closes its side after its requests is answered', async (t) => {
   const harness = await startHarness(t);
-  for (const requests of [gets(1), gets(3), requestText('GET', '/kv/k0', { headers: { 'X-Other': '1' } })]) {
-    const reads = holdReads(harness.node);
+  for (const requests of [gets(1), gets(3), buildRequest('GET', '/kv/k0', { headers: { 'X-Other': '1' } })]) {
+    const reads = suspendReads(harness.node);
     const client = await harness.connect({ halfOpen: true });
     client.socket.end(requests);
     await until(() => reads.length > 0 && harness.sockets.at(-1)?.readableEnded === true);
-    for (const read of reads) read.answer();
+    for (const read of reads) read.complete();
     const replies = (await client.closed()).split('HTTP/1.1 ').slice(1);
     assert.deepEqual(
       replies.map((reply) => reply.slice(0, 3) + reply.slice(reply.indexOf('\r\n\r\n') + 4)),
       reads.map(({ key }) => `200${key}`),
     );
-    await nothingLeft(harness);
+    await waitForIdle(harness);
   }
 });
 
@@ -351,13 +351,13 @@ test('at the connection limit the longest idle clients are closed, but none that
   plain.send(gets(1));
   other.send(gets(2));
   await Promise.all([plain.reply(), other.reply().then(() => other.reply())]);
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   waiting.send(gets(1));
   await until(() => reads.length === 1);
   assert.equal(harness.frontend.closeIdle(), false, 'somebody between two requests is not idle yet');
   t.mock.timers.tick(2 * clientLimits.idleMsMin);
   assert.equal(harness.frontend.closeIdle(), true);
   await Promise.all([plain.closed(), other.closed()]);
-  reads[0]?.answer();
+  reads[0]?.complete();
   assert.equal((await waiting.reply()).status, 200);
 });

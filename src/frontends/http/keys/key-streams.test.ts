@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import {
-  requestText,
+  buildRequest,
   startHarness,
   until,
   type Harness,
 } from '../../../../test/support/frontends/test-harness.ts';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { connect } from '../../../client/client.ts';
 
 interface Stream {
@@ -21,7 +21,7 @@ async function openStream(harness: Harness, path: string, body: object, token = 
   let heard = '';
   client.socket.on('data', (chunk: Buffer) => (heard += chunk.toString()));
   const headers: Record<string, string> = token === '' ? {} : { Authorization: `Bearer ${token}` };
-  client.send(requestText('POST', path, { body: JSON.stringify(body), headers }));
+  client.send(buildRequest('POST', path, { body: JSON.stringify(body), headers }));
   return {
     hears: async (text) => {
       await until(() => heard.includes(text));
@@ -60,7 +60,7 @@ test('a client gets the lock on a key when the previous holder releases it', asy
 });
 
 test('streams do not reveal keys that the user may not read', async (t) => {
-  const { access } = accessWith({ alice: { read: ['cart/'] } });
+  const { access } = createAccess({ alice: { read: ['cart/'] } });
   const harness = await startHarness(t, { access });
   const isTold = async (path: string, body: object, answer: string): Promise<void> => {
     const stream = await openStream(harness, path, body, 'alice-token');
@@ -134,7 +134,7 @@ test('pipelined streams that never got the socket close with their connection', 
   const harness = await startHarness(t);
   const client = await harness.connect();
   for (const [at, key] of ['a', 'b'].entries()) {
-    client.send(requestText('POST', '/keys/watch', { body: JSON.stringify({ keys: [{ key }] }) }));
+    client.send(buildRequest('POST', '/keys/watch', { body: JSON.stringify({ keys: [{ key }] }) }));
     await until(() => harness.node.watchers.size === at + 1);
   }
   client.close();

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import type { TreePage } from '../console/console-schemas.ts';
 
 test('keys are branches by / and :, found by pattern and type, and about as many as there are', async (context) => {
-  const { access } = accessWith({ ops: { isAdmin: true }, alice: { read: ['cart/'] } });
+  const { access } = createAccess({ ops: { isAdmin: true }, alice: { read: ['cart/'] } });
   const { request } = await startHarness(context, { access });
   const headers = { Authorization: 'Bearer ops-token' };
   const names = ['cart/1', 'cart/2', 'cart/old/1', 'user:1', 'visits', 'a/'];
@@ -42,7 +42,7 @@ test('keys are branches by / and :, found by pattern and type, and about as many
 });
 
 test('the first page names every first-level branch that the user may read, up to 1,000', async (context) => {
-  const { access } = accessWith({ ops: { isAdmin: true }, alice: { read: ['cart/', 'session:'] } });
+  const { access } = createAccess({ ops: { isAdmin: true }, alice: { read: ['cart/', 'session:'] } });
   const { request, node } = await startHarness(context, { access });
   const put = (count: number, name: (number: number) => string): Promise<unknown> =>
     Promise.all(

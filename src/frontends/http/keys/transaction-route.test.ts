@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 
 test('keys of one or several key groups change in one transaction, or not at all', async (t) => {
@@ -40,7 +40,7 @@ test('keys of one or several key groups change in one transaction, or not at all
 });
 
 test('an entry without a value is validated like any other entry', async (t) => {
-  const { access } = accessWith({ alice: { write: ['{shop}'] } });
+  const { access } = createAccess({ alice: { write: ['{shop}'] } });
   const { request } = await startHarness(t, { groups: ['{}'], access });
   const headers = { Authorization: 'Bearer alice-token' };
   const statusOf = async (...changes: readonly object[]): Promise<number> =>

@@ -78,16 +78,16 @@ test('a conditional write honours expiry, type and timeout; a plain write uses n
   const { request, node } = await startHarness(t);
   const headers = { 'If-None-Match': '*', 'Content-Type': 'text/plain' };
   await request('PUT', '/kv/lock?ttl=30000&timeout=700&mode=strict', { headers, body: 'me' });
-  assert.equal(node.changes[0]?.timeoutMs, 700);
-  assert.ok(node.changes[0]?.client !== undefined);
+  assert.equal(node.updates[0]?.timeoutMs, 700);
+  assert.ok(node.updates[0]?.client !== undefined);
   assert.equal((await request('PUT', '/kv/lock', { headers, body: 'you' })).status, 412);
   assert.equal((await request('GET', '/kv/lock')).headers['content-type'], 'text/plain');
   node.wallMs += 30_000;
   assert.equal((await request('PUT', '/kv/lock', { headers, body: 'you' })).status, 204);
-  const asked = node.changes.length;
+  const asked = node.updates.length;
   await request('PUT', '/kv/lock', { body: 'x' });
   await request('DELETE', '/kv/lock');
-  assert.equal(node.changes.length, asked);
+  assert.equal(node.updates.length, asked);
 });
 
 test('incompatible options are refused before any replica is contacted', async (t) => {
@@ -124,7 +124,7 @@ test('incompatible options are refused before any replica is contacted', async (
     assert.equal(reply.status, 400, `${method} ${target} ${JSON.stringify(headers)}`);
     assert.match(reply.body.toString(), message);
   }
-  assert.equal(node.changes.length, 0);
+  assert.equal(node.updates.length, 0);
 });
 
 test('numbers of 64 bits are added exactly, and keep their type', async (t) => {
@@ -214,8 +214,8 @@ test('a write with an unknown outcome lists its attempts, and a retry with them 
   await request('PUT', '/kv/n', { body: '41' });
   for (const [method, target, headers, status] of requests) {
     const body = method === 'PUT' ? { body: 'x' } : {};
-    node.unanswered.length = 0;
-    node.changing = async () => lost;
+    node.unacknowledgedAttempts.length = 0;
+    node.updateOverride = async () => lost;
     const open = await request(method, target, { headers, ...body });
     assert.equal(open.status, 503);
     assert.deepEqual(fieldsOf(open), { code: 'QUORUM_NOT_MET', message: 'm', outcome: 'unknown' });
@@ -224,14 +224,14 @@ test('a write with an unknown outcome lists its attempts, and a retry with them 
     const again = { headers: { ...headers, 'X-Retry-Of': retryOf }, ...body };
 
     // A retry that is refused at admission leaves the outcome of the earlier attempts unknown.
-    node.changing = async () => ({ kind: 'refused', code: 'OVERLOADED', message: 'busy' });
+    node.updateOverride = async () => ({ kind: 'refused', code: 'OVERLOADED', message: 'busy' });
     const busy = await request(method, target, again);
     assert.deepEqual([busy.status, fieldsOf(busy)['outcome']], [503, 'unknown']);
     assert.equal(busy.headers['x-retry-of'], retryOf);
     assert.equal(fieldsOf(await request(method, target, { headers, ...body }))['outcome'], 'not-applied');
 
-    node.changing = undefined;
-    node.unanswered.push(second);
+    node.updateOverride = undefined;
+    node.unacknowledgedAttempts.push(second);
     const repeated = await request(method, target, again);
     assert.equal(repeated.status, status);
     assert.equal(repeated.body.toString(), method === 'POST' ? '41' : '');
@@ -239,14 +239,14 @@ test('a write with an unknown outcome lists its attempts, and a retry with them 
     if (method !== 'POST') assert.equal(repeated.headers['etag'], '"5-2-n2.x"');
   }
   assert.equal((await request('GET', '/kv/a')).status, 404, 'nothing was done twice');
-  node.unanswered.length = 0;
+  node.unacknowledgedAttempts.length = 0;
   const anew = await request('POST', '/kv/n?add=1', { headers: { 'X-Retry-Of': '"5-1-n2.x"' } });
   assert.equal(anew.body.toString(), '42');
 });
 
 test('an outcome that can no longer be determined lists no attempts', async (t) => {
   const { request, node } = await startHarness(t);
-  node.changing = async () => ({
+  node.updateOverride = async () => ({
     kind: 'unknown',
     code: 'QUORUM_NOT_MET',
     message: 'forgotten',
@@ -261,7 +261,7 @@ test('a retried write does not report the version of a later write', async (t) =
   const { request, node, held } = await startWithValue(t);
   const [record] = node.records.values();
   assert.ok(record !== undefined);
-  node.unanswered.push(record.version.dot);
+  node.unacknowledgedAttempts.push(record.version.dot);
   for (const [body, isOwn] of [
     ['old', true],
     ['mine', false],

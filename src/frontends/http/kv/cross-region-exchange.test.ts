@@ -7,7 +7,7 @@ import type { KeyExchange } from './key-exchange.ts';
 import { withCrossRegionAck } from './cross-region-exchange.ts';
 
 /** The reply to a locally stored write, depending on whether it reaches the other region. */
-async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Promise<unknown> {
+async function replyAfter(problem: Refusal | undefined, query = 'regions=2'): Promise<unknown> {
   let tell: (told: unknown) => void = () => undefined;
   const told = new Promise((resolve) => (tell = resolve));
   const exchange = {
@@ -25,9 +25,9 @@ async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Pro
 
 test('a write with regions=2 succeeds once another region has it, and is otherwise unknown', async () => {
   const missed = { code: 'QUORUM_NOT_MET', message: 'it is away' } as const;
-  assert.equal(((await toldAfter(undefined)) as [number])[0], 200);
-  assert.equal(((await toldAfter(missed, 'w=2')) as [number])[0], 200, 'nobody has asked for that');
-  assert.deepEqual(await toldAfter(missed), [
+  assert.equal(((await replyAfter(undefined)) as [number])[0], 200);
+  assert.equal(((await replyAfter(missed, 'w=2')) as [number])[0], 200, 'nobody has asked for that');
+  assert.deepEqual(await replyAfter(missed), [
     'QUORUM_NOT_MET',
     { outcome: 'unknown' },
     ['ETag', '"7"', 'X-Replicas-Answered', 2],

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
-import { DistantHome } from '../../../../test/support/frontends/distant-home.ts';
+import { RemoteHome } from '../../../../test/support/frontends/remote-home.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { startHarness, type Harness } from '../../../../test/support/frontends/test-harness.ts';
 import type { SiblingPrefix } from '../../../core/siblings/sibling-keys.ts';
@@ -11,12 +11,12 @@ import type { SiblingPrefix } from '../../../core/siblings/sibling-keys.ts';
 interface Regions {
   readonly us: Harness;
   readonly eu: Harness;
-  readonly way: DistantHome;
+  readonly way: RemoteHome;
 }
 
 async function startRegions(t: TestContext, siblings: readonly SiblingPrefix[] = []): Promise<Regions> {
   const [follower, home] = [new MemoryNode(siblings), new MemoryNode(siblings)];
-  const way = new DistantHome(follower, home);
+  const way = new RemoteHome(follower, home);
   return { us: await startHarness(t, { node: follower }), eu: await startHarness(t, { node: home }), way };
 }
 
@@ -85,15 +85,15 @@ test('a failed forwarded write reports whether it may have been applied', async 
     const { code, outcome } = JSON.parse(body.toString()) as Readonly<Record<string, unknown>>;
     return [status, code, outcome, told['x-retry-of']];
   };
-  way.answer = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
+  way.cannedReply = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
   assert.deepEqual(await put({}), [503, 'HOME_AWAY', 'not-applied', undefined]);
   const retryOf = '"1797951738978-0-n1.jn1xkt"';
   // The earlier attempt was never checked.
   assert.deepEqual(await put({ 'X-Retry-Of': retryOf }), [503, 'HOME_AWAY', 'unknown', retryOf]);
-  way.answer = { kind: 'answered', content: Buffer.from('?') };
+  way.cannedReply = { kind: 'answered', content: Buffer.from('?') };
   const [, , outcome] = await put({ Accept: 'application/json' });
   assert.equal(outcome, 'unknown', 'nobody understands the answer');
-  way.answer = { kind: 'unknown', message: 'lost' };
+  way.cannedReply = { kind: 'unknown', message: 'lost' };
   assert.deepEqual(await put({}), [503, 'QUORUM_NOT_MET', 'unknown', undefined]);
   assert.deepEqual(await put({ 'X-Retry-Of': retryOf }), [503, 'QUORUM_NOT_MET', 'unknown', retryOf]);
 });

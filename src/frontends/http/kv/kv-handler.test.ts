@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Hash } from '../../values/collections/hash.ts';
-import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -13,7 +13,7 @@ import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { ReadRequest } from '../../../replica/requests/api/client-request.ts';
 import { encodeValue } from '../../values/redis-value.ts';
-import { requestText, startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
+import { buildRequest, startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 
 const dot = { wallMs: 5, counter: 1, actor: 'n2.x' };
 const json = { Accept: 'application/json' };
@@ -375,7 +375,7 @@ test('a refused write is reported as not applied', async (t) => {
 
 test('a read without its quorum is unavailable, with the number of replicas that answered', async (t) => {
   const { request, node } = await startHarness(t);
-  node.read = async () => tooFewAnswered;
+  node.read = async () => quorumNotMet;
   const reply = await request('GET', '/kv/a');
   assert.equal(reply.status, 503);
   assert.equal(reply.headers['retry-after'], '1');
@@ -386,25 +386,25 @@ test('requests of several connections within one tick reach the store in one bat
   const { connect, node, sockets } = await startHarness(t);
   const clients = await Promise.all([connect(), connect(), connect(), connect()]);
   for (const client of clients) {
-    client.send(requestText('GET', '/kv/none'));
+    client.send(buildRequest('GET', '/kv/none'));
     assert.equal((await client.reply()).status, 404);
   }
-  node.gathered.length = 0;
+  node.batchSizes.length = 0;
   const body = 'value';
   const requests = [
-    requestText('PUT', '/kv/a', { body }),
-    requestText('PUT', '/kv/b?ttl=60000', { body }),
-    requestText('PUT', '/kv/c?w=1', { body }),
-    requestText('PUT', '/kv/d', { body, headers: { 'X-Causal-Context': '1-0-n1' } }),
+    buildRequest('PUT', '/kv/a', { body }),
+    buildRequest('PUT', '/kv/b?ttl=60000', { body }),
+    buildRequest('PUT', '/kv/c?w=1', { body }),
+    buildRequest('PUT', '/kv/d', { body, headers: { 'X-Causal-Context': '1-0-n1' } }),
   ];
   for (const [index, request] of requests.entries()) sockets[index]?.emit('data', request);
   for (const client of clients) assert.equal((await client.reply()).status, 204);
-  assert.deepEqual(node.gathered, [4]);
+  assert.deepEqual(node.batchSizes, [4]);
   for (const [index, key] of ['a', 'b', 'c?r=1', 'd'].entries()) {
-    sockets[index]?.emit('data', requestText('GET', `/kv/${key}`));
+    sockets[index]?.emit('data', buildRequest('GET', `/kv/${key}`));
   }
   for (const client of clients) assert.equal((await client.reply()).body.toString(), body);
-  assert.deepEqual(node.gathered, [4, 4]);
+  assert.deepEqual(node.batchSizes, [4, 4]);
 });
 
 test('a failure to send one reply does not affect the other requests of its batch', async (t) => {
@@ -412,7 +412,7 @@ test('a failure to send one reply does not affect the other requests of its batc
   assert.equal((await request('PUT', '/kv/good', { body: 'value' })).status, 204);
   const [bad, good] = [await connect(), await connect()];
   for (const client of [bad, good]) {
-    client.send(requestText('GET', '/kv/none'));
+    client.send(buildRequest('GET', '/kv/none'));
     assert.equal((await client.reply()).status, 404);
   }
   const odd: ReadOutcome = {
@@ -432,7 +432,7 @@ test('a failure to send one reply does not affect the other requests of its batc
     });
   });
   for (const [index, key] of ['bad', 'good'].entries()) {
-    sockets[sockets.length - 2 + index]?.emit('data', requestText('GET', `/kv/${key}`));
+    sockets[sockets.length - 2 + index]?.emit('data', buildRequest('GET', `/kv/${key}`));
   }
   assert.equal((await bad.reply()).status, 500);
   assert.equal((await good.reply()).body.toString(), 'value');

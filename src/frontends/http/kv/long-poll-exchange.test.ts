@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { accessWith, usersWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 
 test('a user who is removed during a long poll gets no value', async (context) => {
-  const { access } = accessWith({ alice: { write: ['cart/'] } });
+  const { access } = createAccess({ alice: { write: ['cart/'] } });
   const { request } = await startHarness(context, { access });
   const user = { Authorization: 'Bearer alice-token' };
   assert.equal((await request('PUT', '/kv/cart/1', { headers: user, body: 'x' })).status, 204);
@@ -17,6 +17,6 @@ test('a user who is removed during a long poll gets no value', async (context) =
   assert.equal(await wait(), 304);
   const waiting = wait();
   await new Promise((resolve) => setTimeout(resolve, 100));
-  access.users = usersWith({ ops: { isAdmin: true } });
+  access.users = createUsers({ ops: { isAdmin: true } });
   assert.equal(await waiting, 401);
 });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import {
   startHarness,
   until,
   type Reply,
-  type RequestParts,
+  type RequestOptions,
 } from '../../../../test/support/frontends/test-harness.ts';
 import { connect } from '../../../client/client.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
@@ -63,7 +63,7 @@ test('a write replaces the siblings that its context covers, and keeps the rest'
 
 test('long polling works for a key that keeps siblings', async (context) => {
   const { request, node } = await startHarness(context, { siblings });
-  const newsOf = async (change: RequestParts, known?: Reply): Promise<Reply> => {
+  const newsOf = async (change: RequestOptions, known?: Reply): Promise<Reply> => {
     const tag = known === undefined ? {} : { 'If-None-Match': String(known.headers['etag']) };
     const reading = request('GET', path, { headers: { ...tag, Prefer: 'wait=4' } });
     await until(() => node.watchers.size > 0);
@@ -138,7 +138,7 @@ test('sibling writes handle a chunked body and a missed quorum, and plain keys a
   client.send('3\r\nabc\r\n3\r\ndef\r\n0\r\n\r\n');
   assert.equal((await client.reply()).status, 204);
   assert.equal(String((await request('GET', path)).body), 'abcdef');
-  node.read = () => Promise.resolve(tooFewAnswered);
+  node.read = () => Promise.resolve(quorumNotMet);
   assert.equal((await request('GET', path)).status, 503);
   node.read = undefined;
   const tag = String((await request('PUT', '/kv/plain', { body: 'x' })).headers['etag']);
@@ -169,7 +169,7 @@ test('the client distinguishes a plain key from another bad request when it merg
 });
 
 test('siblings need the permissions of any key', async (context) => {
-  const { access } = accessWith({ ada: { write: ['cart/'] }, bob: { read: ['cart/'] }, eve: {} });
+  const { access } = createAccess({ ada: { write: ['cart/'] }, bob: { read: ['cart/'] }, eve: {} });
   const { request } = await startHarness(context, { siblings, access });
   const ask = async (method: string, name: string): Promise<number> => {
     const headers = { Authorization: `Bearer ${name}-token` };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf, playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { keyOf, withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import { contextForDot } from '../../../core/siblings/causal-context.ts';
 import { encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
@@ -78,7 +78,7 @@ test('a deleted key that kept siblings is restored as deleted to a plain key', a
 });
 
 test('of several imports the newest version wins in whichever order they come, but not over later writes', () =>
-  playOnStage({}, async ({ world, node }) => {
+  withSimCluster({}, async ({ world, node }) => {
     const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
     const keys = { plain: keyOf(1), agreed: keyOf(2) };
     const decide = () => ({ mutation: { kind: 'put', value: bytes('own') } as const, result: undefined });

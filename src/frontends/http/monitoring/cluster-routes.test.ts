@@ -13,7 +13,7 @@ interface ClusterPage {
   readonly remarks: readonly string[];
 }
 
-const figures: MemberStats = {
+const stats: MemberStats = {
   id: 'n2',
   operations: 7,
   running_ms: 9_000,
@@ -59,7 +59,7 @@ test('a node summarizes itself with the remarks of status, except those on tombs
 test('the cluster summary lists the members in order, each with its own statistics', async (t) => {
   const peerClient: PeerHttpClient = {
     urlOf: (id) => `http://${id}.test:9001`,
-    getStats: async () => figures,
+    getStats: async () => stats,
     fetchJson: async () => undefined,
   };
   const { node, request } = await startHarness(t, { peerClient });
@@ -69,7 +69,7 @@ test('the cluster summary lists the members in order, each with its own statisti
     JSON.parse(String((await request('GET', '/debug/cluster')).body)) as ClusterPage;
 
   const well = await ask();
-  const { remarks: _, ...shown } = figures;
+  const { remarks: _, ...shown } = stats;
   assert.deepEqual(well.members[1], { ...shown, state: 'up', url: 'http://n2.test:9001' });
   assert.deepEqual(
     { read: well.read, write: well.write, quorum: well.quorum, siblings: well.siblings },
@@ -84,7 +84,7 @@ test('the cluster summary lists the members in order, each with its own statisti
 
   const n10 = { ...peer, id: 'n10' as NodeId, up: false, silentMs: 250_000 };
   node.peers = () => [n10, { ...peer, suspect: true }];
-  node.readyNow = { ready: false, read: true, write: false, message: 'too few nodes for writes' };
+  node.currentReadiness = { ready: false, read: true, write: false, message: 'too few nodes for writes' };
   const ill = await ask();
   const states = ill.members.map(({ id, state }) => `${id} ${state}`);
   assert.deepEqual(states, ['n1 up', 'n2 slow', 'n10 down']);
@@ -100,8 +100,8 @@ test('the cluster summary lists the members in order, each with its own statisti
 test('the remark on a node that is down names the nodes that store its hints', () => {
   const away = { id: 'n3' as NodeId, state: 'down' as const, silentMs: 5_000 };
   const members = [
-    { id: 'n1' as NodeId, stats: { ...figures, hints: { n3: 12 } } },
-    { id: 'n2' as NodeId, stats: { ...figures, hints: { n3: 1, n4: 9 } } },
+    { id: 'n1' as NodeId, stats: { ...stats, hints: { n3: 12 } } },
+    { id: 'n2' as NodeId, stats: { ...stats, hints: { n3: 1, n4: 9 } } },
     { id: 'n3' as NodeId, stats: undefined },
   ];
   assert.deepEqual(unreachableWarnings(away, members), [

@@ -27,7 +27,7 @@ function linesOf(node: MemoryNode, sources: Partial<MetricsSources> = {}): reado
 }
 
 /** The lines that begin with one of the names. */
-function linesAbout(lines: readonly string[], ...names: readonly string[]): readonly string[] {
+function linesForMetric(lines: readonly string[], ...names: readonly string[]): readonly string[] {
   return lines.filter((line) => names.some((name) => new RegExp(`^${name}[ {]`).test(line)));
 }
 
@@ -92,7 +92,7 @@ test('the metrics that alerts use are present even while they are 0', () => {
     ...['data_bytes', 'disk_free_bytes', 'build_info'],
   ].map((name) => `mini_dynamo_${name}`);
   const lines = linesOf(node, { componentCounters: { 'connections.dropped': 4 } });
-  assert.deepEqual(linesAbout(lines, ...names), [
+  assert.deepEqual(linesForMetric(lines, ...names), [
     'mini_dynamo_quorum_misses_total{operation="read"} 0',
     'mini_dynamo_quorum_misses_total{operation="write"} 3',
     'mini_dynamo_quorum_misses_total{operation="change"} 0',
@@ -120,15 +120,15 @@ test('a partition without a tombstone floor lags from the start of the node', ()
   const floor = node.floor();
   node.floor = () => ({ ...floor, partitions: floor.partitions.filter(({ floorMs }) => floorMs === 0) });
   const lag = 'mini_dynamo_floor_lag_seconds';
-  assert.deepEqual(linesAbout(linesOf(node), lag), [`${lag} 1000`]);
-  assert.deepEqual(linesAbout(linesOf(node, { process: undefined }), lag), []);
+  assert.deepEqual(linesForMetric(linesOf(node), lag), [`${lag} 1000`]);
+  assert.deepEqual(linesForMetric(linesOf(node, { process: undefined }), lag), []);
 });
 
 test('a metric without a value is omitted, and a label is escaped so that it stays on one line', () => {
   const process = { ...processStats, disk: undefined, version: 'a"b\\c\nd' };
   const lines = linesOf(new MemoryNode(), { process });
-  assert.deepEqual(linesAbout(lines, 'mini_dynamo_disk_free_bytes'), []);
-  assert.deepEqual(linesAbout(lines, 'mini_dynamo_build_info'), [
+  assert.deepEqual(linesForMetric(lines, 'mini_dynamo_disk_free_bytes'), []);
+  assert.deepEqual(linesForMetric(lines, 'mini_dynamo_build_info'), [
     String.raw`mini_dynamo_build_info{version="a\"b\\c\nd",node_version="26.0.0"} 1`,
   ]);
 });

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
@@ -10,14 +10,14 @@ import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
 import { requestWarnings } from './recent-json.ts';
 
-const as = (name: string): { headers: Record<string, string> } => ({
+const authAs = (name: string): { headers: Record<string, string> } => ({
   headers: { Authorization: `Bearer ${name}-token` },
 });
 
-async function openDoors(context: TestContext, { hasRedisUsers = false } = {}) {
+async function startWithUsers(context: TestContext, { hasRedisUsers = false } = {}) {
   const node = new MemoryNode();
   const history = createRequestHistory(node);
-  const { access } = accessWith({
+  const { access } = createAccess({
     ops: { isAdmin: true },
     watcher: { isMonitor: true, read: [''] },
     alice: { channels: [''], read: ['shared/'], write: ['cart/'] },
@@ -30,14 +30,14 @@ async function openDoors(context: TestContext, { hasRedisUsers = false } = {}) {
     redis: redis.frontend.gateway,
   });
   const read = async <Page>(path: string, name = 'ops'): Promise<Page> =>
-    JSON.parse(String((await http.request('GET', path, as(name))).body)) as Page;
+    JSON.parse(String((await http.request('GET', path, authAs(name))).body)) as Page;
   const command = async (name: string, body: object): Promise<Reply> =>
-    await http.request('POST', '/commands', { ...as(name), body: JSON.stringify(body) });
+    await http.request('POST', '/commands', { ...authAs(name), body: JSON.stringify(body) });
   return { node, memory: history, http, redis, read, command };
 }
 
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
-  const { node, http, redis, read } = await openDoors(context);
+  const { node, http, redis, read } = await startWithUsers(context);
   node.peers = () => [
     {
       id: 'n2' as never,
@@ -59,7 +59,7 @@ test('a failed request is listed with its client, cause and outcome, for users w
     required: 2,
     message,
   });
-  await http.request('PUT', '/kv/cart/1?w=2', { ...as('alice'), body: 'x' });
+  await http.request('PUT', '/kv/cart/1?w=2', { ...authAs('alice'), body: 'x' });
   const client = await redis.connect();
   for (const words of ['CLIENT SETNAME shop', 'SET stock/1 5']) {
     client.send(`${words}\r\n`);
@@ -73,9 +73,9 @@ test('a failed request is listed with its client, cause and outcome, for users w
     answered: 1,
     required: 2,
   });
-  assert.equal((await http.request('GET', '/keys/tree', as('alice'))).status, 503);
+  assert.equal((await http.request('GET', '/keys/tree', authAs('alice'))).status, 503);
   // Client errors are not failures of the store.
-  assert.equal((await http.request('GET', '/kv/cart/2', as('alice'))).status, 404);
+  assert.equal((await http.request('GET', '/kv/cart/2', authAs('alice'))).status, 404);
 
   const { failed, failed_last_minute: count } = await read<RequestsPage>('/debug/requests');
   assert.deepEqual(
@@ -118,25 +118,25 @@ test('a failed request is listed with its client, cause and outcome, for users w
 });
 
 test('a slow request of either protocol is in SLOWLOG and in /debug/requests', async (context) => {
-  const { node, memory, http, redis, read } = await openDoors(context);
+  const { node, memory, http, redis, read } = await startWithUsers(context);
   memory.recent.slowerThanMicros = 20_000;
   node.read = async () => {
     await new Promise((resolve) => setTimeout(resolve, 30));
     return { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
   };
-  await http.request('GET', '/kv/slow', as('ops'));
-  await redis.ask('GET', 'slow');
+  await http.request('GET', '/kv/slow', authAs('ops'));
+  await redis.call('GET', 'slow');
   const { slow } = await read<RequestsPage>('/debug/requests');
   assert.deepEqual(
     slow.map(({ request }) => request),
     ['GET slow', 'GET slow'],
   );
-  assert.match(await redis.ask('SLOWLOG', 'LEN'), /:2/);
+  assert.match(await redis.call('SLOWLOG', 'LEN'), /:2/);
 });
 
 test('a viewer of a key sees its last writer, its changes and its other viewers', async (context) => {
-  const { http, redis, read } = await openDoors(context);
-  await http.request('PUT', '/kv/cart/1', { ...as('alice'), body: 'x' });
+  const { http, redis, read } = await startWithUsers(context);
+  await http.request('PUT', '/kv/cart/1', { ...authAs('alice'), body: 'x' });
   const path = '/keys/activity?key=cart/1&window=';
   const first = await read<ActivityPage>(`${path}w1&changed=yes`, 'alice');
   assert.equal(first.writer?.client, 'alice');
@@ -156,11 +156,11 @@ test('a viewer of a key sees its last writer, its changes and its other viewers'
     { window: 'w1', name: 'alice', has_changed: true },
     { window: 'w2', name: 'ops', has_changed: false },
   ]);
-  assert.equal((await http.request('GET', '/keys/activity?key=other', as('alice'))).status, 403);
+  assert.equal((await http.request('GET', '/keys/activity?key=other', authAs('alice'))).status, 403);
 });
 
 test('commands by HTTP are answered as JSON, with the permissions of their user', async (context) => {
-  const { command } = await openDoors(context);
+  const { command } = await startWithUsers(context);
   const replies = async (name: string, body: object): Promise<unknown> =>
     JSON.parse(String((await command(name, body)).body)).replies;
   const hash = [
@@ -194,7 +194,7 @@ test('commands by HTTP are answered as JSON, with the permissions of their user'
 });
 
 test('only its sender sees the arguments of a request, and nobody sees a misplaced token', async (context) => {
-  const { node, memory, http, redis, read, command } = await openDoors(context, { hasRedisUsers: true });
+  const { node, memory, http, redis, read, command } = await startWithUsers(context, { hasRedisUsers: true });
   memory.recent.slowerThanMs = -1;
   const token = `mdt_${'a'.repeat(43)}`;
   await command('alice', {
@@ -213,7 +213,7 @@ test('only its sender sees the arguments of a request, and nobody sees a misplac
     required: 2,
   });
   for (const path of ['/kv/cart/1?r=1&_token=secret', '/kv/cart/1&_token=secret', '/keys?prefix=secret'])
-    await http.request('GET', path, as('alice'));
+    await http.request('GET', path, authAs('alice'));
   const client = await redis.connect();
   client.send('AUTH ops ops-token\r\nSLOWLOG GET 100\r\n');
   await client.reply();
@@ -231,13 +231,13 @@ test('only its sender sees the arguments of a request, and nobody sees a misplac
 });
 
 test('the recorded outcome of a request matches the reply to its client', async (context) => {
-  const { node, memory, http, redis, read, command } = await openDoors(context);
+  const { node, memory, http, redis, read, command } = await startWithUsers(context);
   const results = async (list: 'failed' | 'slow'): Promise<readonly string[]> =>
     (await read<RequestsPage>('/debug/requests'))[list]
       .map(({ request, result }) => `${request}: ${result}`)
       .toSorted();
   memory.recent.slowerThanMs = -1;
-  await http.request('PUT', '/kv/a', { headers: { ...as('ops').headers, 'If-Match': '*' }, body: 'x' });
+  await http.request('PUT', '/kv/a', { headers: { ...authAs('ops').headers, 'If-Match': '*' }, body: 'x' });
   await command('ops', {
     commands: [
       ['SET', 'b', 'x'],
@@ -252,11 +252,13 @@ test('the recorded outcome of a request matches the reply to its client', async 
   } as const;
   const silence = { isTimeout: true, replicas: ['n2' as never] };
   node.updateKeys = async () => ({ kind: 'refused', ...failure, silence });
-  const refused = JSON.parse(String((await http.request('POST', '/kv/c?add=1', as('ops'))).body)) as unknown;
+  const refused = JSON.parse(
+    String((await http.request('POST', '/kv/c?add=1', authAs('ops'))).body),
+  ) as unknown;
   assert.deepEqual(refused, { ...failure, outcome: 'not-applied', timed_out: true, silent: ['n2'] });
-  await redis.ask('INCR', 'c');
+  await redis.call('INCR', 'c');
   node.updateKeys = async () => ({ kind: 'unknown', code: 'NOT_READY', message: '', attempts: [] });
-  await http.request('POST', '/kv/d?add=1', as('ops'));
+  await http.request('POST', '/kv/d?add=1', authAs('ops'));
   await command('ops', { commands: [['INCR', 'd']], together: true });
   assert.deepEqual(await results('failed'), [
     'EXEC: unknown',

@@ -15,11 +15,11 @@ import {
   type PeersPage,
 } from './status-summary.ts';
 
-const owner = { id: 'n2', level: true, last_compared_ms: 10, unfinished: 0, ahead: 0, last_error: '' };
-const well: AntiEntropyPage = {
+const replica = { id: 'n2', level: true, last_compared_ms: 10, unfinished: 0, ahead: 0, last_error: '' };
+const healthy: AntiEntropyPage = {
   enabled: true,
   level: true,
-  owners: [owner, { ...owner, id: 'n3' }],
+  owners: [replica, { ...replica, id: 'n3' }],
   evidence: { complete: true, cause: null, incomplete_partitions: 0 },
 };
 const floor: FloorPage = {
@@ -30,10 +30,10 @@ const floor: FloorPage = {
 };
 
 test('a healthy node is in sync, vouches for all it owns, and has no remarks', () => {
-  assert.equal(inSyncCell(well), 'yes');
-  assert.equal(authoritativeCell(well), 'yes');
+  assert.equal(inSyncCell(healthy), 'yes');
+  assert.equal(authoritativeCell(healthy), 'yes');
   assert.equal(floorCell(floor, 100_000), '40s');
-  assert.deepEqual(repairWarnings('n1', well, floor), []);
+  assert.deepEqual(repairWarnings('n1', healthy, floor), []);
 });
 
 test('a node that does not answer shows nothing', () => {
@@ -44,11 +44,11 @@ test('a node that does not answer shows nothing', () => {
 
 test('each replica that differs has a remark with the age of the comparison', () => {
   const page: AntiEntropyPage = {
-    ...well,
+    ...healthy,
     level: false,
     owners: [
-      { ...owner, level: false, unfinished: 1, last_compared_ms: 61_000, last_error: 'n2 has restarted' },
-      { ...owner, id: 'n3', level: false, ahead: 2, last_compared_ms: null },
+      { ...replica, level: false, unfinished: 1, last_compared_ms: 61_000, last_error: 'n2 has restarted' },
+      { ...replica, id: 'n3', level: false, ahead: 2, last_compared_ms: null },
     ],
   };
   assert.equal(inSyncCell(page), 'no (2)');
@@ -60,8 +60,8 @@ test('each replica that differs has a remark with the age of the comparison', ()
 
 test('a node that lost data has a remark with the number of partitions for which it does not vouch', () => {
   const evidence = { complete: false, cause: 'rolled-back', incomplete_partitions: 12 };
-  assert.equal(authoritativeCell({ ...well, evidence }), 'no (rolled-back)');
-  assert.deepEqual(repairWarnings('n1', { ...well, evidence }, undefined), [
+  assert.equal(authoritativeCell({ ...healthy, evidence }), 'no (rolled-back)');
+  assert.deepEqual(repairWarnings('n1', { ...healthy, evidence }, undefined), [
     'n1: may be missing acknowledged writes in 12 partitions until repair completes (rolled-back)',
   ]);
 });
@@ -70,7 +70,7 @@ test('partitions whose tombstone floor is stalled for the same reason share one 
   const reason = 'blocked by n3: down 4 h';
   const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
   assert.equal(floorCell(blocked, 100_000), 'none');
-  assert.deepEqual(repairWarnings('n1', well, blocked), [
+  assert.deepEqual(repairWarnings('n1', healthy, blocked), [
     `n1: the tombstone floor of 2 partitions is stalled: ${reason}`,
   ]);
 });
@@ -83,7 +83,7 @@ test('refused hints have a remark, and hints for an absent target have none', ()
 
 test('unreadable keys, and records that wait for their owners, have a remark', () => {
   const page: AntiEntropyPage = {
-    ...well,
+    ...healthy,
     foreign: { records: 2, hints: 1, last_error: 'an owner of partition 5 is down (n2, n3)' },
     unreadable: { count: 3, keys: [{ key: 'cart/1', reason: 'no other owner has it intact' }] },
   };

@@ -9,19 +9,19 @@ test('a bare INFO lists no keys, and reads a sample of the same size for any num
   const [scan, keys] = [node.scan.bind(node), node.local.keys.bind(node.local)];
   node.scan = (request) => (scans++, scan(request));
   node.local.keys = (options) => ((sampled += options.limit), keys(options));
-  await harness.ask('MSET', '{a}1', 'x', '{a}2', 'x', '{a}3', 'x');
-  await harness.ask('SET', 'brief', 'x', 'PX', '5000');
-  await harness.ask('SET', '@db2/other', 'x');
-  await harness.ask('DEL', 'gone');
+  await harness.call('MSET', '{a}1', 'x', '{a}2', 'x', '{a}3', 'x');
+  await harness.call('SET', 'brief', 'x', 'PX', '5000');
+  await harness.call('SET', '@db2/other', 'x');
+  await harness.call('DEL', 'gone');
   assert.match(
-    await harness.ask('INFO'),
+    await harness.call('INFO'),
     /db0:keys=4,expires=1,avg_ttl=5000\r\ndb2:keys=1,expires=0,avg_ttl=0\r\n/,
   );
   node.records.clear();
-  await harness.ask('MSET', ...Array.from({ length: 2_000 }, (_, number) => [`key${number}`, 'x']).flat());
+  await harness.call('MSET', ...Array.from({ length: 2_000 }, (_, number) => [`key${number}`, 'x']).flat());
   sampled = 0;
   for (const sections of [[], ['all'], ['default'], ['everything']])
-    assert.match(await harness.ask('INFO', ...sections), /db0:keys=2000,expires=0,/);
+    assert.match(await harness.call('INFO', ...sections), /db0:keys=2000,expires=0,/);
   assert.deepEqual({ scans, sampled }, { scans: 0, sampled: 64 });
 });
 
@@ -32,6 +32,6 @@ test('INFO counts the keys of the whole cluster from the share that one node own
   assert.ok(own !== undefined);
   const partitionsPerNode = Array.from({ length: 9 }, () => own);
   harness.node.ring = () => ({ ...ring, partitionsPerNode });
-  await harness.ask('MSET', ...Array.from({ length: 100 }, (_, number) => [`key${number}`, 'x']).flat());
-  assert.match(await harness.ask('INFO'), /db0:keys=300,.*keys_on_this_node:100\r\n/s);
+  await harness.call('MSET', ...Array.from({ length: 100 }, (_, number) => [`key${number}`, 'x']).flat());
+  assert.match(await harness.call('INFO'), /db0:keys=300,.*keys_on_this_node:100\r\n/s);
 });

@@ -4,19 +4,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 
-function clientsOf(stage: Stage): readonly ((request: string) => Promise<unknown>)[] {
+function clientsOf(stage: SimHarness): readonly ((request: string) => Promise<unknown>)[] {
   const redis = new SimulatedRedis(stage.world);
   return [1, 2].map((number) => {
     const client = redis.connect(stage.machine(number));
     assert.ok(client !== undefined);
-    return (request) => client.ask(request);
+    return (request) => client.call(request);
   });
 }
 
 test('a size and a policy together limit the whole cluster, and resetting either removes the limit', () =>
-  playOnStage({ caches: [] }, async (stage) => {
+  withSimCluster({ caches: [] }, async (stage) => {
     const [ask, askOther] = clientsOf(stage);
     assert.ok(ask !== undefined && askOther !== undefined);
     const isTold = async (bytes: number, policy: string): Promise<void> => {
@@ -41,7 +41,7 @@ test('a size and a policy together limit the whole cluster, and resetting either
   }));
 
 test('evicted keys are counted, and used_memory is the size of the cache', () =>
-  playOnStage({ caches: [{ prefix: '', bytes: 20_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: '', bytes: 20_000 }] }, async (stage) => {
     const [ask] = clientsOf(stage);
     assert.ok(ask !== undefined);
     const used = async (): Promise<number> =>
@@ -56,7 +56,7 @@ test('evicted keys are counted, and used_memory is the size of the cache', () =>
   }));
 
 test('an invalid size or policy is refused, and so is a global limit while prefix caches exist', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
     const [ask] = clientsOf(stage);
     assert.ok(ask !== undefined);
     await stage.world.sleep(2 * second);

@@ -7,7 +7,7 @@ import {
   SimulatedRedis,
   type SimulatedRedisClient,
 } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 import { FaultInjector } from '../../../sim/fault-injector.ts';
 import { inMacrotask } from '../../../sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../sim/kernel/simulation.ts';
@@ -20,8 +20,8 @@ import type { SwarmPlan } from '../../../sim/plans/swarm-plan.ts';
 
 /** Clients of the stage's nodes, by their numbers. */
 function clientsOf(
-  stage: Stage,
-): (node: number) => { ask: (request: string) => Promise<unknown>; close: () => void } {
+  stage: SimHarness,
+): (node: number) => { call: (request: string) => Promise<unknown>; close: () => void } {
   const redis = new SimulatedRedis(stage.world);
   return (node) => {
     const client = redis.connect(stage.machine(node));
@@ -32,7 +32,7 @@ function clientsOf(
 
 /** How long a blocked call takes from now, and its reply. */
 async function timed(
-  stage: Stage,
+  stage: SimHarness,
   waiting: Promise<unknown>,
 ): Promise<{ readonly reply: unknown; readonly ms: number }> {
   const startMicros = stage.world.scheduler.nowMicros;
@@ -41,7 +41,7 @@ async function timed(
 }
 
 test('a push through any node wakes a client that is blocked at any node, also while another node is down', () =>
-  playOnStage({ nodes: 5 }, async (stage) => {
+  withSimCluster({ nodes: 5 }, async (stage) => {
     const connect = clientsOf(stage);
     for (const [at, from] of [
       [1, 1],
@@ -50,33 +50,33 @@ test('a push through any node wakes a client that is blocked at any node, also w
       [5, 5],
       [2, 4],
     ] as const) {
-      const waiting = connect(at).ask('BLPOP jobs 0');
+      const waiting = connect(at).call('BLPOP jobs 0');
       await stage.world.sleep(3 * second);
-      assert.equal(await connect(from).ask(`RPUSH jobs ${at}${from}`), 1);
+      assert.equal(await connect(from).call(`RPUSH jobs ${at}${from}`), 1);
       const { reply, ms } = await timed(stage, waiting);
       assert.deepEqual(reply, ['jobs', `${at}${from}`]);
       assert.ok(ms < 50, `${ms} ms`);
     }
-    const waiting = connect(1).ask('BLPOP jobs 0');
+    const waiting = connect(1).call('BLPOP jobs 0');
     await stage.world.sleep(second);
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    assert.equal(await connect(2).ask('RPUSH jobs last'), 1);
+    assert.equal(await connect(2).call('RPUSH jobs last'), 1);
     const { reply, ms } = await timed(stage, waiting);
     assert.deepEqual(reply, ['jobs', 'last']);
     assert.ok(ms < 2_000, `${ms} ms`);
   }));
 
 test('a blocked client keeps waiting while a majority is down, and gets an error only at its timeout', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const connect = clientsOf(stage);
-    const [forEver, brief] = [connect(1).ask('BLPOP jobs 0'), connect(1).ask('BLPOP jobs 2')];
+    const [forEver, brief] = [connect(1).call('BLPOP jobs 0'), connect(1).call('BLPOP jobs 2')];
     await stage.world.sleep(second);
     for (const node of [2, 3]) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
     assert.match(String(await brief), /^-NOQUORUM /);
     await stage.world.sleep(30 * second);
     for (const node of [2, 3]) await stage.machine(node).start();
     await stage.world.sleep(3 * second);
-    assert.equal(await connect(3).ask('RPUSH jobs 1'), 1);
+    assert.equal(await connect(3).call('RPUSH jobs 1'), 1);
     assert.deepEqual(await forEver, ['jobs', '1']);
   }));
 
@@ -119,7 +119,7 @@ async function workUnderFaults(world: World, plan: SwarmPlan): Promise<void> {
       }
       waiting.add(client);
       const keys = own.below(2) === 0 ? 'none jobs' : 'jobs';
-      const reply = await client.ask(`BLPOP ${keys} ${own.between(1, 4)}`);
+      const reply = await client.call(`BLPOP ${keys} ${own.between(1, 4)}`);
       waiting.delete(client);
       if (reply === lost || String(reply).startsWith('-UNKNOWN')) jobs.unheard++;
       else if (Array.isArray(reply)) jobs.done.push(String(reply[1]));
@@ -134,7 +134,7 @@ async function workUnderFaults(world: World, plan: SwarmPlan): Promise<void> {
       world.scheduler.after(own.between(1, 8_000), () => {
         for (const client of waiting) if (own.below(4) === 0) client.close();
       });
-      if (typeof (await redis.connect(own.pick(cluster.nodes))?.ask(`RPUSH jobs ${job}`)) === 'number')
+      if (typeof (await redis.connect(own.pick(cluster.nodes))?.call(`RPUSH jobs ${job}`)) === 'number')
         jobs.added.add(job);
     }
   };
@@ -156,14 +156,14 @@ async function assertAllDone(
   { added, done, unheard }: Jobs,
 ): Promise<void> {
   assert.equal(new Set(done).size, done.length, 'no job is done twice');
-  const left = await Promise.all(nodes.map((node) => redis.connect(node)?.ask('LLEN jobs')));
+  const left = await Promise.all(nodes.map((node) => redis.connect(node)?.call('LLEN jobs')));
   assert.deepEqual(new Set(left), new Set([0]), 'nobody waits while there is a job');
   const missing = [...added].filter((job) => !done.includes(job));
   assert.ok(missing.length <= unheard, `${missing.join(' ')} have gone, and ${unheard} answers`);
   // Once the cluster is stable, a blocked client is woken at once.
-  const waiting = nodes.map((node) => redis.connect(node)?.ask('BLPOP jobs 0'));
+  const waiting = nodes.map((node) => redis.connect(node)?.call('BLPOP jobs 0'));
   await world.sleep(2 * second);
-  for (const node of nodes) assert.equal(typeof (await redis.connect(node)?.ask('RPUSH jobs x')), 'number');
+  for (const node of nodes) assert.equal(typeof (await redis.connect(node)?.call('RPUSH jobs x')), 'number');
   const beganAt = world.scheduler.nowMicros;
   await Promise.all(waiting);
   assert.ok(world.scheduler.nowMicros - beganAt < second / 2);

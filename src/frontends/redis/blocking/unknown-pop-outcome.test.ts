@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('a node that stalls or is cut off while it pops an element for a client delivers that element afterwards', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const ask = (number: number, request: string): Promise<unknown> | undefined =>
-      redis.connect(stage.machine(number))?.ask(request);
+      redis.connect(stage.machine(number))?.call(request);
     const { network, nodes } = stage.cluster;
     const others = nodes.slice(1).map(({ id }) => id);
     const { id, scope } = stage.machine(1);

@@ -15,7 +15,7 @@ test('a client is given the hosts by which it can reach the nodes', async (conte
     { machineHost: '127.0.0.1', hosts: ['127.0.0.1:9001', '127.0.0.1:9002'] },
   ]) {
     const harness = await startRedisHarness(context, { members, machineHost });
-    const lines = await harness.ask('CLUSTER', 'NODES');
+    const lines = await harness.call('CLUSTER', 'NODES');
     assert.deepEqual(lines.match(/\S+(?=@)/g), hosts);
   }
 });
@@ -27,15 +27,15 @@ test('an IP address is reported unchanged, even to a client that arrives through
     port: 9_001,
   }));
   const harness = await startRedisHarness(context, { members: addressed, machineHost: '127.0.0.1' });
-  assert.deepEqual((await harness.ask('CLUSTER', 'NODES')).match(/\S+(?=@)/g), [
+  assert.deepEqual((await harness.call('CLUSTER', 'NODES')).match(/\S+(?=@)/g), [
     '10.0.0.1:9001',
     'fd00::2:9001',
   ]);
-  assert.match(await harness.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster'), /\n10\.0\.0\.1\r/);
+  assert.match(await harness.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster'), /\n10\.0\.0\.1\r/);
 });
 
 test('a node without a quorum reports state ok, so that clients send commands and get errors', async (context) => {
   const harness = await startRedisHarness(context, { members });
-  harness.node.readyNow = { ready: false, read: false, write: false, message: 'down: n2' };
-  assert.match(await harness.ask('CLUSTER', 'INFO'), /cluster_state:ok\r\n/);
+  harness.node.currentReadiness = { ready: false, read: false, write: false, message: 'down: n2' };
+  assert.match(await harness.call('CLUSTER', 'INFO'), /cluster_state:ok\r\n/);
 });

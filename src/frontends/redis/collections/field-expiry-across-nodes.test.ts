@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 
-function askerOn(stage: Stage): (node: number, request: string) => Promise<unknown> {
+function createRequester(stage: SimHarness): (node: number, request: string) => Promise<unknown> {
   const redis = new SimulatedRedis(stage.world);
-  return async (node, request) => await redis.connect(stage.machine(node))?.ask(request);
+  return async (node, request) => await redis.connect(stage.machine(node))?.call(request);
 }
 
 function fields(prefix: string, count: number): string {
@@ -16,8 +16,8 @@ function fields(prefix: string, count: number): string {
 
 for (const nodes of [3, 9]) {
   test(`fields of small and large hashes, also in key groups, expire on time, and the key expires with its last field, on ${nodes} nodes`, () =>
-    playOnStage({ nodes, groups: ['{}'] }, async (stage) => {
-      const ask = askerOn(stage);
+    withSimCluster({ nodes, groups: ['{}'] }, async (stage) => {
+      const ask = createRequester(stage);
       const sizes = Object.entries({ short: 2, long: 400, '{g}short': 2, '{g}long': 400 });
       for (const [key, count] of sizes) {
         assert.equal(await ask(1, `HSETEX ${key} EX 5 ${fields('early', count)}`), 1);
@@ -46,10 +46,10 @@ for (const nodes of [3, 9]) {
 }
 
 test('a field lasts its TTL for atomic updates, also through a node whose clock is ahead', () =>
-  playOnStage(
+  withSimCluster(
     { nodes: 5, clockOffsetMs: (id) => ({ n1: -200, n2: 250 })[String(id)] ?? 0 },
     async (stage) => {
-      const ask = askerOn(stage);
+      const ask = createRequester(stage);
       await ask(3, 'HSET locks other x');
       const heldMs = await stage.timeMs(async () => {
         assert.equal(await ask(1, 'HSETEX locks FNX PX 1000 FIELDS 1 door first'), 1);
@@ -61,17 +61,17 @@ test('a field lasts its TTL for atomic updates, also through a node whose clock 
   ));
 
 test('a client that caches a hash is notified when one of its fields expires', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const reader = new SimulatedRedis(stage.world).connect(stage.machine(1));
     assert.ok(reader !== undefined);
     reader.session.protocol = 3;
-    const pushed = pushedTo(reader);
-    await reader.ask('CLIENT TRACKING ON');
+    const pushed = collectPushes(reader);
+    await reader.call('CLIENT TRACKING ON');
     for (const [key, count] of Object.entries({ short: 1, long: 400 })) {
-      await reader.ask(`HSETEX ${key} ${fields('lasting', count)}`);
-      await reader.ask(`HSETEX ${key} EX 2 FIELDS 1 brief x`);
+      await reader.call(`HSETEX ${key} ${fields('lasting', count)}`);
+      await reader.call(`HSETEX ${key} EX 2 FIELDS 1 brief x`);
       await stage.world.sleep(second / 2);
-      assert.equal(await reader.ask(`HGET ${key} brief`), 'x');
+      assert.equal(await reader.call(`HGET ${key} brief`), 'x');
       await stage.world.sleep(second);
       assert.deepEqual(pushed, []);
       await stage.world.sleep(second);
@@ -80,8 +80,8 @@ test('a client that caches a hash is notified when one of its fields expires', (
   }));
 
 test('a command that changes only the expiries of fields does not undo a delete that is still a hint', () =>
-  playOnStage({ nodes: 5 }, async (stage) => {
-    const ask = askerOn(stage);
+  withSimCluster({ nodes: 5 }, async (stage) => {
+    const ask = createRequester(stage);
     const commands = [
       'HEXPIRE KEY 900 FIELDS 1 f0',
       'HPEXPIREAT KEY 1 FIELDS 1 f0',

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
-import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
+import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { decodeCollection } from '../../values/collection-codec.ts';
 import { commands } from '../command/command-table.ts';
 import { encodeDump, decodeDump } from '../keys/dump-codec.ts';
@@ -79,7 +79,7 @@ for (const [form, treeThresholdBytes] of [
   test(`every command sees a ${form} hash as if its expired fields were deleted`, () => {
     const property = fc.property(fc.array(action, { minLength: 8, maxLength: 16 }), (actions) => {
       const [keys, model] = [new CommandKeys(commands, treeThresholdBytes), new Model()];
-      const run = (request: string): unknown => valueOfReply(keys.run(wordsOf(request)));
+      const run = (request: string): unknown => parseReply(keys.run(splitArgs(request)));
       const sorted = (request: string): readonly string[] => (run(request) as string[]).toSorted();
       for (const next of actions) {
         assert.doesNotMatch(String(run(model.act(next, keys.nowMs))), /^-[A-Z]/);
@@ -100,8 +100,8 @@ for (const [form, treeThresholdBytes] of [
           held.map((field) => (field === undefined ? -2 : field.atMs || -1)),
         );
         assert.equal(run('pexpiretime k'), live.length === 0 ? -2 : model.keyAtMs || -1);
-        if (live.length > 0) assert.equal(keys.held('k')?.expiresAtMs || Infinity, model.endMs);
-        else assert.equal(keys.held('k'), undefined);
+        if (live.length > 0) assert.equal(keys.get('k')?.expiresAtMs || Infinity, model.endMs);
+        else assert.equal(keys.get('k'), undefined);
       }
     });
     fc.assert(property, { seed: 1, numRuns: 30 });
@@ -117,7 +117,7 @@ test('each write to a large hash removes a bounded number of expired fields, unt
   keys.nowMs += 10;
   const stored = [1, 2, 3, 4].map((count) => {
     keys.play([['hincrby k stays 1', count]]);
-    return keys.held('k')?.trees?.map(({ length }) => length);
+    return keys.get('k')?.trees?.map(({ length }) => length);
   });
   assert.deepEqual(stored, [[45, 44, 44], [29, 28, 28], [13, 12, 12], [1]]);
 });
@@ -125,11 +125,11 @@ test('each write to a large hash removes a bounded number of expired fields, unt
 test('a hash without field expiries returns to the format of earlier releases', () => {
   const keys = new CommandKeys(commands);
   keys.play([['hset k a 1', 1]]);
-  const before = keys.held('k');
+  const before = keys.get('k');
   keys.play([['hexpire k 10 FIELDS 1 a', [1]]]);
-  assert.equal(keys.held('k')?.value[0], 2);
+  assert.equal(keys.get('k')?.value[0], 2);
   keys.play([['hpersist k FIELDS 1 a', [1]]]);
-  assert.deepEqual(keys.held('k'), before);
+  assert.deepEqual(keys.get('k'), before);
 });
 
 test('decoding arbitrary bytes in the format with expiries gives a hash or undefined, and never throws', () => {
@@ -180,16 +180,16 @@ test('below compatibility level 5 no field gets an expiry, and the refusal chang
     'HGETEX k EX 10 FIELDS 1 a',
     restore,
   ];
-  assert.equal(await ask(client, 'HSETEX k KEEPTTL FIELDS 1 a 1'), 1);
+  assert.equal(await call(client, 'HSETEX k KEEPTTL FIELDS 1 a 1'), 1);
   for (const request of refused) {
-    for (const queued of ['MULTI', 'HSET k b 2', request]) await ask(client, queued);
+    for (const queued of ['MULTI', 'HSET k b 2', request]) await call(client, queued);
     assert.match(
-      String(await ask(client, 'EXEC')),
+      String(await call(client, 'EXEC')),
       /^-ERR hash fields that expire need compatibility level 5/,
     );
   }
   assert.deepEqual(
-    [await ask(client, 'HTTL k FIELDS 1 a'), await ask(client, 'HGETALL k')],
+    [await call(client, 'HTTL k FIELDS 1 a'), await call(client, 'HGETALL k')],
     [[-1], ['a', '1']],
   );
 });
@@ -198,7 +198,7 @@ test('WAITAOF is refused where writes are acknowledged before their fsync', asyn
   const harness = await startRedisHarness(context);
   harness.node.acknowledgesSynced = false;
   assert.match(
-    await harness.ask('WAITAOF', '1', '0', '0'),
+    await harness.call('WAITAOF', '1', '0', '0'),
     /^-ERR WAITAOF cannot be used unless "durability"/,
   );
 });

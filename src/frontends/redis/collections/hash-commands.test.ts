@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { hashCommands } from './hash-commands.ts';
 
 const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
@@ -35,7 +35,7 @@ test('fields are set, read and deleted as in Redis, and keep their order', () =>
     ['HGETDEL h FIELDS 2 c', '-ERR The `numfields` parameter must match the number of arguments'],
     ['HDEL h 10 9 "\\xff"', 3],
   ]);
-  assert.equal(keys.held('h'), undefined, 'a hash without fields is no key');
+  assert.equal(keys.get('h'), undefined, 'a hash without fields is no key');
   keys.play([
     ['HGETALL h', []],
     ['HGET h a', null],
@@ -84,7 +84,7 @@ test('random fields are distinct for a positive count, and may repeat for a nega
     ],
     ['HRANDFIELD h -9999999999', '-ERR the reply exceeds 32 MiB; request fewer elements at once'],
   ]);
-  const ask = (request: string): unknown => valueOfReply(keys.run(wordsOf(request)));
+  const ask = (request: string): unknown => parseReply(keys.run(splitArgs(request)));
   const counts = new Map<string, number>();
   for (let run = 0; run < 300; run++) {
     const pair = ask('HRANDFIELD h 2') as string[];
@@ -128,8 +128,8 @@ test('RESP3 replies are maps, or pairs where order matters', () => {
       ],
     ],
   ]);
-  assert.equal(keys.run(wordsOf('HGETALL h')).slice(0, 4), '%2\r\n');
-  assert.equal(keys.run(wordsOf('HGETALL none')), '%0\r\n');
+  assert.equal(keys.run(splitArgs('HGETALL h')).slice(0, 4), '%2\r\n');
+  assert.equal(keys.run(splitArgs('HGETALL none')), '%0\r\n');
 });
 
 test('every hash command refuses a value of another type, and leaves it unchanged', () => {
@@ -144,5 +144,5 @@ test('every hash command refuses a value of another type, and leaves it unchange
       return [`${name} text ${rest ?? arity}`, wrongType] as const;
     }),
   ]);
-  assert.equal(keys.held('text')?.value, bytes);
+  assert.equal(keys.get('text')?.value, bytes);
 });

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { treeThresholdBytes } from '../../../replica/pages/tree-pages.ts';
 import type { Command } from '../command/command.ts';
 import { hashCommands } from './hash-commands.ts';
@@ -52,12 +52,12 @@ function sorted(reply: unknown): unknown {
   return pairsIn.toSorted();
 }
 
-function answersAlike(commands: readonly Command[], calls: fc.Arbitrary<string>): void {
+function assertSameReplies(commands: readonly Command[], calls: fc.Arbitrary<string>): void {
   fc.assert(
     fc.property(fc.array(calls, { minLength: 1, maxLength: 60 }), (requests) => {
       const [short, long] = [new CommandKeys(commands), new CommandKeys(commands, 0)];
       for (const request of requests) {
-        const [expected, found] = [short, long].map((keys) => valueOfReply(keys.run(wordsOf(request))));
+        const [expected, found] = [short, long].map((keys) => parseReply(keys.run(splitArgs(request))));
         if (inAnyOrder.test(request)) assert.deepEqual(sorted(found), sorted(expected), request);
         else assert.deepEqual(found, expected, request);
       }
@@ -67,7 +67,7 @@ function answersAlike(commands: readonly Command[], calls: fc.Arbitrary<string>)
 }
 
 test('a large hash gives the same replies as a small one', () => {
-  answersAlike(
+  assertSameReplies(
     hashCommands,
     fc.oneof(
       { weight: 4, arbitrary: call('HSET k %', pairs(name, value)) },
@@ -84,7 +84,7 @@ test('a large hash gives the same replies as a small one', () => {
 });
 
 test('a large set gives the same replies as a small one', () => {
-  answersAlike(
+  assertSameReplies(
     setCommands,
     fc.oneof(
       { weight: 4, arbitrary: call('SADD k %', names) },
@@ -97,7 +97,7 @@ test('a large set gives the same replies as a small one', () => {
 });
 
 test('a large sorted set gives the same replies as a small one', () => {
-  answersAlike(
+  assertSameReplies(
     sortedSetCommands,
     fc.oneof(
       { weight: 5, arbitrary: call('ZADD k %', pairs(score, name)) },
@@ -124,7 +124,7 @@ test('a large sorted set gives the same replies as a small one', () => {
 
 test('members with equal scores are found by name in a large sorted set', () => {
   const member = name.map((text) => `0 ${text}`);
-  answersAlike(
+  assertSameReplies(
     sortedSetCommands,
     fc.oneof(
       {
@@ -143,7 +143,7 @@ test('members with equal scores are found by name in a large sorted set', () => 
 });
 
 test('a large list gives the same replies as a small one', () => {
-  answersAlike(
+  assertSameReplies(
     listCommands,
     fc.oneof(
       { weight: 3, arbitrary: call('RPUSH k %', names) },
@@ -171,7 +171,7 @@ function scan(keys: CommandKeys, command: string, meanwhile: () => void): string
   const found: string[] = [];
   let cursor = '0';
   do {
-    const [next, part] = valueOfReply(keys.run(wordsOf(`${command} k ${cursor} COUNT 7`))) as [
+    const [next, part] = parseReply(keys.run(splitArgs(`${command} k ${cursor} COUNT 7`))) as [
       string,
       string[],
     ];
@@ -184,12 +184,12 @@ function scan(keys: CommandKeys, command: string, meanwhile: () => void): string
 
 test('a paged scan finds every element that exists throughout the scan', () => {
   const keys = new CommandKeys([...setCommands], 0);
-  for (let number = 0; number < 300; number++) keys.run(wordsOf(`SADD k stays${number} goes${number}`));
+  for (let number = 0; number < 300; number++) keys.run(splitArgs(`SADD k stays${number} goes${number}`));
   let changes = 0;
   const found = new Set(
     scan(keys, 'SSCAN', () => {
-      keys.run(wordsOf(`SREM k goes${changes} goes${changes + 100}`));
-      keys.run(wordsOf(`SADD k new${changes++}`));
+      keys.run(splitArgs(`SREM k goes${changes} goes${changes + 100}`));
+      keys.run(splitArgs(`SADD k new${changes++}`));
     }),
   );
   assert.ok(changes > 20);
@@ -209,9 +209,9 @@ test('a large collection of an earlier release is read as it is, and split into 
     const value = readFileSync(new URL(`../../../../test/fixtures/collections/${file}.bin`, import.meta.url));
     keys.put('k', value, `application/vnd.mini-dynamo.${file}`);
     keys.play([[read, answer]]);
-    assert.equal(keys.held('k')?.trees, undefined);
-    keys.run(wordsOf(change));
-    assert.ok((keys.held('k')?.trees ?? []).length > 0, file);
+    assert.equal(keys.get('k')?.trees, undefined);
+    keys.run(splitArgs(change));
+    assert.ok((keys.get('k')?.trees ?? []).length > 0, file);
     keys.play([
       [read, file === 'list' ? 'player:900' : answer],
       [count, size],

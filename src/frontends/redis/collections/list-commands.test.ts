@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CommandKeys, wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { CommandKeys, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { listCommands } from './list-commands.ts';
 
 const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
@@ -31,7 +31,7 @@ test('items are pushed and popped at both ends as in Redis', () => {
     ['LPOP l 1 2', "-ERR wrong number of arguments for 'lpop' command"],
     ['RPOP l 9', ['b']],
   ]);
-  assert.equal(keys.held('l'), undefined, 'a list without items is no key');
+  assert.equal(keys.get('l'), undefined, 'a list without items is no key');
   keys.play([
     ['LPOP l', null],
     ['RPOP l 2', null],
@@ -71,7 +71,7 @@ test('items are read, replaced, inserted and removed at their positions', () => 
     ['LRANGE l 0 -1', ['1', '2', 'b']],
     ['LTRIM l 5 9', 'OK'],
   ]);
-  assert.equal(keys.held('l'), undefined);
+  assert.equal(keys.get('l'), undefined);
 });
 
 test('LPOS finds equal items from either end', () => {
@@ -122,5 +122,5 @@ test('a range is returned up to the client output limit, however large the list 
     ['LRANGE l -1 -1', ['last']],
     ['LRANGE l 9 20', []],
   ]);
-  assert.ok(keys.run(wordsOf('LRANGE l 1 5')).startsWith('*5\r\n'));
+  assert.ok(keys.run(splitArgs('LRANGE l 1 5')).startsWith('*5\r\n'));
 });

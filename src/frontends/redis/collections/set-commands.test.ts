@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { setCommands } from './set-commands.ts';
 
 const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
@@ -22,7 +22,7 @@ test('members are added, found and removed as in Redis, and keep their order', (
     ['SREM s a c a', 1],
     ['SREM s b "\\xff" 10 ""', 4],
   ]);
-  assert.equal(keys.held('s'), undefined, 'a set without members is no key');
+  assert.equal(keys.get('s'), undefined, 'a set without members is no key');
   keys.play([
     ['SMEMBERS s', []],
     ['SMISMEMBER s a b', [0, 0]],
@@ -38,14 +38,14 @@ test('members are added, found and removed as in Redis, and keep their order', (
 test('SSCAN pages through a small set, except a set of integers, as in Redis', () => {
   const keys = new CommandKeys(setCommands);
   const names = Array.from({ length: 50 }, (_, index) => `child-${index}`);
-  keys.run(wordsOf(`SADD s ${names.join(' ')}`));
+  keys.run(splitArgs(`SADD s ${names.join(' ')}`));
   const found: string[] = [];
   let [cursor, pages] = ['0', 0];
   do {
-    const [next, page] = valueOfReply(keys.run(wordsOf(`SSCAN s ${cursor} COUNT 20`))) as [string, string[]];
+    const [next, page] = parseReply(keys.run(splitArgs(`SSCAN s ${cursor} COUNT 20`))) as [string, string[]];
     found.push(...page);
     // Adding and removing members between two pages does not move the other members.
-    keys.run(wordsOf(`SREM s ${page.join(' ')}`));
+    keys.run(splitArgs(`SREM s ${page.join(' ')}`));
     [cursor, pages] = [next, pages + 1];
   } while (cursor !== '0');
   assert.deepEqual([found.toSorted(), pages], [names.toSorted(), 3]);
@@ -57,7 +57,7 @@ test('SSCAN pages through a small set, except a set of integers, as in Redis', (
 
 test('SPOP removes random members, and SRANDMEMBER leaves them in the set', () => {
   const keys = new CommandKeys(setCommands);
-  const ask = (request: string): unknown => valueOfReply(keys.run(wordsOf(request)));
+  const ask = (request: string): unknown => parseReply(keys.run(splitArgs(request)));
   const members = ['a', 'b', 'c', 'd', 'e', 'f'];
   const firsts = new Set<unknown>();
   for (let run = 0; run < 60; run++) {
@@ -84,7 +84,7 @@ test('SPOP removes random members, and SRANDMEMBER leaves them in the set', () =
     ['SCARD t', 3],
     ['SPOP t 9', members.slice(0, 3)],
   ]);
-  assert.equal(keys.held('t'), undefined);
+  assert.equal(keys.get('t'), undefined);
 });
 
 test('RESP3 has sets, and a value of another type is refused', () => {
@@ -98,7 +98,7 @@ test('RESP3 has sets, and a value of another type is refused', () => {
     ['SPOP s 1', '~1\r\n$1\r\na\r\n'],
     ['SPOP s 1', '~0\r\n'],
   ] as const) {
-    assert.equal(keys.run(wordsOf(request)), reply, request);
+    assert.equal(keys.run(splitArgs(request)), reply, request);
   }
   keys.put('text', Buffer.from('text'));
   const args: Readonly<Record<string, string>> = {

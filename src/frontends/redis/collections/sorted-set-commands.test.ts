@@ -40,7 +40,7 @@ test('scores are set under the conditions of ZADD', () => {
     ['ZSCAN z 0', ['0', ['a', '0', 'b', '31']]],
     ['ZREM z a b', 2],
   ]);
-  assert.equal(keys.held('z'), undefined, 'a sorted set without members is no key');
+  assert.equal(keys.get('z'), undefined, 'a sorted set without members is no key');
   keys.play([
     ['ZCARD z', 0],
     ['ZSCORE z a', null],
@@ -79,7 +79,7 @@ test('members are in the order of their scores, then of their bytes', () => {
     ['ZRANDMEMBER z 9 WITHSCORES', ['Z', '1', 'a', '1', 'aa', '1']],
     ['ZPOPMIN z 9', ['Z', '1', 'a', '1', 'aa', '1']],
   ]);
-  assert.equal(keys.held('z'), undefined);
+  assert.equal(keys.get('z'), undefined);
 });
 
 test('ranges by score and by name have open and closed bounds, directions and limits', () => {
@@ -118,7 +118,7 @@ test('ranges by score and by name have open and closed bounds, directions and li
     ['ZREMRANGEBYLEX n [b [ba', 2],
     ['ZREMRANGEBYLEX n - +', 2],
   ]);
-  assert.equal(keys.held('n'), undefined);
+  assert.equal(keys.get('n'), undefined);
 });
 
 test('RESP3 has doubles, and pairs of members and scores', () => {

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { argumentDocsReply } from './argument-docs.ts';
 import type { Reply } from '../protocol/reply.ts';
 
-interface Told {
+interface ArgumentDoc {
   readonly display_text?: string;
   readonly token?: string;
   readonly flags?: readonly string[];
   readonly type: string;
-  readonly arguments?: readonly Told[];
+  readonly arguments?: readonly ArgumentDoc[];
 }
 
 function plain(reply: Reply): unknown {
@@ -27,9 +27,15 @@ function plain(reply: Reply): unknown {
 }
 
 /** Formats an argument as `redis-cli` shows it. */
-function shown({ type, token, display_text: name, flags = [], arguments: parts = [] }: Told): string {
+function formatArgument({
+  type,
+  token,
+  display_text: name,
+  flags = [],
+  arguments: parts = [],
+}: ArgumentDoc): string {
   const once =
-    parts.length === 0 ? (token ?? name ?? '') : parts.map(shown).join(type === 'oneof' ? '|' : ' ');
+    parts.length === 0 ? (token ?? name ?? '') : parts.map(formatArgument).join(type === 'oneof' ? '|' : ' ');
   const all = flags.includes('multiple') ? `${once} [${once} ...]` : once;
   return flags.includes('optional') ? `[${all}]` : all;
 }
@@ -49,8 +55,8 @@ test('the arguments of a command are described in the format that redis-cli read
     ['LEN | GET [count] | RESET', 'LEN|GET [count]|RESET'],
     ['key [start [end [BYTE | BIT]]]', 'key [start [end [BYTE|BIT]]]'],
   ] as const) {
-    const told = plain(argumentDocsReply(call)) as readonly Told[];
-    assert.equal(told.map(shown).join(' '), expected);
+    const told = plain(argumentDocsReply(call)) as readonly ArgumentDoc[];
+    assert.equal(told.map(formatArgument).join(' '), expected);
   }
   assert.deepEqual(plain(argumentDocsReply('key [NX | GT]')), [
     { name: 'key', type: 'key', display_text: 'key' },

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test, type TestContext } from 'node:test';
 import fc from 'fast-check';
-import { accessWith, usersWith, type Rights } from '../../../../test/support/access/known-users.ts';
+import { createAccess, createUsers, type Rights } from '../../../../test/support/access/known-users.ts';
 import {
   multibulk,
   startRedisHarness,
@@ -24,30 +24,30 @@ const rights: Readonly<Record<string, Rights>> = {
   ops: { isAdmin: true },
 };
 
-interface Door extends RedisHarness {
-  readonly access: ReturnType<typeof accessWith>['access'];
+interface Endpoint extends RedisHarness {
+  readonly access: ReturnType<typeof createAccess>['access'];
   readonly logged: readonly string[];
   /** Opens a connection that is authenticated as this user. */
-  as(name: string): Promise<Speaker>;
+  as(name: string): Promise<TestClient>;
 }
-type Speaker = (request: string) => Promise<string>;
+type TestClient = (request: string) => Promise<string>;
 
-async function openDoor(context: TestContext, given = rights): Promise<Door> {
-  const { access, logged } = accessWith(given);
+async function openEndpoint(context: TestContext, given = rights): Promise<Endpoint> {
+  const { access, logged } = createAccess(given);
   const harness = await startRedisHarness(context, { access, mayFlush: true });
   return {
     ...harness,
     access,
     logged,
     as: async (name) => {
-      const say = speaker(await harness.connect());
+      const say = createTestClient(await harness.connect());
       assert.equal(await say(`AUTH ${name} ${name}-token`), '+OK\r\n');
       return say;
     },
   };
 }
 
-function speaker(client: RawRedisClient): Speaker {
+function createTestClient(client: RawRedisClient): TestClient {
   return async (request) => {
     client.send(multibulk(...request.split(' ')));
     return await client.reply();
@@ -77,7 +77,7 @@ const prefixes = fc.subarray(['', 'a', 'b', 'ab/']);
 const keysNamed = fc.array(fc.constantFrom('a', 'b', 'ab/1', 'c'), { minLength: 1, maxLength: 2 });
 
 test('no command runs without the permission that its definition requires', async (context) => {
-  const { access, connect, node } = await openDoor(context);
+  const { access, connect, node } = await openEndpoint(context);
   const client = await connect();
   // The first four change how a connection replies, and need no permission. Pub/sub has separate channel permissions.
   const tried = commands.filter(
@@ -87,7 +87,7 @@ test('no command runs without the permission that its definition requires', asyn
   const property = fc.asyncProperty(
     ...[fc.constantFrom(...tried), prefixes, prefixes, who, keysNamed],
     async (command, read, write, who, keys) => {
-      access.users = usersWith({
+      access.users = createUsers({
         eve: { read, write, isMonitor: who === 'monitor', isAdmin: who === 'admin' },
       });
       client.send(multibulk('RESET'));
@@ -149,13 +149,13 @@ test('every command has a permission, and each subcommand with its own permissio
 });
 
 test('a read-only user can neither block the node with scripts nor remove the scripts of other users', async (context) => {
-  const { as, connect } = await openDoor(context, {
+  const { as, connect } = await openEndpoint(context, {
     default: { read: ['public/'] },
     reader: { read: [''] },
     ops: { isAdmin: true },
     alice: { write: ['cart/'] },
   });
-  const stranger = speaker(await connect());
+  const stranger = createTestClient(await connect());
   const loop = 'while(true)do(end)';
   for (const request of [
     ...[`EVAL ${loop} 0`, `EVAL_RO ${loop} 0`, `EVAL_RO ${loop} 1 public/1`, `EVALSHA ${'0'.repeat(40)} 0`],
@@ -176,7 +176,7 @@ test('a read-only user can neither block the node with scripts nor remove the sc
 });
 
 test('a stored script runs with the permissions of its caller, and only an admin can access the key that stores scripts', async (context) => {
-  const { as } = await openDoor(context, { ...rights, eve: { read: ['@db0/'], write: ['@db0/'] } });
+  const { as } = await openEndpoint(context, { ...rights, eve: { read: ['@db0/'], write: ['@db0/'] } });
   const script = 'return(redis.call("INCR",KEYS[1]))';
   const sha = createHash('sha1').update(script).digest('hex');
   const [ops, alice, eve] = [await as('ops'), await as('alice'), await as('eve')];
@@ -194,7 +194,7 @@ test('a stored script runs with the permissions of its caller, and only an admin
 });
 
 test('a command that declares no permission is refused even to an admin', () => {
-  const { access } = accessWith(rights);
+  const { access } = createAccess(rights);
   const { users } = access;
   const known = commands.find(({ name }) => name === 'ping');
   assert.ok(known !== undefined && users !== undefined);
@@ -208,8 +208,8 @@ test('a command that declares no permission is refused even to an admin', () => 
 });
 
 test('authentication and permission errors match those of Redis', async (context) => {
-  const { connect, as, logged } = await openDoor(context);
-  const say = speaker(await connect());
+  const { connect, as, logged } = await openEndpoint(context);
+  const say = createTestClient(await connect());
   assert.equal(await say('PING'), '-NOAUTH Authentication required.\r\n');
   assert.match(await say('HELLO 3'), /^-NOAUTH HELLO must be called with the client already authenticated/);
   const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
@@ -238,7 +238,7 @@ test('authentication and permission errors match those of Redis', async (context
 });
 
 test('INFO has the same fields for every user, since clients read them', async (context) => {
-  const { as } = await openDoor(context, { ...rights, watcher: { isMonitor: true } });
+  const { as } = await openEndpoint(context, { ...rights, watcher: { isMonitor: true } });
   const fieldsFor = async (name: string): Promise<readonly string[]> =>
     (await (await as(name))('INFO')).match(/^(?!keys_on_this_node)\w+(?=:)/gm) ?? [];
   const all = await fieldsFor('ops');
@@ -248,7 +248,7 @@ test('INFO has the same fields for every user, since clients read them', async (
 });
 
 test('a user without write access cannot store a script for other clients', async (context) => {
-  const { as } = await openDoor(context);
+  const { as } = await openEndpoint(context);
   const [guest, alice] = [await as('guest'), await as('alice')];
   assert.match(await guest('SCRIPT LOAD return(1)'), /^\$40/);
   assert.match(await alice('SCRIPT LOAD return(2)'), /^\$40/);
@@ -256,10 +256,10 @@ test('a user without write access cannot store a script for other clients', asyn
 });
 
 test('the connections of a removed user can be closed', async (context) => {
-  const { as, access, connect } = await openDoor(context);
+  const { as, access, connect } = await openEndpoint(context);
   const alice = await connect();
-  assert.equal(await speaker(alice)('AUTH alice alice-token'), '+OK\r\n');
-  access.users = usersWith({ ops: { isAdmin: true } });
+  assert.equal(await createTestClient(alice)('AUTH alice alice-token'), '+OK\r\n');
+  access.users = createUsers({ ops: { isAdmin: true } });
   const ops = await as('ops');
   assert.match(await ops('CLIENT LIST'), / user=alice /);
   assert.equal(await ops('CLIENT KILL USER alice'), ':1\r\n');
@@ -268,7 +268,7 @@ test('the connections of a removed user can be closed', async (context) => {
 });
 
 test('multi-key commands, transactions and scripts are refused if one key is not allowed', async (context) => {
-  const { as, connect, node } = await openDoor(context);
+  const { as, connect, node } = await openEndpoint(context);
   const say = await as('alice');
   for (const request of [
     ...['MSET cart/1 a other b', 'MGET cart/1 other', 'DEL cart/1 other', 'WATCH other'],
@@ -294,9 +294,9 @@ test('multi-key commands, transactions and scripts are refused if one key is not
 });
 
 test('a script reads and lists only keys that its user may read, including undeclared keys', async (context) => {
-  const { access } = accessWith({ alice: { write: ['cart/'] }, ops: { isAdmin: true } });
+  const { access } = createAccess({ alice: { write: ['cart/'] }, ops: { isAdmin: true } });
   const harness = await startRedisHarness(context, { access, groups: ['{}'] });
-  const [ops, alice] = [speaker(await harness.connect()), speaker(await harness.connect())];
+  const [ops, alice] = [createTestClient(await harness.connect()), createTestClient(await harness.connect())];
   await ops('AUTH ops ops-token');
   await alice('AUTH alice alice-token');
   for (const key of ['secret', '{1}secret', 'cart/{1}', 'cart/1']) await ops(`SET ${key} x`);
@@ -315,7 +315,7 @@ test('a script reads and lists only keys that its user may read, including undec
 });
 
 test('lists and counts of keys leave out those that the user may not read', async (context) => {
-  const { as } = await openDoor(context);
+  const { as } = await openEndpoint(context);
   const ops = await as('ops');
   for (const key of ['cart/1', 'shared/1', 'other', 'secret']) await ops(`SET ${key} x`);
   assert.equal(await ops('DBSIZE'), ':4\r\n');
@@ -333,8 +333,8 @@ test('lists and counts of keys leave out those that the user may not read', asyn
 });
 
 test('an unauthenticated client is the user "default", if that user needs no password', async (context) => {
-  const { connect, as } = await openDoor(context, { ...rights, default: { read: ['public/'] } });
-  const say = speaker(await connect());
+  const { connect, as } = await openEndpoint(context, { ...rights, default: { read: ['public/'] } });
+  const say = createTestClient(await connect());
   assert.equal(await say('GET public/1'), '$-1\r\n');
   assert.equal(await say('SET public/1 x'), '-NOPERM No permissions to access a key\r\n');
   assert.equal(await say('ACL WHOAMI'), '$7\r\ndefault\r\n');
@@ -343,7 +343,7 @@ test('an unauthenticated client is the user "default", if that user needs no pas
 });
 
 test('an unauthenticated client cannot fill the memory, but a large request may directly follow AUTH', async (context) => {
-  const { connect } = await openDoor(context);
+  const { connect } = await openEndpoint(context);
   const long = multibulk('SET', 'cart/1', 'x'.repeat(500_000));
   const stranger = await connect();
   stranger.send(long.subarray(0, 200_000));
@@ -354,23 +354,23 @@ test('an unauthenticated client cannot fill the memory, but a large request may 
 });
 
 test('a user who is removed or gets a new secret loses access at once, even within a transaction', async (context) => {
-  const { as, access, connect } = await openDoor(context);
+  const { as, access, connect } = await openEndpoint(context);
   const alice = await as('alice');
   const other = await as('alice');
   assert.equal(await other('MULTI'), '+OK\r\n');
   assert.equal(await other('SET cart/1 x'), '+QUEUED\r\n');
-  access.users = usersWith({ ...rights, alice: { read: ['cart/'] } });
+  access.users = createUsers({ ...rights, alice: { read: ['cart/'] } });
   assert.match(await alice('SET cart/1 x'), /^-NOPERM /);
   assert.match(await other('EXEC'), /^-EXECABORT /);
-  const renewed = usersWith(rights).entries.map((user) => ({
+  const renewed = createUsers(rights).entries.map((user) => ({
     ...user,
     token: hashToken(`new ${user.name}`),
   }));
   access.users = new Users(renewed);
   assert.match(await other('GET cart/1'), /^-NOAUTH /);
-  access.users = usersWith({ guest: {} });
+  access.users = createUsers({ guest: {} });
   assert.match(await alice('GET cart/1'), /^-NOAUTH /);
   await assert.rejects(alice('PING'), /closed/);
   access.users = undefined;
-  assert.equal(await speaker(await connect())('PING'), '+PONG\r\n');
+  assert.equal(await createTestClient(await connect())('PING'), '+PONG\r\n');
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 /** Flags, key positions, categories and tips, as redis-server 7.0 reports them. */
 const described: Readonly<Record<string, string>> = {
@@ -17,7 +17,7 @@ const described: Readonly<Record<string, string>> = {
 test('COMMAND gives cluster-mode clients the same information as Redis', async (context) => {
   const client = await (await startRedisHarness(context)).connect();
   const names = Object.keys(described);
-  const entries = (await ask(client, `COMMAND INFO ${names.join(' ')}`)) as unknown[][];
+  const entries = (await call(client, `COMMAND INFO ${names.join(' ')}`)) as unknown[][];
   const sorted = (args: unknown): string => [...(args as string[])].toSorted().join(' ');
   for (const [index, [name, , flags, first, last, step, categories, tips]] of entries.entries()) {
     assert.equal(name, names[index]);

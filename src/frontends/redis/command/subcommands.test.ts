@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { okReply } from '../protocol/reply.ts';
 import { errorToReply } from '../engine/store-replies.ts';
 import { createDispatcher } from './subcommands.ts';
@@ -12,7 +12,7 @@ const run = createDispatcher(call, { open: ok, lock: ok, knock: ok, hidden: ok }
 
 function answerTo(request: string): string {
   try {
-    const reply = run(undefined, wordsOf(request));
+    const reply = run(undefined, splitArgs(request));
     const [shown] = reply.kind === 'array' ? reply.items : [reply];
     return shown?.kind === 'simple' ? shown.text : '';
   } catch (error) {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 /** The names in a reply to `CLIENT LIST`. */
 function namesIn(list: unknown): readonly string[] {
@@ -11,24 +11,24 @@ function namesIn(list: unknown): readonly string[] {
 }
 
 test('a client sees the clients of all live nodes, and can unblock a client of another node', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const connect = async (node: number, name: string): Promise<SimulatedRedisClient> => {
       const client = redis.connect(stage.machine(node));
       assert.ok(client !== undefined);
-      await client.ask(`CLIENT SETNAME ${name}`);
+      await client.call(`CLIENT SETNAME ${name}`);
       return client;
     };
     const [one, two, three] = [await connect(1, 'one'), await connect(2, 'two'), await connect(3, 'three')];
     for (const client of [one, two, three]) {
-      assert.deepEqual(namesIn(await client.ask('CLIENT LIST')), ['one', 'three', 'two']);
+      assert.deepEqual(namesIn(await client.call('CLIENT LIST')), ['one', 'three', 'two']);
     }
-    const waiting = two.ask('BLPOP jobs 0');
+    const waiting = two.call('BLPOP jobs 0');
     await stage.world.sleep(second);
-    assert.match(String(await one.ask('CLIENT LIST')), / name=two .* flags=b /);
-    const id = /id=(\d+) [^\n]* name=two /.exec(String(await three.ask('CLIENT LIST')))?.[1];
-    assert.equal(await one.ask(`CLIENT UNBLOCK ${id}`), 1);
+    assert.match(String(await one.call('CLIENT LIST')), / name=two .* flags=b /);
+    const id = /id=(\d+) [^\n]* name=two /.exec(String(await three.call('CLIENT LIST')))?.[1];
+    assert.equal(await one.call(`CLIENT UNBLOCK ${id}`), 1);
     assert.equal(await waiting, null);
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    assert.deepEqual(namesIn(await one.ask('CLIENT LIST')), ['one', 'two']);
+    assert.deepEqual(namesIn(await one.call('CLIENT LIST')), ['one', 'two']);
   }));

@@ -26,7 +26,7 @@ function requestFor({ access, token, isPlain, batchesByKey, mayWake }: Request):
 }
 
 /** The reference rule for whether two requests may run concurrently. */
-function mayRunBeside(next: PendingRequest, other: PendingRequest): boolean {
+function canRunConcurrently(next: PendingRequest, other: PendingRequest): boolean {
   if (other.access === 'publish') return true;
   if (next.access === 'publish') return false;
   const isSame = compareTokens(next.token, other.token) === 0;
@@ -54,7 +54,7 @@ test('a request may start exactly when it conflicts with no running request', ()
         const isAllowed = running.length === 0 || queue.canStart(next);
         assert.equal(
           isAllowed,
-          running.every((other) => mayRunBeside(next, other)),
+          running.every((other) => canRunConcurrently(next, other)),
         );
         if (isAllowed) {
           queue.begin(next);

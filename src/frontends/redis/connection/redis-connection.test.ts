@@ -2,9 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
-import { found, holdReads, holdWrites } from '../../../../test/support/frontends/held-operations.ts';
+import {
+  found,
+  suspendReads,
+  suspendWrites,
+} from '../../../../test/support/frontends/suspended-operations.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { budgetOf } from '../../../../test/support/frontends/reply-budgets.ts';
+import { createBudget } from '../../../../test/support/frontends/reply-budgets.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
 
 /** Waits until sent bytes have passed through the kernel. */
@@ -14,13 +18,13 @@ async function settle(): Promise<void> {
 
 test('pipelined writes of different keys run concurrently, and their replies keep their order', async (context) => {
   const harness = await startRedisHarness(context);
-  const writes = holdWrites(harness.node);
+  const writes = suspendWrites(harness.node);
   const client = await harness.connect();
   client.send(Buffer.concat([multibulk('SET', 'a', '1'), multibulk('SET', 'b', '2'), multibulk('GETDEL')]));
   await until(() => writes.length === 2);
-  writes[1]?.answer({ kind: 'refused', code: 'OVERLOADED', message: 'b' });
+  writes[1]?.complete({ kind: 'refused', code: 'OVERLOADED', message: 'b' });
   await settle();
-  writes[0]?.answer();
+  writes[0]?.complete();
   const [first, second, third = ''] = await client.replies(3);
   assert.deepEqual([first, second], ['+OK\r\n', '-BUSY b\r\n']);
   assert.match(third, /^-ERR wrong number/);
@@ -28,29 +32,29 @@ test('pipelined writes of different keys run concurrently, and their replies kee
 
 test('writes of one key run concurrently; a read waits for earlier writes, a write for earlier reads', async (context) => {
   const harness = await startRedisHarness(context);
-  const writes = holdWrites(harness.node);
-  const reads = holdReads(harness.node);
+  const writes = suspendWrites(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   const args = ['SET a 1', 'SET a 2', 'GET a', 'GET a', 'SET a 3'];
   client.send(Buffer.concat(args.map((line) => multibulk(...line.split(' ')))));
   await until(() => writes.length === 2);
-  writes[1]?.answer();
+  writes[1]?.complete();
   await settle();
   assert.deepEqual([writes.length, reads.length], [2, 0]);
-  writes[0]?.answer();
+  writes[0]?.complete();
   await until(() => reads.length === 2);
-  reads[1]?.answer(found('2'));
+  reads[1]?.complete(found('2'));
   await settle();
   assert.equal(writes.length, 2);
-  reads[0]?.answer(found('2'));
+  reads[0]?.complete(found('2'));
   await until(() => writes.length === 3);
-  writes[2]?.answer();
+  writes[2]?.complete();
   assert.deepEqual(await client.replies(5), ['+OK\r\n', '+OK\r\n', '$1\r\n2\r\n', '$1\r\n2\r\n', '+OK\r\n']);
 });
 
 test('a multi-key command runs alone', async (context) => {
   const harness = await startRedisHarness(context);
-  const writes = holdWrites(harness.node);
+  const writes = suspendWrites(harness.node);
   const client = await harness.connect();
   const args = ['SET a 1', 'MSET b 2 c 3', 'SET d 4'];
   client.send(Buffer.concat(args.map((line) => multibulk(...line.split(' ')))));
@@ -60,23 +64,23 @@ test('a multi-key command runs alone', async (context) => {
     writes.map(({ key }) => key),
     ['a'],
   );
-  writes[0]?.answer();
+  writes[0]?.complete();
   await until(() => writes.length === 3);
-  writes[1]?.answer();
+  writes[1]?.complete();
   await settle();
   assert.deepEqual(
     writes.map(({ key }) => key),
     ['a', 'b', 'c'],
   );
-  writes[2]?.answer();
+  writes[2]?.complete();
   await until(() => writes.length === 4);
-  writes[3]?.answer();
+  writes[3]?.complete();
   assert.deepEqual(await client.replies(3), ['+OK\r\n', '+OK\r\n', '+OK\r\n']);
 });
 
 test('the number of requests in flight is limited, and the socket is not read at the limit', async (context) => {
   const harness = await startRedisHarness(context, { limits: { pipelineMax: 4 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   const longName = 'x'.repeat(2_000);
   const requests = Array.from({ length: 20 }, (_, index) => multibulk('GET', `${longName} ${index}`));
@@ -87,7 +91,7 @@ test('the number of requests in flight is limited, and the socket is not read at
   assert.equal(harness.sockets[0]?.isPaused(), true);
   for (let index = 0; index < 20; index++) {
     await until(() => reads.length > index);
-    reads[index]?.answer(found(String(index)));
+    reads[index]?.complete(found(String(index)));
   }
   const replies = await client.replies(20);
   assert.deepEqual(
@@ -99,13 +103,13 @@ test('the number of requests in flight is limited, and the socket is not read at
 
 test('a closed connection is detected while a request waits behind another request', async (context) => {
   const harness = await startRedisHarness(context, { limits: { pipelineMax: 1 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   client.socket.end(Buffer.concat([multibulk('GET', 'a'), multibulk('GET', 'b')]));
   await until(() => harness.sockets[0]?.readableEnded === true);
   for (const index of [0, 1]) {
     await until(() => reads.length > index);
-    reads[index]?.answer(found(String(index)));
+    reads[index]?.complete(found(String(index)));
   }
   assert.equal((await client.replies(2)).length, 2);
 });
@@ -143,7 +147,7 @@ test('a client that closes its side still gets all replies', async (context) => 
 });
 
 test('a large value that does not fit behind a slow reply is read again later', async (context) => {
-  const harness = await startRedisHarness(context, { replyBudget: budgetOf(2_400_000) });
+  const harness = await startRedisHarness(context, { replyBudget: createBudget(2_400_000) });
   const slow = createDeferred<void>();
   const reads: string[] = [];
   harness.node.read = async ({ key }) => {
@@ -168,22 +172,22 @@ test('a large value that does not fit behind a slow reply is read again later', 
 
 test('fewer reads run concurrently after large values, and more again after small values', async (context) => {
   const harness = await startRedisHarness(context, { limits: { outputBytesMax: 300_000 } });
-  const reads = holdReads(harness.node);
+  const reads = suspendReads(harness.node);
   const client = await harness.connect();
   const ask = (count: number): void =>
     client.send(Buffer.concat(Array.from({ length: count }, () => multibulk('GET', 'a'))));
   ask(1);
   await until(() => reads.length === 1);
-  reads[0]?.answer(found('x'.repeat(100_000)));
+  reads[0]?.complete(found('x'.repeat(100_000)));
   await client.reply();
   ask(10);
   await until(() => reads.length === 4);
   await settle();
   assert.equal(reads.length, 4);
-  reads[1]?.answer(found('x'));
-  reads[2]?.answer(found('x'));
+  reads[1]?.complete(found('x'));
+  reads[2]?.complete(found('x'));
   await until(() => reads.length === 11);
-  for (let index = 3; index < 11; index++) reads[index]?.answer(found('x'));
+  for (let index = 3; index < 11; index++) reads[index]?.complete(found('x'));
   await client.replies(10);
 });
 
@@ -266,7 +270,7 @@ test('a value of the maximum size is accepted; one more byte is an error, but ke
 
 test('stopping replies to the requests in flight and closes every connection', async (context) => {
   const harness = await startRedisHarness(context);
-  const writes = holdWrites(harness.node);
+  const writes = suspendWrites(harness.node);
   const idle = await harness.connect();
   const busy = await harness.connect();
   busy.send(multibulk('SET', 'a', '1'));
@@ -274,7 +278,7 @@ test('stopping replies to the requests in flight and closes every connection', a
   const stopped = harness.frontend.stop();
   busy.send(multibulk('SET', 'b', '2'));
   assert.equal(await idle.ended(), '');
-  writes[0]?.answer();
+  writes[0]?.complete();
   assert.equal(await busy.ended(), '+OK\r\n');
   idle.close();
   busy.close();
@@ -287,13 +291,13 @@ test('stopping replies to the requests in flight and closes every connection', a
 
 test('a broken connection leaves nothing behind, whatever the outcome of its requests', async (context) => {
   const harness = await startRedisHarness(context);
-  const writes = holdWrites(harness.node);
+  const writes = suspendWrites(harness.node);
   const client = await harness.connect();
   client.send(Buffer.concat([multibulk('SET', 'a', 'x'.repeat(50_000)), multibulk('DEL', 'a')]));
   await until(() => writes.length === 1);
   client.socket.resetAndDestroy();
   await until(() => harness.frontend.stats.requestBytes === 0);
-  writes[0]?.answer();
+  writes[0]?.complete();
   await settle();
   assert.equal(writes.length, 1);
   assert.equal(harness.frontend.stats.replyBytes, 0);

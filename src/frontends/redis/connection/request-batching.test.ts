@@ -16,7 +16,7 @@ test('a pipeline of plain reads and writes reaches the store in two calls', asyn
     replies,
     Array.from({ length: 16 }, (_, index) => (index % 2 === 0 ? '+OK\r\n' : '$-1\r\n')),
   );
-  assert.deepEqual(node.gathered, [8, 8]);
+  assert.deepEqual(node.batchSizes, [8, 8]);
 });
 
 test('requests of several connections that arrive in one tick are batched', async (t) => {
@@ -28,7 +28,7 @@ test('requests of several connections that arrive in one tick are batched', asyn
   }
   for (const socket of sockets) socket.emit('data', multibulk('GET', 'a key'));
   for (const client of clients) assert.equal(await client.reply(), '$-1\r\n');
-  assert.deepEqual(node.gathered, [3]);
+  assert.deepEqual(node.batchSizes, [3]);
 });
 
 test('requests of one key keep their order within a batch', async (t) => {
@@ -51,9 +51,9 @@ test('a batch has at most as many keys as one RPC can carry', async (t) => {
   const count = limits.keysPerMessageMax + 10;
   client.send(Buffer.concat(Array.from({ length: count }, (_, index) => multibulk('GET', `key-${index}`))));
   await client.replies(count);
-  assert.ok(Math.max(...node.gathered) <= limits.keysPerMessageMax);
+  assert.ok(Math.max(...node.batchSizes) <= limits.keysPerMessageMax);
   assert.equal(
-    node.gathered.reduce((sum, gathered) => sum + gathered, 0),
+    node.batchSizes.reduce((sum, gathered) => sum + gathered, 0),
     count,
   );
 });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { boundMs } from '../../../../test/e2e/wait-bound.ts';
-import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { waitTimeoutMs } from '../../../../test/e2e/wait-timeout.ts';
+import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 test(
   'requests count as sent after a stall once its backlog is read, and not before',
-  { timeout: boundMs },
+  { timeout: waitTimeoutMs },
   async (context) => {
     const { node, connect } = await startRedisHarness(context);
     const change = node.changeRecords.bind(node);
@@ -15,13 +15,13 @@ test(
       return change(request);
     };
     const client = await connect();
-    await ask(client, 'PING');
+    await call(client, 'PING');
     // The request is already in the socket when the node notices the stall.
-    const waiting = ask(client, 'INCR n');
+    const waiting = call(client, 'INCR n');
     node.onStall(1);
     await waiting;
     assert.equal(stallCountAtSend, 0);
-    while (stallCountAtSend === 0) await ask(client, 'INCR n');
+    while (stallCountAtSend === 0) await call(client, 'INCR n');
     assert.equal(stallCountAtSend, 1);
   },
 );

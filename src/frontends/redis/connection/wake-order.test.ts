@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
 import { clientLimits } from '../../client-limits.ts';
 
 const pipelineOf = (requests: readonly string[]): Buffer =>
-  Buffer.concat(requests.map((request) => multibulk(...wordsOf(request))));
+  Buffer.concat(requests.map((request) => multibulk(...splitArgs(request))));
 const evalOf = (script: string, key: string): string => `EVAL "${script}" 1 ${key}`;
 const increment = "return redis.call('INCR', KEYS[1])";
 
 /** A connection whose pipelines begin with a slow write of another key. */
-async function startBehindSlowWrite(context: TestContext, config?: Parameters<typeof startRedisHarness>[1]) {
+async function startAfterSlowWrite(context: TestContext, config?: Parameters<typeof startRedisHarness>[1]) {
   const harness = await startRedisHarness(context, config);
   const { node, frontend } = harness;
   const client = await harness.connect();
@@ -40,7 +40,7 @@ async function startBehindSlowWrite(context: TestContext, config?: Parameters<ty
 }
 
 test('a write that can wake a blocked client takes effect after the earlier writes of its connection', async (context) => {
-  const { send, node } = await startBehindSlowWrite(context);
+  const { send, node } = await startAfterSlowWrite(context);
   node.treeThresholdBytes = 4096;
   for (const request of [
     ...['LPUSH q job', 'RPUSH q job', 'LPUSHX q job', 'LINSERT q BEFORE job x', 'LMOVE q r LEFT LEFT'],
@@ -61,8 +61,8 @@ test('a write that can wake a blocked client takes effect after the earlier writ
 });
 
 test('consecutive waking writes share one transaction, and each gets its own reply', async (context) => {
-  const { send, ask } = await startBehindSlowWrite(context);
-  await ask('SET', 'text', 'x');
+  const { send, call } = await startAfterSlowWrite(context);
+  await call('SET', 'text', 'x');
   const { isOvertaken, replies, updates } = await send(
     'RPUSH a 1',
     'RPUSH text 1',
@@ -77,7 +77,7 @@ test('consecutive waking writes share one transaction, and each gets its own rep
 });
 
 test('a request behind waking writes sees them, and a transaction has a bounded size', async (context) => {
-  const { send } = await startBehindSlowWrite(context);
+  const { send } = await startAfterSlowWrite(context);
   const third = 'x'.repeat(clientLimits.wakingWriteBatchBytesMax / 3);
   const pushes = Array.from({ length: 5 }, (_, at) => `RPUSH l${at} ${at === 0 ? 'x' : third}`);
   const { replies, updates } = await send(...pushes, 'LLEN l0', 'RPUSH l0 y', 'LPOP l0 2');
@@ -86,7 +86,7 @@ test('a request behind waking writes sees them, and a transaction has a bounded 
 });
 
 test('without atomic transactions, waking writes run singly', async (context) => {
-  const { send } = await startBehindSlowWrite(context, { transactions: 'batch' });
+  const { send } = await startAfterSlowWrite(context, { transactions: 'batch' });
   assert.deepEqual(await send('RPUSH a 1', 'RPUSH b 1'), {
     isOvertaken: false,
     replies: [':1\r\n', ':1\r\n'],
@@ -111,7 +111,7 @@ test('waking writes run singly if their transaction is refused, and never again 
 });
 
 test('a script on its own key does not wait for earlier writes', async (context) => {
-  const { send } = await startBehindSlowWrite(context);
+  const { send } = await startAfterSlowWrite(context);
   const limiter =
     "redis.call('TIME') redis.call('INCR', KEYS[1]) return redis.call('PEXPIRE', KEYS[1], 1000)";
   assert.deepEqual(await send(evalOf(limiter, 'a'), evalOf(increment, 'b'), evalOf(increment, 'b')), {
@@ -127,7 +127,7 @@ for (const [what, call] of Object.entries({
   'reads another key': "'HGET', 'slow', 'n'",
 })) {
   test(`a script that ${what} takes effect once, after the earlier writes, even if it catches errors`, async (context) => {
-    const { send, ask } = await startBehindSlowWrite(context);
+    const { send, call: ask } = await startAfterSlowWrite(context);
     const script = `redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1]) local seen = redis.pcall(${call}) redis.pcall('SADD', KEYS[1], 1) return seen`;
     const { isOvertaken, replies } = await send(evalOf(script, 'k'), 'EXISTS k');
     assert.equal(isOvertaken, false);

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 /**
  * Limits on the code path of a command: how many frontend files it runs through, and how often it moves between files. `node
- * --expose-internals test/support/redis/followed-requests.ts INCR` prints the path.
+ * --expose-internals test/support/redis/trace-requests.ts INCR` prints the path.
  */
 const most = {
   GET: { files: 17, steps: 39 },
@@ -14,7 +14,7 @@ const most = {
 };
 
 test('a command has a short code path through the frontends', () => {
-  const follower = path.join(import.meta.dirname, '../../../../test/support/redis/followed-requests.ts');
+  const follower = path.join(import.meta.dirname, '../../../../test/support/redis/trace-requests.ts');
   const { stdout, stderr } = spawnSync(process.execPath, ['--expose-internals', '--no-warnings', follower], {
     encoding: 'utf8',
   });

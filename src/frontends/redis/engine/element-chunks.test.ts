@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { noOutbox, wordsOf } from '../../../../test/support/redis/command-keys.ts';
-import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { noOutbox, splitArgs } from '../../../../test/support/redis/command-keys.ts';
+import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { isSliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import { setCommands } from '../collections/set-commands.ts';
@@ -33,25 +33,25 @@ test('a command with thousands of elements has the same effect as several smalle
     const kind = command.charAt(0) === 'R' ? 'L' : command.charAt(0);
     const [name, ...options] = command.split(' ');
     const callOn = (key: string, args: string): string => [name, key, ...options, args].join(' ');
-    const atOnce = await ask(client, callOn(`${kind}1`, elements.join(' ')));
+    const atOnce = await call(client, callOn(`${kind}1`, elements.join(' ')));
     const replies: unknown[] = [];
-    for (const third of thirds(elements)) replies.push(await ask(client, callOn(`${kind}2`, third)));
+    for (const third of thirds(elements)) replies.push(await call(client, callOn(`${kind}2`, third)));
     const sum = replies.reduce<number>((all, reply) => all + Number(reply), 0);
     assert.equal(atOnce, total === 'sum' ? sum : replies.at(-1), command);
     assert.deepEqual(
-      await ask(client, `${content} ${kind}1`),
-      await ask(client, `${content} ${kind}2`),
+      await call(client, `${content} ${kind}1`),
+      await call(client, `${content} ${kind}2`),
       command,
     );
   }
-  assert.deepEqual(await ask(client, 'LRANGE L1 0 -1'), await ask(client, 'LRANGE L2 0 -1'));
+  assert.deepEqual(await call(client, 'LRANGE L1 0 -1'), await call(client, 'LRANGE L2 0 -1'));
 });
 
 test('a command with thousands of elements changes nothing if its last element is invalid', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
-  assert.equal(await ask(client, `ZADD z ${pairs.join(' ')} high last`), '-ERR value is not a valid float');
-  assert.equal(await ask(client, 'EXISTS z'), 0);
+  assert.equal(await call(client, `ZADD z ${pairs.join(' ')} high last`), '-ERR value is not a valid float');
+  assert.equal(await call(client, 'EXISTS z'), 0);
 });
 
 test('many elements are added in parts, which together raise one event', () => {
@@ -67,7 +67,7 @@ test('many elements are added in parts, which together raise one event', () => {
       random: () => 0,
       outbox: noOutbox,
     });
-    const work = command && runOnCell(cell, { command, args: wordsOf(text) });
+    const work = command && runOnCell(cell, { command, args: splitArgs(text) });
     assert.ok(work !== undefined);
     let parts = 1;
     if (isSliced(work)) while (work.next().done !== true) parts++;

@@ -57,11 +57,11 @@ test('if MSET names a key twice, only the last value is written', async (context
 });
 
 test('MSET sets thousands of keys, in batches of the pipeline limit, and stops at a failure', async (context) => {
-  const { ask, node } = await startRedisHarness(context);
+  const { call, node } = await startRedisHarness(context);
   const pairs = Array.from({ length: 5_000 }, (_, index) => [`key-${index}`, 'value']).flat();
-  assert.equal(await ask('MSET', ...pairs), '+OK\r\n');
+  assert.equal(await call('MSET', ...pairs), '+OK\r\n');
   assert.equal(node.puts.length, 5_000);
-  assert.equal(Math.max(...node.gathered), clientLimits.clientPipelineMax);
+  assert.equal(Math.max(...node.batchSizes), clientLimits.clientPipelineMax);
 
   node.write = ({ key }) =>
     Promise.resolve(
@@ -70,7 +70,7 @@ test('MSET sets thousands of keys, in batches of the pipeline limit, and stops a
         : { kind: 'stored', dot: { wallMs: 1, counter: 0, actor: 'n1.test' }, acknowledged: 2, required: 2 },
     );
   assert.equal(
-    await ask('MSET', ...pairs),
+    await call('MSET', ...pairs),
     '-BUSY try again later (255 of 5000 keys are known to be set)\r\n',
   );
 });
@@ -85,13 +85,13 @@ test("MGET holds at most one reply's worth of values, wherever the large values 
   for (const shortOnes of [0, 100]) {
     node.gets.length = 0;
     const names = Array.from({ length: 5_000 }, (_, index) => (index < shortOnes ? 'short' : 'long'));
-    assert.match(await harness.ask('MGET', ...names), refusal);
+    assert.match(await harness.call('MGET', ...names), refusal);
     const asked = node.gets.length - shortOnes;
     assert.ok(
       asked <= clientLimits.clientOutputBytesMax / long.length + limits.keysPerMessageMax,
       `${asked} MiB were read`,
     );
   }
-  const reply = await harness.ask('MGET', 'long', 'nothing', 'short');
+  const reply = await harness.call('MGET', 'long', 'nothing', 'short');
   assert.equal(reply.slice(0, 4), '*3\r\n');
 });

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 import { limits } from '../../../core/limits.ts';
 
 test('a command that waits too long behind others of its key is refused and counted, and later ones run', () =>
-  playOnStage({}, async ({ machine, world }) => {
+  withSimCluster({}, async ({ machine, world }) => {
     const redis = new SimulatedRedis(world);
     const [first, late, next] = [1, 2, 3].map(() => redis.connect(machine(1)));
     assert.ok(first !== undefined && late !== undefined && next !== undefined);
@@ -24,12 +24,12 @@ test('a command that waits too long behind others of its key is refused and coun
       return outcome;
     };
     Object.assign(node, { updateKeys: slowly });
-    const slow = first.ask('INCR hits');
+    const slow = first.call('INCR hits');
     await world.sleep(second);
     const beganMicros = world.scheduler.nowMicros;
-    const refused = late.ask('INCR hits');
+    const refused = late.call('INCR hits');
     await world.sleep(20 * second);
-    const inTime = next.ask('INCR hits');
+    const inTime = next.call('INCR hits');
     assert.match(String(await refused), /^-BUSY waited 30000 ms/);
     assert.ok(world.scheduler.nowMicros - beganMicros <= 1_000 * limits.queueWaitMsMax + second);
     assert.deepEqual([await slow, await inTime, counted], [1, 2, ['key-queue.timeouts']]);

@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { accessWith, usersWith } from '../../../../test/support/access/known-users.ts';
-import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
+import { call, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
 import { batchOpenMsMax, batchCpuMsMax } from '../redis-limits.ts';
 
 test('an atomic update uses consensus, and a plain write or a read does not', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
-  node.changing = () => Promise.resolve({ kind: 'refused', code: 'NOT_READY', message: 'no change is made' });
+  node.updateOverride = () =>
+    Promise.resolve({ kind: 'refused', code: 'NOT_READY', message: 'no change is made' });
   for (const call of [
     'SET a 1',
     'SET a 1 EX 100',
@@ -21,7 +22,7 @@ test('an atomic update uses consensus, and a plain write or a read does not', as
     'EXISTS a',
     'UNLINK b',
   ]) {
-    assert.doesNotMatch(await harness.ask(...call.split(' ')), /^-/, call);
+    assert.doesNotMatch(await harness.call(...call.split(' ')), /^-/, call);
   }
   for (const call of [
     ...[
@@ -36,9 +37,9 @@ test('an atomic update uses consensus, and a plain write or a read does not', as
     ],
     ...['SETBIT a 1 1', 'GETDEL a', 'GETEX a PERSIST', 'DELEX a', 'EXPIRE a 10', 'PERSIST a'],
   ]) {
-    assert.equal(await harness.ask(...call.split(' ')), '-TRYAGAIN no change is made\r\n', call);
+    assert.equal(await harness.call(...call.split(' ')), '-TRYAGAIN no change is made\r\n', call);
   }
-  assert.equal(await harness.ask('GET', 'a'), '$1\r\n1\r\n');
+  assert.equal(await harness.call('GET', 'a'), '$1\r\n1\r\n');
 });
 
 test('updating a range, a number or the expiry keeps the content type, and a new value has none', async (context) => {
@@ -54,24 +55,24 @@ test('updating a range, a number or the expiry keeps the content type, and a new
     'APPEND key 0',
     'SETRANGE key 0 3',
   ]) {
-    assert.doesNotMatch(await harness.ask(...call.split(' ')), /^-/, call);
+    assert.doesNotMatch(await harness.call(...call.split(' ')), /^-/, call);
     assert.equal(typeOf(), 'text/plain', call);
   }
-  assert.equal(await harness.ask('GET', 'key'), '$2\r\n30\r\n');
-  await harness.ask('SET', 'key', 'x', 'KEEPTTL');
+  assert.equal(await harness.call('GET', 'key'), '$2\r\n30\r\n');
+  await harness.call('SET', 'key', 'x', 'KEEPTTL');
   assert.equal(typeOf(), '');
 });
 
 test('DEL of a key that seems absent writes a tombstone, against a late write', async (context) => {
   const harness = await startRedisHarness(context);
-  assert.equal(await harness.ask('DEL', 'key'), ':0\r\n');
+  assert.equal(await harness.call('DEL', 'key'), ':0\r\n');
   assert.equal(harness.node.records.get('key')?.version.tombstone, true);
 });
 
 test('UNLINK deletes with the version that it read as causal context', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
-  await harness.ask('SET', 'key', 'x');
+  await harness.call('SET', 'key', 'x');
   const dot = node.records.get('key')?.version.dot;
   assert.ok(dot !== undefined);
   const contexts: unknown[] = [];
@@ -79,7 +80,7 @@ test('UNLINK deletes with the version that it read as causal context', async (co
     contexts.push('context' in request ? request.context : undefined);
     return Promise.resolve({ kind: 'stored', dot, acknowledged: 2, required: 2 });
   };
-  assert.equal(await harness.ask('UNLINK', 'key', 'key'), ':1\r\n');
+  assert.equal(await harness.call('UNLINK', 'key', 'key'), ':1\r\n');
   assert.deepEqual(contexts, [dot]);
 });
 
@@ -100,13 +101,13 @@ test('a value that is not a string gives WRONGTYPE, on a plain read too', async 
     ],
     ...['GETEX list', 'STRLEN list', 'GETRANGE list 0 1', 'SETBIT list 0 1', 'DELEX list IFEQ a'],
   ]) {
-    assert.equal(await harness.ask(...call.split(' ')), wrong, call);
+    assert.equal(await harness.call(...call.split(' ')), wrong, call);
   }
-  assert.equal(await harness.ask('MGET', 'list'), '*1\r\n$-1\r\n');
-  assert.equal(await harness.ask('TYPE', 'list'), '+list\r\n');
-  assert.equal(await harness.ask('SETNX', 'list', 'a'), ':0\r\n');
-  assert.equal(await harness.ask('SET', 'list', 'a'), '+OK\r\n');
-  assert.equal(await harness.ask('GET', 'list'), '$1\r\na\r\n');
+  assert.equal(await harness.call('MGET', 'list'), '*1\r\n$-1\r\n');
+  assert.equal(await harness.call('TYPE', 'list'), '+list\r\n');
+  assert.equal(await harness.call('SETNX', 'list', 'a'), ':0\r\n');
+  assert.equal(await harness.call('SET', 'list', 'a'), '+OK\r\n');
+  assert.equal(await harness.call('GET', 'list'), '$1\r\na\r\n');
 });
 
 test('pipelined updates of one key are batched in order, and each gets its own reply', async (context) => {
@@ -234,22 +235,22 @@ test('the single-key commands and the scripts of a connection never share a batc
     ':1\r\n',
     ':1\r\n',
   ]);
-  assert.equal(await harness.ask('GET', '{a}'), '$1\r\na\r\n');
-  for (const key of odd) assert.equal(await harness.ask('GET', key), '$1\r\nb\r\n');
+  assert.equal(await harness.call('GET', '{a}'), '$1\r\na\r\n');
+  for (const key of odd) assert.equal(await harness.call('GET', key), '$1\r\nb\r\n');
 });
 
 test('a user who has just lost a permission is refused, and the rest of the batch succeeds', async (context) => {
   const rights = { ada: { write: ['n'] }, bob: { write: ['n'] } };
-  const { access } = accessWith(rights);
+  const { access } = createAccess(rights);
   const harness = await startRedisHarness(context, { access });
   const { node } = harness;
   const [ada, bob] = [await harness.connect(), await harness.connect()];
-  await ask(ada, 'AUTH ada ada-token');
-  await ask(bob, 'AUTH bob bob-token');
+  await call(ada, 'AUTH ada ada-token');
+  await call(bob, 'AUTH bob bob-token');
   const change = node.changeRecords.bind(node);
   node.changeRecords = async (request) => {
     while (harness.frontend.stats.commandsProcessed < 4) await nextTurn();
-    access.users = usersWith({ ada: rights.ada, bob: {} });
+    access.users = createUsers({ ada: rights.ada, bob: {} });
     return await change(request);
   };
   for (const client of [ada, bob]) client.send(multibulk('INCR', 'n'));

@@ -12,14 +12,14 @@ import { getRequiredPermission, type Call, type Command } from '../command/comma
 import { planCall, planTransaction } from './plan.ts';
 import type { Session } from '../session.ts';
 
-interface Place {
+interface Situation {
   readonly areGrouped?: boolean;
   readonly areTogether?: boolean;
   readonly isAway?: boolean;
 }
 
 /** A session whose keys are placed as specified. */
-function clientAt({ areGrouped = false, areTogether = true, isAway: isRemote = false }: Place): Session {
+function clientAt({ areGrouped = false, areTogether = true, isAway: isRemote = false }: Situation): Session {
   const home = { isRemote, defaultRemoteHome: 'far', remoteHomeOf: () => 'far' };
   const node = {
     members: { regions: { home } },
@@ -53,17 +53,17 @@ function withTwoKeys({ command, args }: Call): Call | undefined {
   return isOpen ? { command, args: [...args, ...args.slice(1)] } : undefined;
 }
 
-function planIn(place: Place, call: Call, when?: 'non-blocking'): string {
-  const plan = planCall(clientAt(place), call, when);
+function planIn(situation: Situation, call: Call, when?: 'non-blocking'): string {
+  const plan = planCall(clientAt(situation), call, when);
   if (plan.kind === 'by key') return plan.mode ?? plan.kind;
   return 'queue' in plan && plan.queue !== undefined ? `${plan.kind} in line` : plan.kind;
 }
 
-function inTransaction(place: Place, call: Call): string {
+function inTransaction(situation: Situation, call: Call): string {
   const other = { command: commands.find(({ name }) => name === 'get') ?? call.command, args: [] };
   const keys = ['a', 'b'].map((key) => Buffer.from(key));
   try {
-    return planTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false }).kind;
+    return planTransaction(clientAt(situation), { calls: [call, other], keys, isWatching: false }).kind;
   } catch {
     return 'refused';
   }

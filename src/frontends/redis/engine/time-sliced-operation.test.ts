@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
+import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { TimeSlicedOperation } from './time-sliced-operation.ts';
 
@@ -49,7 +49,7 @@ test('an operation on keys without a common version runs without pausing, from t
 });
 
 test('an operation that takes too long is stopped, and releases its resources', (context) => {
-  hurryProcessorTime(context);
+  mockFastCpuTime(context);
   for (const versionOf of [at(1), undefined]) {
     let isOver = false;
     const endless = function* (): Sliced<string> {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 import type { DatabaseContext } from '../session.ts';
 import { StoredLibraries } from './stored-libraries.ts';
 
@@ -12,10 +12,10 @@ const nodes = [1, 2, 3] as const;
 /** The libraries that each node knows. Here the code of a library is any text that begins with its name. */
 class LibrariesOfNodes {
   readonly #redis: SimulatedRedis;
-  readonly #stage: Stage;
+  readonly #stage: SimHarness;
   readonly #byServer = new WeakMap<DatabaseContext, StoredLibraries>();
 
-  constructor(stage: Stage) {
+  constructor(stage: SimHarness) {
     this.#stage = stage;
     this.#redis = new SimulatedRedis(stage.world);
   }
@@ -47,12 +47,12 @@ class LibrariesOfNodes {
   }
 }
 
-function crash(stage: Stage, crashed: readonly number[]): void {
+function crash(stage: SimHarness, crashed: readonly number[]): void {
   for (const node of crashed) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
 }
 
 test('a library is known at every node once its load is acknowledged', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const libraries = new LibrariesOfNodes(stage);
     for (const loading of nodes) {
       await libraries.load(loading, `limits ${loading}`);
@@ -61,7 +61,7 @@ test('a library is known at every node once its load is acknowledged', () =>
   }));
 
 test('libraries that are loaded concurrently are all kept', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const libraries = new LibrariesOfNodes(stage);
     const texts = ['a 1', 'b 1', 'c 1', 'd 1', 'e 1', 'f 1'];
     await Promise.all(texts.map((text, index) => libraries.load((index % 3) + 1, text)));
@@ -69,7 +69,7 @@ test('libraries that are loaded concurrently are all kept', () =>
   }));
 
 test('libraries survive the restart of all nodes and a lost disk, and stay known while their replicas are down', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const libraries = new LibrariesOfNodes(stage);
     await libraries.load(1, 'limits 1');
     crash(stage, nodes);

@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { areInSync, first, playInRegions, second } from '../../../../test/support/sim/two-regions.ts';
+import { areInSync, first, withTwoRegions, second } from '../../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../../sim/sim-cluster.ts';
 
 test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     await regions.join();
     await first(eu).members.regions.moveKeys(new Map([['sess:', 'any']]));
     await until(() => first(us).members.regions.regions?.homes?.[0]?.state === 'open');
     const redis = new SimulatedRedis(world);
     const ask = async ({ nodes: [node] }: SimCluster, command: string): Promise<unknown> => {
-      return node && (await redis.connect(node)?.ask(command));
+      return node && (await redis.connect(node)?.call(command));
     };
     assert.equal(await ask(us, 'SET sess:7 cart EX 60'), 'OK');
     await world.sleep(second);

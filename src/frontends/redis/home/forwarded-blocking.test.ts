@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { usersWith } from '../../../../test/support/access/known-users.ts';
-import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playInRegions, second } from '../../../../test/support/sim/two-regions.ts';
+import { createUsers } from '../../../../test/support/access/known-users.ts';
+import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { withTwoRegions, second } from '../../../../test/support/sim/two-regions.ts';
 
 test('a client that blocks in the home region gets its element, or learns that the region is unreachable', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     const redis = new SimulatedRedis(world);
@@ -17,38 +17,38 @@ test('a client that blocks in the home region gets its element, or learns that t
     for (const node of eu.nodes) redis.connect(node);
     assert.ok(near !== undefined && far !== undefined);
     assert.equal(us.nodes[0]?.api?.readiness().write, true);
-    assert.equal(await near.ask('INCR n'), 1);
-    const first = near.ask('BLPOP jobs 0');
+    assert.equal(await near.call('INCR n'), 1);
+    const first = near.call('BLPOP jobs 0');
     await world.sleep(second);
-    assert.equal(await far.ask('RPUSH jobs one'), 1);
+    assert.equal(await far.call('RPUSH jobs one'), 1);
     assert.deepEqual(await first, ['jobs', 'one']);
-    const next = near.ask('BLPOP jobs 0');
+    const next = near.call('BLPOP jobs 0');
     await world.sleep(second);
     const cutMicros = world.scheduler.nowMicros;
-    regions.cut();
+    regions.partition();
     assert.match(String(await next), /^-UNKNOWN /);
     // The other nodes of the home region may count as down a heartbeat later.
     assert.ok(await us.waitUntil(() => us.nodes[0]?.api?.readiness().write === false, second));
     assert.ok(world.scheduler.nowMicros - cutMicros < 4 * second);
-    assert.match(String(await near.ask('INCR n')), /^-TRYAGAIN /);
+    assert.match(String(await near.call('INCR n')), /^-TRYAGAIN /);
     // Nothing is popped for a client that can't receive it.
     await world.sleep(4 * second);
-    assert.equal(await far.ask('RPUSH jobs two'), 1);
+    assert.equal(await far.call('RPUSH jobs two'), 1);
     await world.sleep(second);
-    assert.deepEqual(await far.ask('LRANGE jobs 0 -1'), ['two']);
-    regions.mend();
+    assert.deepEqual(await far.call('LRANGE jobs 0 -1'), ['two']);
+    regions.heal();
     await world.sleep(10 * second);
-    assert.equal(await near.ask('INCR n'), 2);
-    assert.deepEqual(await near.ask('BLPOP jobs 0'), ['jobs', 'two']);
+    assert.equal(await near.call('INCR n'), 2);
+    assert.deepEqual(await near.call('BLPOP jobs 0'), ['jobs', 'two']);
     const [restarted] = us.nodes;
     restarted?.crash({ kind: 'killed', unsynced: 'lose' });
     assert.ok(restarted !== undefined && (await us.startAll(10 * second)));
     // The restarted node has not contacted the home region yet.
-    assert.equal(await redis.connect(restarted)?.ask('INCR n'), 3);
+    assert.equal(await redis.connect(restarted)?.call('INCR n'), 3);
   }));
 
 test('nothing is popped for a client that has given up, once the home region learns of it', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     const redis = new SimulatedRedis(world);
@@ -56,22 +56,22 @@ test('nothing is popped for a client that has given up, once the home region lea
     for (const node of eu.nodes) redis.connect(node);
     assert.ok(near !== undefined && far !== undefined);
     for (let round = 1; round <= 5; round++) {
-      const waiting = near.ask('BLPOP jobs 0');
+      const waiting = near.call('BLPOP jobs 0');
       await world.sleep(second);
       // Like a brief stall of the home region: messages are delayed but not lost, and connections survive.
       for (const { id } of eu.nodes) for (const other of us.nodes) eu.network.block(id, other.id, 'hold');
       assert.match(String(await waiting), /^-UNKNOWN /);
-      regions.mend();
+      regions.heal();
       await world.sleep(second);
-      assert.equal(await far.ask('RPUSH jobs one'), 1);
+      assert.equal(await far.call('RPUSH jobs one'), 1);
       await world.sleep(second);
-      assert.deepEqual(await far.ask('LPOP jobs'), 'one', `round ${round}`);
+      assert.deepEqual(await far.call('LPOP jobs'), 'one', `round ${round}`);
       await world.sleep(3 * second);
     }
   }));
 
 test('a user who is removed while blocked in another region receives nothing more', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     const redis = new SimulatedRedis(world);
@@ -79,39 +79,39 @@ test('a user who is removed while blocked in another region receives nothing mor
     for (const node of eu.nodes) redis.connect(node);
     assert.ok(near !== undefined && far !== undefined);
     const { access } = near.session.server;
-    access.users = usersWith({ ada: { write: ['jobs'] } });
+    access.users = createUsers({ ada: { write: ['jobs'] } });
     near.session.user = access.users.findByName('ada');
-    const waiting = near.ask('BLPOP jobs 0');
+    const waiting = near.call('BLPOP jobs 0');
     await world.sleep(second);
-    access.users = usersWith({ ada: { write: ['jobs'] }, bob: {} });
+    access.users = createUsers({ ada: { write: ['jobs'] }, bob: {} });
     await world.sleep(second);
-    access.users = usersWith({ bob: {} });
+    access.users = createUsers({ bob: {} });
     assert.match(String(await waiting), /^-NOAUTH /);
     await world.sleep(second);
-    assert.equal(await far.ask('RPUSH jobs one'), 1);
+    assert.equal(await far.call('RPUSH jobs one'), 1);
     await world.sleep(second);
-    assert.deepEqual(await far.ask('LRANGE jobs 0 -1'), ['one']);
+    assert.deepEqual(await far.call('LRANGE jobs 0 -1'), ['one']);
   }));
 
 test('a client-side cache is invalidated by writes in another region', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     const redis = new SimulatedRedis(world);
     const [near, far] = [us, eu].map(({ nodes: [node] }) => node && redis.connect(node));
     assert.ok(near !== undefined && far !== undefined);
     near.session.protocol = 3;
-    const pushed = pushedTo(near);
-    assert.equal(await near.ask('CLIENT TRACKING ON'), 'OK');
-    assert.equal(await near.ask('GET a'), null);
-    assert.equal(await far.ask('SET a 1'), 'OK');
+    const pushed = collectPushes(near);
+    assert.equal(await near.call('CLIENT TRACKING ON'), 'OK');
+    assert.equal(await near.call('GET a'), null);
+    assert.equal(await far.call('SET a 1'), 'OK');
     await world.sleep(second);
     assert.deepEqual(pushed, [['invalidate', ['a']]]);
-    assert.equal(await near.ask('GET a'), '1');
+    assert.equal(await near.call('GET a'), '1');
   }));
 
 test('once a write is acknowledged, every node of the local region returns it', () =>
-  playInRegions({}, async (regions) => {
+  withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     const redis = new SimulatedRedis(world);
@@ -120,11 +120,11 @@ test('once a write is acknowledged, every node of the local region returns it', 
     assert.ok(writer !== undefined && reader !== undefined);
     const beganMicros = world.scheduler.nowMicros;
     for (let count = 1; count <= 20; count++) {
-      assert.equal(await writer.ask('INCR n'), count);
-      assert.equal(await reader.ask('GET n'), String(count));
-      assert.equal(await writer.ask('DEL gone'), count === 1 ? 0 : 1);
-      assert.equal(await reader.ask('GET gone'), null);
-      assert.equal(await writer.ask('SET gone 1'), 'OK');
+      assert.equal(await writer.call('INCR n'), count);
+      assert.equal(await reader.call('GET n'), String(count));
+      assert.equal(await writer.call('DEL gone'), count === 1 ? 0 : 1);
+      assert.equal(await reader.call('GET gone'), null);
+      assert.equal(await writer.call('SET gone 1'), 'OK');
     }
     // Three round trips per iteration, and no client waited for the one-second timeout.
     assert.ok(world.scheduler.nowMicros - beganMicros < 20 * second);

@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
-import { accessWith } from '../../../../test/support/access/known-users.ts';
-import { DistantHome } from '../../../../test/support/frontends/distant-home.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { RemoteHome } from '../../../../test/support/frontends/remote-home.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
-import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import {
-  ask,
+  call,
   multibulk,
   next,
   startRedisHarness,
@@ -22,14 +22,14 @@ import type { ResponseHeader } from './forwarded-call-format.ts';
 interface Regions {
   readonly us: RedisHarness;
   readonly eu: RedisHarness;
-  readonly mode: DistantHome;
+  readonly mode: RemoteHome;
 }
 
 type Config = Parameters<typeof startRedisHarness>[1];
 
 async function startRegions(t: TestContext, ofUs: Config = {}, ofEu: Config = {}): Promise<Regions> {
   const [follower, home] = [new MemoryNode(), new MemoryNode()];
-  const mode = new DistantHome(follower, home);
+  const mode = new RemoteHome(follower, home);
   return {
     us: await startRedisHarness(t, { ...ofUs, node: follower }),
     eu: await startRedisHarness(t, { ...ofEu, node: home }),
@@ -37,9 +37,9 @@ async function startRegions(t: TestContext, ofUs: Config = {}, ofEu: Config = {}
   };
 }
 
-const askAll = async (harness: RedisHarness, ...requests: readonly string[]): Promise<unknown[]> => {
+const sendAll = async (harness: RedisHarness, ...requests: readonly string[]): Promise<unknown[]> => {
   const client = await harness.connect();
-  client.send(Buffer.concat(requests.map((request) => multibulk(...wordsOf(request)))));
+  client.send(Buffer.concat(requests.map((request) => multibulk(...splitArgs(request)))));
   const replies: unknown[] = [];
   while (replies.length < requests.length) replies.push(await next(client));
   client.close();
@@ -49,26 +49,26 @@ const askAll = async (harness: RedisHarness, ...requests: readonly string[]): Pr
 test('writes go to the home region, and reads stay local until a client asks for the newest values', async (t) => {
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
-  assert.equal(await ask(client, 'SET a 1'), 'OK');
-  assert.equal(await ask(client, 'INCR a'), 2);
-  assert.deepEqual(await ask(client, 'HSET h x 1 y 2'), 2);
-  assert.match(String(await ask(client, 'LPUSH a x')), /^-?WRONGTYPE /);
-  assert.equal(await ask(client, 'GET a'), '2');
-  await askAll(eu, 'INCR a');
-  assert.equal(await ask(client, 'GET a'), '2');
-  assert.equal(await ask(client, 'READWRITE'), 'OK');
-  assert.equal(await ask(client, 'GET a'), '3');
-  assert.deepEqual(await ask(client, 'HGETALL h'), ['x', '1', 'y', '2']);
-  await askAll(eu, 'INCR a');
-  assert.equal(await ask(client, 'READONLY'), 'OK');
-  assert.equal(await ask(client, 'GET a'), '3');
+  assert.equal(await call(client, 'SET a 1'), 'OK');
+  assert.equal(await call(client, 'INCR a'), 2);
+  assert.deepEqual(await call(client, 'HSET h x 1 y 2'), 2);
+  assert.match(String(await call(client, 'LPUSH a x')), /^-?WRONGTYPE /);
+  assert.equal(await call(client, 'GET a'), '2');
+  await sendAll(eu, 'INCR a');
+  assert.equal(await call(client, 'GET a'), '2');
+  assert.equal(await call(client, 'READWRITE'), 'OK');
+  assert.equal(await call(client, 'GET a'), '3');
+  assert.deepEqual(await call(client, 'HGETALL h'), ['x', '1', 'y', '2']);
+  await sendAll(eu, 'INCR a');
+  assert.equal(await call(client, 'READONLY'), 'OK');
+  assert.equal(await call(client, 'GET a'), '3');
 });
 
 test('the home region reports each new version that the client must be able to read locally', async (t) => {
   const { us, mode } = await startRegions(t);
   for (const change of ['SET a 1', 'INCR a', 'EXPIRE a 100', 'UNLINK a']) {
-    await askAll(us, change);
-    assert.equal(decodeForwarded<ResponseHeader>(mode.answered).header.changed.length, 1, change);
+    await sendAll(us, change);
+    assert.equal(decodeForwarded<ResponseHeader>(mode.lastReply).header.changed.length, 1, change);
   }
 });
 
@@ -88,12 +88,12 @@ test('a pipeline takes one round trip, and keeps its order', async (t) => {
     'GETDEL a',
   ];
   const replies = ['OK', 2, 3, 'OK', 'QUEUED', [4], 'OK', 'OK', 'OK', 'xyz1'];
-  assert.deepEqual(await askAll(us, ...requests), replies);
+  assert.deepEqual(await sendAll(us, ...requests), replies);
   // Calls on another database wait for the next round trip.
   assert.equal(mode.sent.length, 3);
   const many = Array.from({ length: 100 }, () => 'INCR n');
   assert.deepEqual(
-    await askAll(us, ...many),
+    await sendAll(us, ...many),
     many.map((_, index) => index + 1),
   );
   assert.equal(mode.sent.length, 4);
@@ -108,7 +108,7 @@ test('later calls are sent once all earlier calls are answered', async (t) => {
   const processed = (count: number): Promise<void> =>
     until(() => us.frontend.stats.commandsProcessed === count);
   await processed(1);
-  client.send(Buffer.concat(['MULTI', 'APPEND a y', 'EXEC'].map((call) => multibulk(...wordsOf(call)))));
+  client.send(Buffer.concat(['MULTI', 'APPEND a y', 'EXEC'].map((call) => multibulk(...splitArgs(call)))));
   await processed(4);
   held.resolve();
   assert.deepEqual(
@@ -123,11 +123,11 @@ test('EXEC checks the versions that WATCH saw', async (t) => {
   const replies: unknown[] = [];
   // In the second iteration, the key still has the version that the home region stored in the first.
   for (const meanwhile of ['SET b 1', 'SET other 1', 'DEL b']) {
-    assert.equal(await ask(client, 'WATCH b'), 'OK');
-    await askAll(eu, meanwhile);
-    await ask(client, 'MULTI');
-    await ask(client, 'INCR c');
-    replies.push(await ask(client, 'EXEC'));
+    assert.equal(await call(client, 'WATCH b'), 'OK');
+    await sendAll(eu, meanwhile);
+    await call(client, 'MULTI');
+    await call(client, 'INCR c');
+    replies.push(await call(client, 'EXEC'));
   }
   assert.deepEqual(replies, [null, [1], null]);
 });
@@ -136,14 +136,14 @@ test('a client blocks on a key in its home region, and pops nothing once it has 
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
   client.send(multibulk('BLPOP', 'list', '0'));
-  await askAll(eu, 'RPUSH list one');
+  await sendAll(eu, 'RPUSH list one');
   assert.deepEqual(await next(client), ['list', 'one']);
-  assert.equal(await ask(client, 'BLPOP list 0.01'), null);
+  assert.equal(await call(client, 'BLPOP list 0.01'), null);
   client.send(multibulk('BLPOP', 'list', '0'));
   await untilWaiting(eu);
   client.close();
   await untilWaiting(eu, false);
-  assert.deepEqual(await askAll(eu, 'RPUSH list two', 'LRANGE list 0 -1'), [1, ['two']]);
+  assert.deepEqual(await sendAll(eu, 'RPUSH list two', 'LRANGE list 0 -1'), [1, ['two']]);
 });
 
 test('blocking commands over HTTP go to the home region, and return at once as they do locally', async (t) => {
@@ -171,7 +171,7 @@ test('blocking commands over HTTP go to the home region, and return at once as t
     ...blocking,
     'BLPOP stream 0',
     'BLPOP none -1',
-  ].map(wordsOf);
+  ].map(splitArgs);
   const request = { calls, isTransaction: false, user: undefined, address: '127.0.0.1' };
   const replies = await us.frontend.gateway.run(request);
   assert.deepEqual(replies, await alone.frontend.gateway.run(request));
@@ -182,20 +182,20 @@ test('blocking commands over HTTP go to the home region, and return at once as t
 test('CLIENT UNBLOCK unblocks a client that waits in another region', async (t) => {
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
-  const id = await ask(client, 'CLIENT ID');
+  const id = await call(client, 'CLIENT ID');
   client.send(multibulk('BZPOPMIN', 'set', '0'));
   await untilWaiting(eu);
-  assert.deepEqual(await askAll(us, `CLIENT UNBLOCK ${String(id)}`), [1]);
+  assert.deepEqual(await sendAll(us, `CLIENT UNBLOCK ${String(id)}`), [1]);
   assert.equal(await next(client), null);
 });
 
 test('a client knows whether anything may have been changed', async (t) => {
   const { us, mode } = await startRegions(t);
-  mode.answer = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
-  assert.deepEqual(await askAll(us, 'SET a 1', 'INCR a'), ['-TRYAGAIN cut off', '-TRYAGAIN cut off']);
-  mode.answer = { kind: 'unknown', message: 'lost' };
+  mode.cannedReply = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
+  assert.deepEqual(await sendAll(us, 'SET a 1', 'INCR a'), ['-TRYAGAIN cut off', '-TRYAGAIN cut off']);
+  mode.cannedReply = { kind: 'unknown', message: 'lost' };
   const unknown = '-UNKNOWN outcome unknown: lost';
-  assert.deepEqual(await askAll(us, 'SET a 1', 'BLPOP a 0', 'MULTI', 'SET a 1', 'EXEC'), [
+  assert.deepEqual(await sendAll(us, 'SET a 1', 'BLPOP a 0', 'MULTI', 'SET a 1', 'EXEC'), [
     unknown,
     unknown,
     'OK',
@@ -208,18 +208,18 @@ test('a malformed response makes the outcome unknown, and leaves the connection 
   const { us, mode } = await startRegions(t);
   const client = await us.connect();
   for (const content of [Buffer.from('?'), encodeForwarded({ header: { changed: [] }, parts: [] })]) {
-    mode.answer = { kind: 'answered', content };
-    assert.match(String(await ask(client, 'INCR a')), /^-UNKNOWN outcome unknown: /);
+    mode.cannedReply = { kind: 'answered', content };
+    assert.match(String(await call(client, 'INCR a')), /^-UNKNOWN outcome unknown: /);
   }
-  mode.answer = undefined;
-  assert.equal(await ask(client, 'INCR a'), 1);
+  mode.cannedReply = undefined;
+  assert.equal(await call(client, 'INCR a'), 1);
 });
 
 test('the home region enforces the permissions that the region of the user sends', async (t) => {
-  const ofUs = accessWith({ shop: { write: ['shop:'] } });
-  const ofEu = accessWith({ other: { write: [''] } });
+  const ofUs = createAccess({ shop: { write: ['shop:'] } });
+  const ofEu = createAccess({ other: { write: [''] } });
   const { us, eu } = await startRegions(t, ofUs, ofEu);
-  const [, ...replies] = await askAll(
+  const [, ...replies] = await sendAll(
     us,
     'AUTH shop shop-token',
     'SET shop:a 1',
@@ -239,11 +239,11 @@ test('keys with different home regions cannot be updated in one request', async 
   const remoteHomeOf = (key: Uint8Array): string | undefined =>
     Buffer.from(key).toString().startsWith('near:') ? undefined : 'eu';
   Object.assign(us.node.members.regions.home, { remoteHomeOf });
-  assert.deepEqual(await askAll(us, 'SET near:a 1', 'SET b 1', 'GET near:a'), ['OK', 'OK', '1']);
+  assert.deepEqual(await sendAll(us, 'SET near:a 1', 'SET b 1', 'GET near:a'), ['OK', 'OK', '1']);
   assert.equal(eu.node.records.has('near:a'), false);
   const refusal = '-ERR these keys have different home regions, so one request cannot update them all';
   const transaction = ['MULTI', 'INCR near:a', 'INCR b', 'EXEC'];
-  assert.deepEqual(await askAll(us, ...transaction, 'MSET near:a 2 b 2', 'GET near:a'), [
+  assert.deepEqual(await sendAll(us, ...transaction, 'MSET near:a 2 b 2', 'GET near:a'), [
     'OK',
     'QUEUED',
     'QUEUED',
@@ -257,16 +257,16 @@ test('a call from another region is not forwarded again', async (t) => {
   const { us, eu, mode } = await startRegions(t);
   // The home region has moved: the former home region believes that its follower is now the home.
   Object.assign(eu.node.members.regions.home, { isRemote: true, remoteHomeOf: () => 'us' });
-  assert.deepEqual(await askAll(us, 'INCR a', 'MULTI', 'INCR a', 'EXEC'), [1, 'OK', 'QUEUED', [2]]);
+  assert.deepEqual(await sendAll(us, 'INCR a', 'MULTI', 'INCR a', 'EXEC'), [1, 'OK', 'QUEUED', [2]]);
   assert.equal(mode.sent.length, 1);
 });
 
 test('scripts and functions that are loaded in any region are known in the home region', async (t) => {
   const { us } = await startRegions(t);
-  const [sha] = await askAll(us, `SCRIPT LOAD "return redis.call('INCR', KEYS[1])"`);
-  assert.deepEqual(await askAll(us, `EVALSHA ${String(sha)} 1 n`), [1]);
+  const [sha] = await sendAll(us, `SCRIPT LOAD "return redis.call('INCR', KEYS[1])"`);
+  assert.deepEqual(await sendAll(us, `EVALSHA ${String(sha)} 1 n`), [1]);
   const code = `"#!lua name=lib\\nredis.register_function('up', function(keys) return redis.call('INCR', keys[1]) end)"`;
-  assert.deepEqual(await askAll(us, `FUNCTION LOAD ${code}`, 'FCALL up 1 n'), ['lib', 2]);
+  assert.deepEqual(await sendAll(us, `FUNCTION LOAD ${code}`, 'FCALL up 1 n'), ['lib', 2]);
 });
 
 /** Waits until the region watches a key, or no longer does. */

@@ -196,6 +196,6 @@ test('an expiry beyond the maximum time is capped', () => {
   for (const options of [[], ['ABSTTL']]) {
     const args = ['RESTORE', 'a', '9000000000000000000', encodeDump(text('x')), 'REPLACE', ...options];
     assert.equal(keys.run(args.map((arg) => Buffer.from(arg))), '+OK\r\n');
-    assert.equal(keys.held('a')?.expiresAtMs, 2 ** 48 - 1);
+    assert.equal(keys.get('a')?.expiresAtMs, 2 ** 48 - 1);
   }
 });

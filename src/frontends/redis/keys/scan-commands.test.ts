@@ -1,7 +1,7 @@
 /** The keys that `SCAN` returns over many pages, and the number formats in which clients store its cursors. */
 
 import assert from 'node:assert/strict';
-import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
@@ -13,7 +13,7 @@ const token: fc.Arbitrary<Token> = fc.record({ high: arg, low: arg });
 
 /** One page: the next cursor and the keys. */
 async function scan(harness: RedisHarness, ...args: readonly string[]): Promise<readonly [string, string[]]> {
-  const reply = await harness.ask('SCAN', ...args);
+  const reply = await harness.call('SCAN', ...args);
   const [cursor = '', ...keys] = [...reply.matchAll(/\$\d+\r\n(.*?)\r\n/g)].map((match) => match[1] ?? '');
   return [cursor, keys];
 }
@@ -40,8 +40,8 @@ test('a cursor of the first release, which is a full token, resumes at that toke
 test('pages of any size return every key once, and deleted keys do not count toward a page', async (context) => {
   const harness = await startRedisHarness(context);
   const keys = Array.from({ length: 120 }, (_, index) => `scan:${index}`);
-  await harness.ask('MSET', ...keys.flatMap((key) => [key, 'x']));
-  await harness.ask('DEL', ...keys.slice(0, 60));
+  await harness.call('MSET', ...keys.flatMap((key) => [key, 'x']));
+  await harness.call('DEL', ...keys.slice(0, 60));
   for (const count of ['1', '7', '1000']) {
     const found: string[] = [];
     let cursor = '0';
@@ -60,7 +60,7 @@ test('pages of any size return every key once, and deleted keys do not count tow
 
 test('keys at the same cursor position come in one page, and the scan continues after them', async (context) => {
   const harness = await startRedisHarness(context);
-  await harness.ask('MSET', 'a', '1', 'b', '2', 'c', '3', 'd', '4');
+  await harness.call('MSET', 'a', '1', 'b', '2', 'c', '3', 'd', '4');
   const { records } = harness.node;
   const placed = ['a', 'b', 'c', 'd'].toSorted((left, right) =>
     compareTokens(murmurHash(Buffer.from(left)), murmurHash(Buffer.from(right))),
@@ -68,7 +68,7 @@ test('keys at the same cursor position come in one page, and the scan continues 
   // All pages of the node but the last end at a token with the same cursor position as the requested one.
   const from = decodeCursor(encodeCursor(murmurHash(Buffer.from(placed[1] ?? ''))));
   const pages = [placed.slice(1, 2), placed.slice(2, 3), placed.slice(3)];
-  harness.node.scanning = () => {
+  harness.node.scanOverride = () => {
     const entries = (pages.shift() ?? []).flatMap((name) => {
       const record = records.get(name);
       return record === undefined ? [] : [{ key: record.key, fingerprint: record.version }];
@@ -83,33 +83,33 @@ test('keys at the same cursor position come in one page, and the scan continues 
 test('FLUSHALL and FLUSHDB delete every key where allowed, with ASYNC, SYNC or no option', async (context) => {
   const harness = await startRedisHarness(context, { mayFlush: true });
   for (const args of [['FLUSHALL'], ['flushdb'], ['FLUSHALL', 'async'], ['FLUSHDB', 'SYNC']]) {
-    await harness.ask('MSET', ...Array.from({ length: 3_000 }, (_, index) => `flush:${index >> 1}`));
-    assert.equal(await harness.ask(...args), '+OK\r\n');
-    assert.equal(await harness.ask('DBSIZE'), ':0\r\n');
-    assert.equal(await harness.ask('SCAN', '0'), '*2\r\n$1\r\n0\r\n*0\r\n');
+    await harness.call('MSET', ...Array.from({ length: 3_000 }, (_, index) => `flush:${index >> 1}`));
+    assert.equal(await harness.call(...args), '+OK\r\n');
+    assert.equal(await harness.call('DBSIZE'), ':0\r\n');
+    assert.equal(await harness.call('SCAN', '0'), '*2\r\n$1\r\n0\r\n*0\r\n');
   }
-  assert.equal(await harness.ask('FLUSHALL', 'now'), '-ERR syntax error\r\n');
+  assert.equal(await harness.call('FLUSHALL', 'now'), '-ERR syntax error\r\n');
 });
 
 test('a FLUSHALL that misses a quorum reports its progress, and continues when repeated', async (context) => {
   const harness = await startRedisHarness(context, { mayFlush: true });
   const { node } = harness;
-  await harness.ask('MSET', ...Array.from({ length: 4_000 }, (_, index) => `flush:${index >> 1}`));
+  await harness.call('MSET', ...Array.from({ length: 4_000 }, (_, index) => `flush:${index >> 1}`));
   let left = 1_500;
   const scan = node.scan.bind(node);
   node.scan = async (request) => {
     const page = await scan(request);
     left -= page.kind === 'page' ? page.entries.length : 0;
-    return left >= 0 ? page : tooFewAnswered;
+    return left >= 0 ? page : quorumNotMet;
   };
   assert.equal(
-    await harness.ask('FLUSHALL'),
+    await harness.call('FLUSHALL'),
     '-NOQUORUM No. (1000 keys were deleted; send FLUSHALL again to continue)\r\n',
   );
   node.scan = scan;
-  assert.equal(await harness.ask('DBSIZE'), ':1000\r\n');
-  assert.equal(await harness.ask('FLUSHALL'), '+OK\r\n');
-  assert.equal(await harness.ask('DBSIZE'), ':0\r\n');
+  assert.equal(await harness.call('DBSIZE'), ':1000\r\n');
+  assert.equal(await harness.call('FLUSHALL'), '+OK\r\n');
+  assert.equal(await harness.call('DBSIZE'), ':0\r\n');
 });
 
 test('a scan lists the keys of a key group, resumes within the group, and restarts the group at another node', async (context) => {
@@ -118,7 +118,7 @@ test('a scan lists the keys of a key group, resumes within the group, and restar
     ...Array.from({ length: 9 }, (_, number) => `plain ${number}`),
   ].toSorted();
   const harness = await startRedisHarness(context, { groups: ['{}'] });
-  for (const name of names) await harness.ask('SET', name, 'x');
+  for (const name of names) await harness.call('SET', name, 'x');
   const found: string[] = [];
   let [cursor, within] = ['0', ''];
   do {
@@ -130,10 +130,10 @@ test('a scan lists the keys of a key group, resumes within the group, and restar
     cursor = next;
   } while (cursor !== '0');
   assert.deepEqual(found.toSorted(), names);
-  assert.equal(await harness.ask('DBSIZE'), `:${names.length}\r\n`);
+  assert.equal(await harness.call('DBSIZE'), `:${names.length}\r\n`);
   // A node that did not issue the cursor knows only the position of the key group.
   const other = await startRedisHarness(context, { groups: ['{}'] });
-  for (const name of names) await other.ask('SET', name, 'x');
+  for (const name of names) await other.call('SET', name, 'x');
   const rest: string[] = [];
   for (cursor = within; cursor !== '0';) {
     const [next, keys] = await scan(other, cursor, 'COUNT', '7');
@@ -141,31 +141,31 @@ test('a scan lists the keys of a key group, resumes within the group, and restar
     cursor = next;
   }
   assert.ok(names.filter((name) => name.startsWith('{')).every((name) => rest.includes(name)));
-  assert.equal(await harness.ask('DEL', '{a}1', '{a}2', '{a}99'), ':2\r\n');
-  assert.equal(await harness.ask('EXISTS', '{a}1', '{a}3', '{a}3'), ':2\r\n');
+  assert.equal(await harness.call('DEL', '{a}1', '{a}2', '{a}99'), ':2\r\n');
+  assert.equal(await harness.call('EXISTS', '{a}1', '{a}3', '{a}3'), ':2\r\n');
 });
 
 test('DBSIZE counts the keys of a large key group without listing them', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const names = Array.from({ length: 1_500 }, (_, number) => `{long}${number}`);
-  await harness.ask('MSET', ...names.flatMap((name) => [name, 'x']));
-  await harness.ask('MSET', '{short}1', 'x', '{short}2', 'x');
-  await harness.ask('SET', 'plain', 'x');
-  await harness.ask('SET', '{long}brief', 'x', 'PX', '10');
-  await harness.ask('SET', '{short}brief', 'x', 'PX', '10');
+  await harness.call('MSET', ...names.flatMap((name) => [name, 'x']));
+  await harness.call('MSET', '{short}1', 'x', '{short}2', 'x');
+  await harness.call('SET', 'plain', 'x');
+  await harness.call('SET', '{long}brief', 'x', 'PX', '10');
+  await harness.call('SET', '{short}brief', 'x', 'PX', '10');
   harness.node.wallMs += 10;
   // One expired key of the large group is still counted, since no command has accessed it.
-  assert.equal(await harness.ask('DBSIZE'), ':1504\r\n');
-  assert.match(await harness.ask('INFO', 'keyspace'), /db0:keys=1504,/);
+  assert.equal(await harness.call('DBSIZE'), ':1504\r\n');
+  assert.match(await harness.call('INFO', 'keyspace'), /db0:keys=1504,/);
 });
 
 test('RANDOMKEY can return any key of a key group, however large the group is', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const names = Array.from({ length: 1_500 }, (_, number) => `{long}${number}`).toSorted();
-  await harness.ask('MSET', ...names.flatMap((name) => [name, 'x']));
+  await harness.call('MSET', ...names.flatMap((name) => [name, 'x']));
   const places: number[] = [];
   for (let round = 0; round < 12; round++) {
-    const [, key = ''] = /\r\n(.*)\r\n/.exec(await harness.ask('RANDOMKEY')) ?? [];
+    const [, key = ''] = /\r\n(.*)\r\n/.exec(await harness.call('RANDOMKEY')) ?? [];
     places.push(names.indexOf(key));
   }
   assert.ok(new Set(places).size > 6 && Math.min(...places) >= 0, String(places));

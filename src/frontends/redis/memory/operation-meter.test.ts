@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { budgetOf, exhaust } from '../../../../test/support/frontends/reply-budgets.ts';
+import { createBudget, exhaust } from '../../../../test/support/frontends/reply-budgets.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
-import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
-import { ask, multibulk, next, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { parseReply } from '../../../../test/support/redis/command-keys.ts';
+import { call, multibulk, next, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 const items = Array.from({ length: 400 }, (_, at) => String(at).padEnd(1_000, '.'));
 const large = 'v'.repeat(400_000);
 
 /** A node with a list, a hash, a set, a sorted set, a stream and strings of 400 kB each. */
 async function filled(context: TestContext, waitMsMax?: number) {
-  const [replyBudget, argumentBudget] = [budgetOf(4 << 20, waitMsMax), budgetOf(4 << 20, waitMsMax)];
+  const [replyBudget, argumentBudget] = [createBudget(4 << 20, waitMsMax), createBudget(4 << 20, waitMsMax)];
   const harness = await startRedisHarness(context, { replyBudget, argumentBudget, groups: ['{}'] });
   harness.node.treeThresholdBytes = 4_096;
   const client = await harness.connect();
@@ -56,14 +56,14 @@ test('every kind of large reply waits for the budget, is then the same reply, an
   const { harness, client, replyBudget } = await filled(context);
   const other = await harness.connect();
   for (const command of reads) {
-    const expected = await ask(client, command);
+    const expected = await call(client, command);
     assert.ok(JSON.stringify(expected).length > 400_000, command);
     await until(() => replyBudget.reservedBytes === 0);
     const free = exhaust(replyBudget);
-    const waiting = ask(client, command);
+    const waiting = call(client, command);
     await until(() => replyBudget.waiterCount === 1);
-    assert.equal(await ask(other, 'HGET hash f1'), items[1], 'a small reply does not wait');
-    assert.equal(await ask(other, 'LSET list 0 ' + items[0]), 'OK', 'the waiting command holds no key');
+    assert.equal(await call(other, 'HGET hash f1'), items[1], 'a small reply does not wait');
+    assert.equal(await call(other, 'LSET list 0 ' + items[0]), 'OK', 'the waiting command holds no key');
     free();
     assert.deepEqual(await waiting, expected, command);
   }
@@ -84,19 +84,19 @@ test('an update that waits for memory takes effect once, and later updates of it
     const free = exhaust(replyBudget);
     client.send(Buffer.concat([later, first, later, later]));
     await until(() => replyBudget.waiterCount === 1);
-    assert.equal(await harness.ask('LLEN', key), ':399\r\n');
+    assert.equal(await harness.call('LLEN', key), ':399\r\n');
     free();
-    const replies = (await client.replies(4)).map(valueOfReply);
+    const replies = (await client.replies(4)).map(parseReply);
     assert.deepEqual(replies, [items[0], items.slice(1, 301), items[301], items[302]]);
   }
-  assert.equal(await ask(client, 'GET {g}runs'), '1');
+  assert.equal(await call(client, 'GET {g}runs'), '1');
 });
 
 test('at the deadline, a transaction, a script and a pop are refused, and have changed nothing', async (context) => {
   const { client, replyBudget } = await filled(context, 20);
   exhaust(replyBudget);
   const refused = /^-BUSY this node has no memory for a large reply/;
-  for (const command of ['MULTI', 'INCR count', 'LRANGE list 0 -1']) await ask(client, command);
+  for (const command of ['MULTI', 'INCR count', 'LRANGE list 0 -1']) await call(client, command);
   for (const command of [
     'EXEC',
     `EVAL "redis.call('INCR', 'count') return redis.pcall('LRANGE', 'list', 0, -1)" 1 count`,
@@ -105,8 +105,8 @@ test('at the deadline, a transaction, a script and a pop are refused, and have c
     'LMPOP 1 list LEFT COUNT 400',
     'GETDEL text',
   ])
-    assert.match(String(await ask(client, command)), refused, command);
-  assert.deepEqual([await ask(client, 'EXISTS count text'), await ask(client, 'LLEN list')], [1, 400]);
+    assert.match(String(await call(client, command)), refused, command);
+  assert.deepEqual([await call(client, 'EXISTS count text'), await call(client, 'LLEN list')], [1, 400]);
 });
 
 test('a client that pipelines large reads and never reads holds only its share', async (context) => {
@@ -115,7 +115,7 @@ test('a client that pipelines large reads and never reads holds only its share',
   slow.socket.pause();
   slow.send(Buffer.concat(Array.from({ length: 200 }, () => multibulk('HGETALL', 'hash'))));
   await until(() => harness.sockets.at(-1)?.writableNeedDrain === true);
-  assert.deepEqual(await ask(client, 'LRANGE list 0 -1'), items);
+  assert.deepEqual(await call(client, 'LRANGE list 0 -1'), items);
   assert.equal(harness.counts.get('redis.disconnected.not_reading'), undefined);
   await until(() => replyBudget.reservedBytes <= 2 * replyBudget.connectionBytesMax);
   slow.close();
@@ -132,7 +132,7 @@ test('a long request is parsed only once its arguments have memory', async (cont
     ]),
   );
   await until(() => argumentBudget.waiterCount === 1);
-  assert.equal(await harness.ask('SADD', 'few', ...items.slice(0, 100)), ':100\r\n');
+  assert.equal(await harness.call('SADD', 'few', ...items.slice(0, 100)), ':100\r\n');
   free();
   assert.deepEqual([await next(client), await next(client)], [5_000, 5_000]);
   assert.equal(argumentBudget.reservedBytes, 0);

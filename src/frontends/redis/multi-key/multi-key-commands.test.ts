@@ -3,17 +3,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { playOnGroups } from '../../../../test/support/redis/grouped-redis.ts';
+import { withGroupedRedis } from '../../../../test/support/redis/grouped-redis.ts';
 
 type Exchange = readonly [request: string, reply: unknown];
 
 /** Sends each request to the next node in rotation, and fails at the first unexpected reply. */
 function plays(exchanges: readonly Exchange[]): () => Promise<void> {
   return () =>
-    playOnGroups(async ({ connect }) => {
+    withGroupedRedis(async ({ connect }) => {
       const clients = [connect(1), connect(2), connect(3)];
       for (const [index, [request, reply]] of exchanges.entries()) {
-        const answer = await clients[index % 3]?.ask(request);
+        const answer = await clients[index % 3]?.call(request);
         if (reply instanceof RegExp) assert.match(String(answer), reply, request);
         else assert.deepEqual(answer, reply, request);
       }
@@ -220,31 +220,31 @@ test(
 );
 
 test('a transaction watches keys of any names', () =>
-  playOnGroups(async ({ connect }) => {
+  withGroupedRedis(async ({ connect }) => {
     const [ada, bob] = [connect(1), connect(2)];
-    assert.equal(await ada.ask('MSET {shop}stock 2 {shop}sold 0'), 'OK');
+    assert.equal(await ada.call('MSET {shop}stock 2 {shop}sold 0'), 'OK');
     const buy = async (client: typeof ada): Promise<unknown> => {
-      await client.ask('MULTI');
+      await client.call('MULTI');
       return client.session.transaction;
     };
     assert.ok((await buy(ada)) !== undefined);
-    await ada.ask('DISCARD');
-    assert.equal(await ada.ask('WATCH {shop}stock {shop}sold'), 'OK');
-    assert.equal(await bob.ask('INCR {shop}sold'), 1);
-    await ada.ask('MULTI');
-    assert.equal(await ada.ask('EXEC'), null);
-    assert.equal(await ada.ask('WATCH {shop}stock'), 'OK');
-    assert.equal(await bob.ask('INCR {shop}other'), 1);
-    await ada.ask('MULTI');
-    assert.deepEqual(await ada.ask('EXEC'), []);
+    await ada.call('DISCARD');
+    assert.equal(await ada.call('WATCH {shop}stock {shop}sold'), 'OK');
+    assert.equal(await bob.call('INCR {shop}sold'), 1);
+    await ada.call('MULTI');
+    assert.equal(await ada.call('EXEC'), null);
+    assert.equal(await ada.call('WATCH {shop}stock'), 'OK');
+    assert.equal(await bob.call('INCR {shop}other'), 1);
+    await ada.call('MULTI');
+    assert.deepEqual(await ada.call('EXEC'), []);
     for (const [key, answer] of [['{shop}other', [3]] as const, ['{bank}a', null] as const]) {
-      assert.equal(await ada.ask('WATCH {shop}stock {bank}a plain'), 'OK');
-      await bob.ask(`INCR ${key}`);
-      await ada.ask('MULTI');
-      await ada.ask('INCR {shop}other');
-      assert.deepEqual(await ada.ask('EXEC'), answer);
+      assert.equal(await ada.call('WATCH {shop}stock {bank}a plain'), 'OK');
+      await bob.call(`INCR ${key}`);
+      await ada.call('MULTI');
+      await ada.call('INCR {shop}other');
+      assert.deepEqual(await ada.call('EXEC'), answer);
     }
-    assert.equal(await bob.ask('GET {shop}other'), '3');
+    assert.equal(await bob.call('GET {shop}other'), '3');
   }));
 
 test(
@@ -279,14 +279,14 @@ test(
 );
 
 test('a blocked client gets an item by an atomic move, whichever node the item was pushed through', () =>
-  playOnGroups(async ({ stage, connect }) => {
+  withGroupedRedis(async ({ harness, connect }) => {
     const [worker, other] = [connect(1), connect(2)];
-    const waiting = worker.ask('BLMOVE {q}wait {q}active LEFT RIGHT 0');
-    await stage.world.sleep(1_000_000);
-    assert.equal(await other.ask('RPUSH {q}wait job'), 1);
+    const waiting = worker.call('BLMOVE {q}wait {q}active LEFT RIGHT 0');
+    await harness.world.sleep(1_000_000);
+    assert.equal(await other.call('RPUSH {q}wait job'), 1);
     assert.equal(await waiting, 'job');
     assert.deepEqual(
-      [await other.ask('LLEN {q}wait'), await other.ask('LRANGE {q}active 0 -1')],
+      [await other.call('LLEN {q}wait'), await other.call('LRANGE {q}active 0 -1')],
       [0, ['job']],
     );
   }));

@@ -41,7 +41,7 @@ function parseText(text: string): Parsed {
 }
 
 /** Splits the bytes at positions derived from `cuts`. */
-function cutUp(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
+function splitIntoChunks(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
   const places = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].toSorted((a, b) => a - b);
   return [0, ...places].map((place, index) => bytes.subarray(place, places[index] ?? bytes.length));
 }
@@ -88,7 +88,7 @@ test('a multibulk request gives its arguments, whatever bytes they hold', () => 
 test('any split of a stream parses alike', () => {
   fc.assert(
     fc.property(streams, fc.array(fc.nat(), { maxLength: 12 }), (stream, cuts) => {
-      assert.deepEqual(parse(cutUp(stream, cuts)), parse([stream]));
+      assert.deepEqual(parse(splitIntoChunks(stream, cuts)), parse([stream]));
     }),
     { numRuns: 3_000 },
   );
@@ -121,7 +121,7 @@ test('any words within the limits survive encoding and parsing', () => {
     fc.property(requests, fc.array(fc.nat(), { maxLength: 8 }), (written, cuts) => {
       const stream = Buffer.concat(written.map((args) => multibulk(...args)));
       const expected = written.map((args) => args.map((arg) => Buffer.from(arg).toString('latin1')));
-      assert.deepEqual(parse(cutUp(stream, cuts)), { requests: expected, error: undefined });
+      assert.deepEqual(parse(splitIntoChunks(stream, cuts)), { requests: expected, error: undefined });
     }),
     { numRuns: 1_000 },
   );

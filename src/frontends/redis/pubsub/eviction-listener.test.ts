@@ -2,42 +2,42 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('an evicted key raises one event, whichever node the subscriber uses', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [writer, listener] = [1, 2].map((node) => redis.connect(stage.machine(node)));
     // Start the frontend of every node, even without clients.
     redis.connect(stage.machine(3));
     assert.ok(writer !== undefined && listener !== undefined);
-    assert.equal(await writer.ask('CONFIG SET notify-keyspace-events Ee'), 'OK');
+    assert.equal(await writer.call('CONFIG SET notify-keyspace-events Ee'), 'OK');
     await stage.world.sleep(second);
-    await listener.ask('SUBSCRIBE __keyevent@0__:evicted');
-    const heard = pushedTo(listener);
+    await listener.call('SUBSCRIBE __keyevent@0__:evicted');
+    const heard = collectPushes(listener);
     const keys = Array.from({ length: 30 }, (_, index) => `cache:${index}`);
-    for (const key of keys) await writer.ask(`SET ${key} ${'x'.repeat(1_000)}`);
-    await writer.ask('SET other 1');
+    for (const key of keys) await writer.call(`SET ${key} ${'x'.repeat(1_000)}`);
+    await writer.call('SET other 1');
     await stage.world.sleep(20 * second);
     const gone = heard.map((message) => String(message.at(-1)));
     assert.equal(new Set(gone).size, gone.length);
-    const kept = await Promise.all(keys.map((key) => writer.ask(`GET ${key}`)));
+    const kept = await Promise.all(keys.map((key) => writer.call(`GET ${key}`)));
     assert.deepEqual(new Set(gone), new Set(keys.filter((_, index) => kept[index] === null)));
     assert.ok(gone.length >= 20);
   }));
 
 test('a client-side cache is invalidated when its key is evicted', () =>
-  playOnStage({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
     assert.ok(reader !== undefined && writer !== undefined);
     reader.session.protocol = 3;
-    const pushed = pushedTo(reader);
-    await reader.ask('CLIENT TRACKING ON');
-    await writer.ask('SET cache:first 1');
-    await reader.ask('GET cache:first');
-    for (let key = 0; key < 30; key++) await writer.ask(`SET cache:${key} ${'x'.repeat(1_000)}`);
+    const pushed = collectPushes(reader);
+    await reader.call('CLIENT TRACKING ON');
+    await writer.call('SET cache:first 1');
+    await reader.call('GET cache:first');
+    for (let key = 0; key < 30; key++) await writer.call(`SET cache:${key} ${'x'.repeat(1_000)}`);
     await stage.world.sleep(20 * second);
     assert.deepEqual(
       pushed.map((message) => message.at(-1)),

@@ -2,41 +2,41 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('an expired key raises one event, whichever node the subscriber uses', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [one, two, three] = [1, 2, 3].map((node) => redis.connect(stage.machine(node)));
     assert.ok(one !== undefined && two !== undefined && three !== undefined);
-    assert.equal(await two.ask('SET before 1 PX 3000'), 'OK');
-    assert.equal(await one.ask('CONFIG SET notify-keyspace-events Ex'), 'OK');
+    assert.equal(await two.call('SET before 1 PX 3000'), 'OK');
+    assert.equal(await one.call('CONFIG SET notify-keyspace-events Ex'), 'OK');
     await stage.world.sleep(second);
     const heard = await Promise.all(
       [one, two, three].map(async (client) => {
-        await client.ask('SUBSCRIBE __keyevent@0__:expired __keyevent@2__:expired');
-        return pushedTo(client);
+        await client.call('SUBSCRIBE __keyevent@0__:expired __keyevent@2__:expired');
+        return collectPushes(client);
       }),
     );
     const writers = [1, 2, 3].map((node) => redis.connect(stage.machine(node)));
     for (const [index, writer] of writers.entries()) {
-      await writer?.ask(`SET timer${index} 1 PX 2000`);
-      await writer?.ask(`SET {of}${index} 1 PX 2000`);
+      await writer?.call(`SET timer${index} 1 PX 2000`);
+      await writer?.call(`SET {of}${index} 1 PX 2000`);
     }
     const [writer] = writers;
     assert.ok(writer !== undefined);
     // None of these keys expires.
     for (const key of ['kept', '{of}kept']) {
       for (const then of ['PERSIST', 'DEL', 'SET']) {
-        await writer.ask(`SET ${key}:${then} 1 PX 1000`);
-        await writer.ask(then === 'SET' ? `SET ${key}:${then} 2` : `${then} ${key}:${then}`);
+        await writer.call(`SET ${key}:${then} 1 PX 1000`);
+        await writer.call(then === 'SET' ? `SET ${key}:${then} 2` : `${then} ${key}:${then}`);
       }
-      await writer.ask(`SET ${key}:later 1 PX 1000`);
-      await writer.ask(`EXPIRE ${key}:later 1000`);
+      await writer.call(`SET ${key}:later 1 PX 1000`);
+      await writer.call(`EXPIRE ${key}:later 1000`);
     }
-    await writer.ask('SELECT 2');
-    await writer.ask('SET elsewhere 1 PX 1000');
+    await writer.call('SELECT 2');
+    await writer.call('SET elsewhere 1 PX 1000');
     await stage.world.sleep(6 * second);
     const expected = [
       'before',
@@ -50,24 +50,24 @@ test('an expired key raises one event, whichever node the subscriber uses', () =
   }));
 
 test('expiry events continue while nodes stall, and after all nodes have restarted', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const connect = (node: number): NonNullable<ReturnType<SimulatedRedis['connect']>> => {
       const client = redis.connect(stage.machine(node));
       assert.ok(client !== undefined);
       return client;
     };
-    await connect(1).ask('CONFIG SET notify-keyspace-events Kx');
+    await connect(1).call('CONFIG SET notify-keyspace-events Kx');
     await stage.world.sleep(second);
     const names = Array.from({ length: 12 }, (_, index) => `timer${index}`);
     const setAll = async (expiresMs: number): Promise<void> => {
       const writer = connect(2);
-      for (const name of names) assert.equal(await writer.ask(`SET ${name} 1 PX ${expiresMs}`), 'OK');
+      for (const name of names) assert.equal(await writer.call(`SET ${name} 1 PX ${expiresMs}`), 'OK');
     };
     const listen = async (): Promise<readonly (readonly unknown[])[]> => {
       const client = connect(3);
-      await client.ask('PSUBSCRIBE __keyspace@0__:*');
-      return pushedTo(client);
+      await client.call('PSUBSCRIBE __keyspace@0__:*');
+      return collectPushes(client);
     };
     const assertOnce = (messages: readonly (readonly unknown[])[]): void => {
       const told = messages.map((message) => message.at(-2));
@@ -93,13 +93,13 @@ test('expiry events continue while nodes stall, and after all nodes have restart
   }));
 
 test('the setting applies on all nodes, even if every key is in one key group', (context) =>
-  playOnStage({ groups: [''] }, async (stage) => {
+  withSimCluster({ groups: [''] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const watch = context.mock.method(stage.node(2), 'watch');
     const [one, two] = [1, 2].map((node) => redis.connect(stage.machine(node)));
-    assert.equal(await one?.ask('CONFIG SET notify-keyspace-events KEA'), 'OK');
+    assert.equal(await one?.call('CONFIG SET notify-keyspace-events KEA'), 'OK');
     await stage.world.sleep(second);
-    assert.deepEqual(await two?.ask('CONFIG GET notify-keyspace-events'), ['notify-keyspace-events', 'AKE']);
+    assert.deepEqual(await two?.call('CONFIG GET notify-keyspace-events'), ['notify-keyspace-events', 'AKE']);
     // A watch on such a group fires immediately, again and again.
     assert.ok(watch.mock.callCount() < 20);
   }));

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
-  ask,
+  call,
   multibulk,
   startRedisHarness,
   type RawRedisClient,
 } from '../../../../test/support/redis/test-harness.ts';
-import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
+import { parseReply } from '../../../../test/support/redis/command-keys.ts';
 import { treeThresholdBytes } from '../../../replica/pages/tree-pages.ts';
 
 /** The channels and contents of the pub/sub messages that the reader has received. */
 async function messagesSoFar(reader: RawRedisClient, writer: RawRedisClient): Promise<unknown[][]> {
-  await ask(writer, 'PUBLISH __key__:end end');
+  await call(writer, 'PUBLISH __key__:end end');
   const messages: unknown[][] = [];
   for (;;) {
-    const message = valueOfReply((await reader.replies(1))[0] ?? '');
+    const message = parseReply((await reader.replies(1))[0] ?? '');
     const [, , channel, content] = Array.isArray(message) ? message : [];
     if (content === 'end') return messages;
     messages.push([channel, content]);
@@ -82,24 +82,25 @@ test('subscribers get the same keyspace events as from redis-server', async (con
   const harness = await startRedisHarness(context);
   harness.node.treeThresholdBytes = treeThresholdBytes;
   const [reader, writer] = [await harness.connect(), await harness.connect()];
-  await ask(reader, 'PSUBSCRIBE __key*__:*');
-  await ask(writer, 'SET a 0');
-  assert.equal(await ask(writer, 'CONFIG SET notify-keyspace-events KA'), 'OK');
-  for (const [call, events] of Object.entries(eventsByCall)) {
-    await ask(writer, call);
+  await call(reader, 'PSUBSCRIBE __key*__:*');
+  await call(writer, 'SET a 0');
+  assert.equal(await call(writer, 'CONFIG SET notify-keyspace-events KA'), 'OK');
+  for (const [command, events] of Object.entries(eventsByCall)) {
+    await call(writer, command);
     const told = await messagesSoFar(reader, writer);
     assert.ok(told.every(([channel]) => channel === '__keyspace@0__:a'));
-    assert.equal(told.map(([, event]) => event).join(' '), events, call);
+    assert.equal(told.map(([, event]) => event).join(' '), events, command);
   }
 });
 
 test('the events of a transaction arrive together, filtered by class and named by database', async (context) => {
   const harness = await startRedisHarness(context);
   const [reader, writer] = [await harness.connect(), await harness.connect()];
-  await ask(reader, 'PSUBSCRIBE __key*__:*');
-  await ask(writer, 'CONFIG SET notify-keyspace-events E$');
-  await ask(writer, 'SELECT 2');
-  for (const call of ['MULTI', 'SET a 1', 'INCR a', 'DEL a', 'RPUSH a 1', 'EXEC']) await ask(writer, call);
+  await call(reader, 'PSUBSCRIBE __key*__:*');
+  await call(writer, 'CONFIG SET notify-keyspace-events E$');
+  await call(writer, 'SELECT 2');
+  for (const command of ['MULTI', 'SET a 1', 'INCR a', 'DEL a', 'RPUSH a 1', 'EXEC'])
+    await call(writer, command);
   assert.deepEqual(await messagesSoFar(reader, writer), [
     ['__keyevent@2__:set', 'a'],
     ['__keyevent@2__:incrby', 'a'],
@@ -111,8 +112,8 @@ test('the setting is shown as Redis does, and refused with an unknown class', as
   const client = await harness.connect();
   const name = 'notify-keyspace-events';
   for (const [given, shown] of Object.entries({ KEA: 'AKE', Kx$: '$xK', gKE: 'gKE', nEKtdxe: 'xetdnKE' })) {
-    assert.equal(await ask(client, `CONFIG SET ${name} ${given}`), 'OK');
-    assert.deepEqual(await ask(client, `CONFIG GET ${name}`), [name, shown]);
+    assert.equal(await call(client, `CONFIG SET ${name} ${given}`), 'OK');
+    assert.deepEqual(await call(client, `CONFIG GET ${name}`), [name, shown]);
   }
   client.send(multibulk('CONFIG', 'SET', name, 'q'));
   assert.match((await client.replies(1))[0] ?? '', /^-ERR CONFIG SET failed .* - Invalid event class/);

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
+import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import {
   multibulk,
   startRedisHarness,
   type RawRedisClient,
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
-import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { parseReply } from '../../../../test/support/redis/command-keys.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 
 const someDot = { wallMs: 1, counter: 0, actor: 'n1.a' };
 
 /** Sends a request, and returns its replies. Subscription commands have one reply per channel. */
-async function ask(client: RawRedisClient, request: string, replies = 1): Promise<unknown> {
+async function send(client: RawRedisClient, request: string, replies = 1): Promise<unknown> {
   client.send(multibulk(...request.split(' ')));
-  const values = (await client.replies(replies)).map(valueOfReply);
+  const values = (await client.replies(replies)).map(parseReply);
   return replies === 1 ? values[0] : values;
 }
 
@@ -33,55 +33,55 @@ const onlyThese = (name: string): string =>
 
 test('subscriptions are confirmed one by one, and their messages come in order', async (context) => {
   const { reader, writer } = await twoClients(context);
-  assert.deepEqual(await ask(reader, 'SUBSCRIBE a b a', 3), [
+  assert.deepEqual(await send(reader, 'SUBSCRIBE a b a', 3), [
     ['subscribe', 'a', 1],
     ['subscribe', 'b', 2],
     ['subscribe', 'a', 2],
   ]);
-  assert.deepEqual(await ask(reader, 'PSUBSCRIBE a*'), ['psubscribe', 'a*', 3]);
-  assert.deepEqual(await ask(reader, 'SSUBSCRIBE a'), ['ssubscribe', 'a', 1]);
-  assert.equal(await ask(writer, 'PUBLISH a 1'), 2);
-  assert.equal(await ask(writer, 'PUBLISH b 2'), 1);
-  assert.equal(await ask(writer, 'SPUBLISH a 3'), 1);
-  assert.equal(await ask(writer, 'PUBLISH c 4'), 0);
-  assert.deepEqual((await reader.replies(4)).map(valueOfReply), [
+  assert.deepEqual(await send(reader, 'PSUBSCRIBE a*'), ['psubscribe', 'a*', 3]);
+  assert.deepEqual(await send(reader, 'SSUBSCRIBE a'), ['ssubscribe', 'a', 1]);
+  assert.equal(await send(writer, 'PUBLISH a 1'), 2);
+  assert.equal(await send(writer, 'PUBLISH b 2'), 1);
+  assert.equal(await send(writer, 'SPUBLISH a 3'), 1);
+  assert.equal(await send(writer, 'PUBLISH c 4'), 0);
+  assert.deepEqual((await reader.replies(4)).map(parseReply), [
     ['message', 'a', '1'],
     ['pmessage', 'a*', 'a', '1'],
     ['message', 'b', '2'],
     ['smessage', 'a', '3'],
   ]);
-  assert.deepEqual(await ask(reader, 'UNSUBSCRIBE b c', 2), [
+  assert.deepEqual(await send(reader, 'UNSUBSCRIBE b c', 2), [
     ['unsubscribe', 'b', 2],
     ['unsubscribe', 'c', 2],
   ]);
-  assert.deepEqual(await ask(reader, 'UNSUBSCRIBE'), ['unsubscribe', 'a', 1]);
-  assert.deepEqual(await ask(reader, 'UNSUBSCRIBE'), ['unsubscribe', null, 1]);
-  assert.equal(await ask(writer, 'PUBLISH a 5'), 1);
+  assert.deepEqual(await send(reader, 'UNSUBSCRIBE'), ['unsubscribe', 'a', 1]);
+  assert.deepEqual(await send(reader, 'UNSUBSCRIBE'), ['unsubscribe', null, 1]);
+  assert.equal(await send(writer, 'PUBLISH a 5'), 1);
 });
 
 test('a RESP2 subscriber may send no other commands, but a RESP3 subscriber may', async (context) => {
   const { reader, writer } = await twoClients(context);
-  await ask(reader, 'SUBSCRIBE a');
+  await send(reader, 'SUBSCRIBE a');
   for (const request of ['GET a', 'SET a 1', 'HELLO 3', 'PUBLISH a 1', 'MULTI']) {
     const [name = ''] = request.toLowerCase().split(' ');
-    assert.equal(await ask(reader, request), onlyThese(name), request);
+    assert.equal(await send(reader, request), onlyThese(name), request);
   }
-  assert.deepEqual(await ask(reader, 'PING'), ['pong', '']);
-  assert.deepEqual(await ask(reader, 'PING x'), ['pong', 'x']);
-  assert.equal(await ask(reader, 'RESET'), 'RESET');
-  assert.equal(await ask(writer, 'PUBLISH a 1'), 0);
+  assert.deepEqual(await send(reader, 'PING'), ['pong', '']);
+  assert.deepEqual(await send(reader, 'PING x'), ['pong', 'x']);
+  assert.equal(await send(reader, 'RESET'), 'RESET');
+  assert.equal(await send(writer, 'PUBLISH a 1'), 0);
 
-  await ask(reader, 'HELLO 3');
+  await send(reader, 'HELLO 3');
   reader.send(multibulk('SUBSCRIBE', 'a'));
   assert.equal(await reader.reply(), '>3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n');
-  assert.equal(await ask(reader, 'SET a 1'), 'OK');
+  assert.equal(await send(reader, 'SET a 1'), 'OK');
   reader.send(multibulk('PUBLISH', 'a', 'mine'));
   assert.deepEqual(await reader.replies(2), [':1\r\n', '>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$4\r\nmine\r\n']);
 });
 
 test('a pub/sub message is sent after earlier writes, and delays no later request', async (context) => {
   const { harness, reader, writer } = await twoClients(context);
-  await ask(reader, 'SUBSCRIBE a');
+  await send(reader, 'SUBSCRIBE a');
   let store = (): void => {};
   const { node } = harness;
   const dot = { wallMs: 1, counter: 0, actor: 'n1.test' };
@@ -90,10 +90,10 @@ test('a pub/sub message is sent after earlier writes, and delays no later reques
       store = () => resolve({ kind: 'stored', dot, acknowledged: 2, required: 2 });
     });
   writer.send(Buffer.concat([multibulk('SET', 'k', '1'), multibulk('PUBLISH', 'a', '1')]));
-  await harness.ask('PUBLISH', 'a', 'of another');
+  await harness.call('PUBLISH', 'a', 'of another');
   store();
   assert.deepEqual(await writer.replies(2), ['+OK\r\n', ':1\r\n']);
-  assert.deepEqual((await reader.replies(2)).map(valueOfReply), [
+  assert.deepEqual((await reader.replies(2)).map(parseReply), [
     ['message', 'a', 'of another'],
     ['message', 'a', '1'],
   ]);
@@ -101,12 +101,12 @@ test('a pub/sub message is sent after earlier writes, and delays no later reques
 
 test('a transaction or script publishes only if it takes effect, and only afterwards', async (context) => {
   const { harness, reader, writer } = await twoClients(context);
-  await ask(reader, 'SUBSCRIBE a');
+  await send(reader, 'SUBSCRIBE a');
   const script = "redis.call('INCR', KEYS[1]) return redis.call('PUBLISH', 'a', redis.call('GET', KEYS[1]))";
-  assert.equal(await harness.ask('EVAL', script, '1', 'n'), ':1\r\n');
-  assert.equal(await harness.ask('EVAL', "return redis.call('PUBLISH', 'a', 'alone')", '0'), ':1\r\n');
+  assert.equal(await harness.call('EVAL', script, '1', 'n'), ':1\r\n');
+  assert.equal(await harness.call('EVAL', "return redis.call('PUBLISH', 'a', 'alone')", '0'), ':1\r\n');
   assert.match(
-    await harness.ask('EVAL_RO', "return redis.call('PUBLISH', 'a', 'x')", '0'),
+    await harness.call('EVAL_RO', "return redis.call('PUBLISH', 'a', 'x')", '0'),
     /^-ERR Write commands are not allowed/,
   );
   writer.send(
@@ -117,59 +117,59 @@ test('a transaction or script publishes only if it takes effect, and only afterw
     ),
   );
   assert.equal((await writer.replies(5)).at(-1), '*3\r\n:2\r\n:1\r\n:3\r\n');
-  harness.node.changing = () => {
-    harness.node.changes.at(-1)?.decide(() => undefined, exactTime(0), someDot);
+  harness.node.updateOverride = () => {
+    harness.node.updates.at(-1)?.decide(() => undefined, exactTime(0), someDot);
     return Promise.resolve({ kind: 'refused', code: 'NOT_READY', message: 'no change is made' });
   };
-  assert.match(await harness.ask('EVAL', script, '1', 'n'), /^-TRYAGAIN/);
-  harness.node.changing = undefined;
-  const endHurry = hurryProcessorTime(context);
+  assert.match(await harness.call('EVAL', script, '1', 'n'), /^-TRYAGAIN/);
+  harness.node.updateOverride = undefined;
+  const endHurry = mockFastCpuTime(context);
   assert.match(
-    await harness.ask('EVAL', `redis.call('PUBLISH', 'a', 'x') while true do end`, '1', 'n'),
+    await harness.call('EVAL', `redis.call('PUBLISH', 'a', 'x') while true do end`, '1', 'n'),
     /^-ERR .* This one was stopped/,
   );
   endHurry();
-  assert.equal(await harness.ask('PUBLISH', 'a', 'last'), ':1\r\n');
-  assert.deepEqual((await reader.replies(4)).map(valueOfReply), [
+  assert.equal(await harness.call('PUBLISH', 'a', 'last'), ':1\r\n');
+  assert.deepEqual((await reader.replies(4)).map(parseReply), [
     ['message', 'a', '1'],
     ['message', 'a', 'alone'],
     ['message', 'a', 'second'],
     ['message', 'a', 'last'],
   ]);
-  assert.match(await ask(writer, 'MULTI').then(() => harness.ask('PING')), /PONG/);
+  assert.match(await send(writer, 'MULTI').then(() => harness.call('PING')), /PONG/);
   assert.match(
-    String(await ask(writer, 'SUBSCRIBE a')),
+    String(await send(writer, 'SUBSCRIBE a')),
     /^-ERR SUBSCRIBE changes the state of the connection/,
   );
 });
 
 test('PUBSUB, CLIENT LIST and INFO report the subscribers', async (context) => {
   const { harness, reader, writer } = await twoClients(context);
-  await ask(reader, 'SUBSCRIBE news sport', 2);
-  await ask(reader, 'PSUBSCRIBE n*');
-  await ask(reader, 'SSUBSCRIBE shard');
-  assert.deepEqual(await ask(writer, 'PUBSUB CHANNELS'), ['news', 'sport']);
-  assert.deepEqual(await ask(writer, 'PUBSUB CHANNELS n*'), ['news']);
-  assert.deepEqual(await ask(writer, 'PUBSUB NUMSUB sport none'), ['sport', 1, 'none', 0]);
-  assert.deepEqual(await ask(writer, 'PUBSUB NUMSUB'), []);
-  assert.equal(await ask(writer, 'PUBSUB NUMPAT'), 1);
-  assert.deepEqual(await ask(writer, 'PUBSUB SHARDCHANNELS'), ['shard']);
-  assert.deepEqual(await ask(writer, 'PUBSUB SHARDNUMSUB shard'), ['shard', 1]);
+  await send(reader, 'SUBSCRIBE news sport', 2);
+  await send(reader, 'PSUBSCRIBE n*');
+  await send(reader, 'SSUBSCRIBE shard');
+  assert.deepEqual(await send(writer, 'PUBSUB CHANNELS'), ['news', 'sport']);
+  assert.deepEqual(await send(writer, 'PUBSUB CHANNELS n*'), ['news']);
+  assert.deepEqual(await send(writer, 'PUBSUB NUMSUB sport none'), ['sport', 1, 'none', 0]);
+  assert.deepEqual(await send(writer, 'PUBSUB NUMSUB'), []);
+  assert.equal(await send(writer, 'PUBSUB NUMPAT'), 1);
+  assert.deepEqual(await send(writer, 'PUBSUB SHARDCHANNELS'), ['shard']);
+  assert.deepEqual(await send(writer, 'PUBSUB SHARDNUMSUB shard'), ['shard', 1]);
   assert.match(
-    String(await ask(writer, 'CLIENT LIST TYPE pubsub')),
+    String(await send(writer, 'CLIENT LIST TYPE pubsub')),
     /^id=\d+ .* flags=P db=0 sub=2 psub=1 ssub=1 /,
   );
-  assert.match(String(await ask(writer, 'INFO')), /pubsub_clients:1\r\n[^]*pubsub_channels:2\r\n/);
+  assert.match(String(await send(writer, 'INFO')), /pubsub_clients:1\r\n[^]*pubsub_channels:2\r\n/);
   const [socket] = harness.sockets;
   const closed = new Promise((resolve) => socket?.once('close', resolve));
   reader.close();
   await closed;
-  assert.deepEqual(await ask(writer, 'PUBSUB CHANNELS'), []);
+  assert.deepEqual(await send(writer, 'PUBSUB CHANNELS'), []);
 });
 
 test('a subscriber that does not read is disconnected, and delays no publisher', async (context) => {
   const { harness, reader, writer } = await twoClients(context, { limits: { outputBytesMax: 1 << 20 } });
-  await ask(reader, 'SUBSCRIBE a');
+  await send(reader, 'SUBSCRIBE a');
   reader.socket.pause();
   const message = multibulk('PUBLISH', 'a', 'x'.repeat(1 << 18));
   for (let count = 0; count < 200; count++) {
@@ -177,39 +177,39 @@ test('a subscriber that does not read is disconnected, and delays no publisher',
     if ((await writer.reply()) === ':0\r\n') break;
   }
   assert.equal(harness.counts.get('redis.disconnected.messages_not_read'), 1);
-  assert.equal(await ask(writer, 'PUBLISH a 1'), 0);
+  assert.equal(await send(writer, 'PUBLISH a 1'), 0);
 });
 
 test('a user can use only the channels with the prefixes in its permissions', async (context) => {
-  const { access } = accessWith({
+  const { access } = createAccess({
     ada: { channels: ['chat/'], write: [''] },
     bob: { write: [''] },
     ops: { isAdmin: true },
   });
   const { harness, reader, writer } = await twoClients(context, { access });
   const denied = '-NOPERM No permissions to access a channel';
-  assert.equal(await ask(reader, 'PUBLISH chat/1 hi'), '-NOAUTH Authentication required.');
-  assert.equal(await ask(reader, 'AUTH ada ada-token'), 'OK');
-  assert.equal(await ask(writer, 'AUTH ops ops-token'), 'OK');
+  assert.equal(await send(reader, 'PUBLISH chat/1 hi'), '-NOAUTH Authentication required.');
+  assert.equal(await send(reader, 'AUTH ada ada-token'), 'OK');
+  assert.equal(await send(writer, 'AUTH ops ops-token'), 'OK');
   for (const request of [
     ...['PUBLISH news hi', 'SUBSCRIBE chat/1 news', 'PSUBSCRIBE *', 'PSUBSCRIBE cha*', 'SSUBSCRIBE news'],
     'PUBSUB NUMSUB news',
   ]) {
-    assert.equal(await ask(reader, request), denied, request);
+    assert.equal(await send(reader, request), denied, request);
   }
   reader.send(multibulk('EVAL', "return redis.call('PUBLISH', 'news', 'x')", '0'));
   assert.match(await reader.reply(), /^-NOPERM No permissions to access a channel/);
-  assert.deepEqual(await ask(reader, 'PSUBSCRIBE chat/*'), ['psubscribe', 'chat/*', 1]);
-  assert.equal(await ask(writer, 'PUBLISH chat/1 hi'), 1);
-  assert.deepEqual(valueOfReply(await reader.reply()), ['pmessage', 'chat/*', 'chat/1', 'hi']);
+  assert.deepEqual(await send(reader, 'PSUBSCRIBE chat/*'), ['psubscribe', 'chat/*', 1]);
+  assert.equal(await send(writer, 'PUBLISH chat/1 hi'), 1);
+  assert.deepEqual(parseReply(await reader.reply()), ['pmessage', 'chat/*', 'chat/1', 'hi']);
 
   const other = await harness.connect();
-  await ask(other, 'AUTH bob bob-token');
-  assert.equal(await ask(other, 'PUBLISH chat/1 hi'), denied);
-  assert.deepEqual(await ask(other, 'PUBSUB CHANNELS'), []);
+  await send(other, 'AUTH bob bob-token');
+  assert.equal(await send(other, 'PUBLISH chat/1 hi'), denied);
+  assert.deepEqual(await send(other, 'PUBSUB CHANNELS'), []);
   // A subscriber that loses the permission is disconnected at the next message.
-  access.users = accessWith({ ops: { isAdmin: true } }).access.users;
-  await ask(writer, 'PUBLISH chat/1 secret');
+  access.users = createAccess({ ops: { isAdmin: true } }).access.users;
+  await send(writer, 'PUBLISH chat/1 secret');
   assert.equal(await reader.ended(), '');
 });
 

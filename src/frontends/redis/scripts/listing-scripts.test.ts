@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
-import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
-import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { parseReply } from '../../../../test/support/redis/command-keys.ts';
+import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 const deleteMatching = `
   redis.call('INCR', 'runs')
@@ -19,41 +19,41 @@ const deleteMatching = `
 test('a script deletes the keys that it scans for, over several pages, and takes effect once', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const names = Array.from({ length: 600 }, (_, number) => `${number % 2 === 0 ? 'ada' : 'bob'}:${number}`);
-  await harness.ask('MSET', ...[...names, 'ada:{tag}'].flatMap((name) => [name, 'x']));
-  assert.equal(await harness.ask('EVAL', deleteMatching, '1', 'ada:*'), ':301\r\n');
-  assert.equal(await harness.ask('GET', 'runs'), '$1\r\n1\r\n');
-  assert.equal(await harness.ask('DBSIZE'), ':301\r\n');
+  await harness.call('MSET', ...[...names, 'ada:{tag}'].flatMap((name) => [name, 'x']));
+  assert.equal(await harness.call('EVAL', deleteMatching, '1', 'ada:*'), ':301\r\n');
+  assert.equal(await harness.call('GET', 'runs'), '$1\r\n1\r\n');
+  assert.equal(await harness.call('DBSIZE'), ':301\r\n');
 });
 
 test('KEYS in a script shows what the script and its transaction have changed, in their database', async (context) => {
   const client = await (await startRedisHarness(context)).connect();
   for (const request of ['SET k0 x', 'SELECT 1', 'MSET k1 x k2 x', 'MULTI', 'SET k3 x'])
-    await ask(client, request);
-  await ask(
+    await call(client, request);
+  await call(
     client,
     `EVAL "redis.call('DEL', 'k1') local k = redis.call('KEYS', 'k*') table.sort(k) return k" 0`,
   );
-  assert.deepEqual(await ask(client, 'EXEC'), ['OK', ['k2', 'k3']]);
+  assert.deepEqual(await call(client, 'EXEC'), ['OK', ['k2', 'k3']]);
   assert.deepEqual(
-    await ask(client, `EVAL_RO "return redis.call('SCAN', 0, 'MATCH', '*2', 'TYPE', 'string')" 0`),
+    await call(client, `EVAL_RO "return redis.call('SCAN', 0, 'MATCH', '*2', 'TYPE', 'string')" 0`),
     ['0', ['k2']],
   );
 });
 
 test('a script lists only keys that its user may read', async (context) => {
-  const { access } = accessWith({ ops: { isAdmin: true }, shop: { write: ['cart/'] } });
+  const { access } = createAccess({ ops: { isAdmin: true }, shop: { write: ['cart/'] } });
   const client = await (await startRedisHarness(context, { access })).connect();
   for (const request of ['AUTH ops ops-token', 'MSET cart/1 x secret x', 'AUTH shop shop-token'])
-    await ask(client, request);
-  assert.deepEqual(await ask(client, `EVAL "return redis.call('KEYS', '*')" 1 cart/1`), ['cart/1']);
+    await call(client, request);
+  assert.deepEqual(await call(client, `EVAL "return redis.call('KEYS', '*')" 1 cart/1`), ['cart/1']);
 });
 
 test('a script that lists keys endlessly is stopped, and changes nothing', async (context) => {
   const harness = await startRedisHarness(context);
   const endless = "redis.call('SET', KEYS[1], 1) for n = 1, 1e9 do redis.call('KEYS', n) end";
   assert.match(
-    String(valueOfReply(await harness.ask('EVAL', endless, '1', 'k'))),
+    String(parseReply(await harness.call('EVAL', endless, '1', 'k'))),
     /^-ERR a script may list at most 100 pages/,
   );
-  assert.equal(await harness.ask('EXISTS', 'k'), ':0\r\n');
+  assert.equal(await harness.call('EXISTS', 'k'), ':0\r\n');
 });

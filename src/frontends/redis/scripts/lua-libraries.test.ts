@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
+import { parseReply } from '../../../../test/support/redis/command-keys.ts';
 
 /** `ARGV` is 7 and 1700000000000. Only the first three results are shown. */
 const results: Readonly<Record<string, string>> = {
@@ -55,11 +55,11 @@ const results: Readonly<Record<string, string>> = {
 };
 
 test('the libraries of scripts read their arguments as those of Redis do', async (context) => {
-  const { ask } = await startRedisHarness(context);
+  const { call } = await startRedisHarness(context);
   for (const [expression, expected] of Object.entries(results)) {
     const source = `local _, a, b, c = pcall(function() local a, b, c = ${expression} return a, b, c end)
       return tostring(a) .. ' ' .. tostring(b) .. ' ' .. tostring(c)`;
-    const reply = await ask('EVAL', source, '0', '7', '1700000000000');
-    assert.equal(valueOfReply(reply), expected, expression);
+    const reply = await call('EVAL', source, '0', '7', '1700000000000');
+    assert.equal(parseReply(reply), expected, expression);
   }
 });

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
 import { noOutbox } from '../../../../test/support/redis/command-keys.ts';
-import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
+import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { KeyCell } from '../engine/key-cell.ts';
@@ -31,13 +31,13 @@ const tooDeep = /^-ERR the script nests too deeply, and has changed nothing\r\n$
 test('a runaway script is stopped, and none of its changes take effect', async (context) => {
   const harness = await startRedisHarness(context);
   const first = "redis.call('SET', KEYS[1], 'x') ";
-  const endHurry = hurryProcessorTime(context);
+  const endHurry = mockFastCpuTime(context);
   for (const [script, expected] of [
     // Pattern matching runs in C, where Lua checks no clock. `pcall` cannot catch the abort.
     ["while true do pcall(string.find, ('a'):rep(200000), '.-.-b') end", unpaused],
     ['while true do end', stopped],
   ] as const) {
-    assert.match(await harness.ask('EVAL', first + script, '1', 'key'), expected, script);
+    assert.match(await harness.call('EVAL', first + script, '1', 'key'), expected, script);
   }
   endHurry();
   for (const [script, expected] of [
@@ -49,10 +49,10 @@ test('a runaway script is stopped, and none of its changes take effect', async (
     ['local t = {} t[1] = t return t', tooDeep],
     ["return ('a'):rep(50000):find(('a?'):rep(50000))", tooDeep],
   ] as const) {
-    assert.match(await harness.ask('EVAL', first + script, '1', 'key'), expected, script);
+    assert.match(await harness.call('EVAL', first + script, '1', 'key'), expected, script);
   }
-  assert.equal(await harness.ask('GET', 'key'), '$-1\r\n');
-  assert.equal(await harness.ask('EVAL', 'return #KEYS', '1', 'key'), ':1\r\n');
+  assert.equal(await harness.call('GET', 'key'), '$-1\r\n');
+  assert.equal(await harness.call('EVAL', 'return #KEYS', '1', 'key'), ':1\r\n');
 });
 
 function wholeOf<Result>(work: Sliced<Result>): Result {
@@ -115,25 +115,25 @@ test('scripts stay loaded, and a rarely run script does not displace them', (con
 });
 
 test('the Lua VM is created before consensus starts', async (context) => {
-  const { node, ask } = await startRedisHarness(context);
+  const { node, call } = await startRedisHarness(context);
   // All scripts of a process share one VM, which is discarded once its memory has grown.
-  assert.equal(await ask('EVAL', "return #('x'):rep(2 ^ 24)", '0'), `:${2 ** 24}\r\n`);
+  assert.equal(await call('EVAL', "return #('x'):rep(2 ^ 24)", '0'), `:${2 ** 24}\r\n`);
   const prepare = context.mock.method(ScriptRunner.prototype, 'prepare');
   const change = node.changeRecords.bind(node);
   node.changeRecords = async (request) => {
     assert.ok(prepare.mock.callCount() > 0, 'the owners wait for the machine');
     return await change(request);
   };
-  assert.equal(await ask('EVAL', "return redis.call('INCR', KEYS[1])", '1', 'visits'), ':1\r\n');
+  assert.equal(await call('EVAL', "return redis.call('INCR', KEYS[1])", '1', 'visits'), ':1\r\n');
 });
 
 test('scripts must be source text, since bytecode could escape the sandbox', async (context) => {
   const harness = await startRedisHarness(context);
   const dumped = "return redis.sha1hex(string.dump(loadstring('return 1')))";
-  assert.match(await harness.ask('EVAL', dumped, '0'), /^\$40\r\n/);
+  assert.match(await harness.call('EVAL', dumped, '0'), /^\$40\r\n/);
   for (const command of ['EVAL', 'EVAL_RO']) {
     assert.match(
-      await harness.ask(command, '\x1bLuaQ', '0'),
+      await harness.call(command, '\x1bLuaQ', '0'),
       /^-ERR Error compiling script .*: bytecode is not allowed\r\n$/,
     );
   }
@@ -146,7 +146,7 @@ test('a rate limiter that makes its entries unique by math.random admits exactly
     redis.call('ZADD', KEYS[1], ARGV[1], ARGV[1] .. ':' .. math.random())
     return 1`;
   const answers: string[] = [];
-  while (answers.length < 20) answers.push(await harness.ask('EVAL', limiter, '1', 'limit', '1700000000'));
+  while (answers.length < 20) answers.push(await harness.call('EVAL', limiter, '1', 'limit', '1700000000'));
   assert.deepEqual(answers, [...Array(10).fill(':1\r\n'), ...Array(10).fill(':0\r\n')]);
 });
 
@@ -158,9 +158,9 @@ test('each request has its own random numbers, which stay the same when its Paxo
     ['EVAL', script, '1', 'key'],
     ['EVAL_RO', script, '1', 'key'],
   ]) {
-    assert.notEqual(await harness.ask(...call), await harness.ask(...call), call.join(' '));
+    assert.notEqual(await harness.call(...call), await harness.call(...call), call.join(' '));
   }
-  const [change] = harness.node.changes;
+  const [change] = harness.node.updates;
   const replyAt = (nowMs: number): Reply => {
     const run = change?.decide(() => undefined, exactTime(nowMs), someDot);
     assert.ok(run !== undefined && run !== 'unfinished');
@@ -185,20 +185,20 @@ test('a node evicts the least recently used scripts', () => {
 });
 
 test('a script from SCRIPT LOAD is found until SCRIPT FLUSH, even after eviction from the cache', async (context) => {
-  const { ask, connect } = await startRedisHarness(context, {
+  const { call, connect } = await startRedisHarness(context, {
     groups: ['{}'],
     valueBytesMax: 2 * clientLimits.scriptCacheBytesMax,
     mayFlush: true,
   });
-  const loaded = await ask('SCRIPT', 'LOAD', "return redis.call('INCR', KEYS[1])");
+  const loaded = await call('SCRIPT', 'LOAD', "return redis.call('INCR', KEYS[1])");
   const sha = loaded.slice(5, -2);
   // A script that fills the whole cache, and is too large to be stored.
   const longest = '--'.padEnd(clientLimits.scriptCacheBytesMax, 'x');
-  const forget = (): Promise<string> => ask('SCRIPT', 'LOAD', longest);
+  const forget = (): Promise<string> => call('SCRIPT', 'LOAD', longest);
   await forget();
-  assert.equal(await ask('EVALSHA', sha, '1', 'visits'), ':1\r\n');
+  assert.equal(await call('EVALSHA', sha, '1', 'visits'), ':1\r\n');
   await forget();
-  assert.equal(await ask('SCRIPT', 'EXISTS', sha, sha.replace(/./g, '0')), '*2\r\n:1\r\n:0\r\n');
+  assert.equal(await call('SCRIPT', 'EXISTS', sha, sha.replace(/./g, '0')), '*2\r\n:1\r\n:0\r\n');
 
   await forget();
   const client = await connect();
@@ -210,12 +210,12 @@ test('a script from SCRIPT LOAD is found until SCRIPT FLUSH, even after eviction
   client.send(Buffer.concat([multibulk('MULTI'), increment, increment, multibulk('EXEC')]));
   assert.equal((await client.replies(4)).at(-1), '*2\r\n:2\r\n:3\r\n');
 
-  assert.equal(await ask('DBSIZE'), ':2\r\n', 'no database has the scripts');
-  assert.equal(await ask('FLUSHALL'), '+OK\r\n');
+  assert.equal(await call('DBSIZE'), ':2\r\n', 'no database has the scripts');
+  assert.equal(await call('FLUSHALL'), '+OK\r\n');
   await forget();
-  assert.equal(await ask('EVALSHA', sha, '1', 'visits'), ':1\r\n');
-  assert.equal(await ask('SCRIPT', 'FLUSH'), '+OK\r\n');
-  assert.match(await ask('EVALSHA', sha, '1', 'visits'), /^-NOSCRIPT /);
+  assert.equal(await call('EVALSHA', sha, '1', 'visits'), ':1\r\n');
+  assert.equal(await call('SCRIPT', 'FLUSH'), '+OK\r\n');
+  assert.match(await call('EVALSHA', sha, '1', 'visits'), /^-NOSCRIPT /);
 });
 
 test('a script has booleans once it has chosen RESP3', async (context) => {
@@ -236,48 +236,48 @@ test('a script has booleans once it has chosen RESP3', async (context) => {
 });
 
 test('scripts that are loaded one after the other do not fill the disk', async (context) => {
-  const { ask } = await startRedisHarness(context);
+  const { call } = await startRedisHarness(context);
   const others = Array.from({ length: clientLimits.scriptsCachedMax }, (_, index) => [
     `${index}`,
     'return 1',
   ]);
-  await ask('HSET', '@db0/scripts', ...others.flat());
-  const sha = (await ask('SCRIPT', 'LOAD', 'return 2')).slice(5, -2);
-  assert.equal(await ask('HEXISTS', '@db0/scripts', sha), ':1\r\n');
-  assert.equal(await ask('HLEN', '@db0/scripts'), `:${clientLimits.scriptsCachedMax}\r\n`);
+  await call('HSET', '@db0/scripts', ...others.flat());
+  const sha = (await call('SCRIPT', 'LOAD', 'return 2')).slice(5, -2);
+  assert.equal(await call('HEXISTS', '@db0/scripts', sha), ':1\r\n');
+  assert.equal(await call('HLEN', '@db0/scripts'), `:${clientLimits.scriptsCachedMax}\r\n`);
   const tooLong = '--'.padEnd(clientLimits.storedScriptBytesMax + 1, 'x');
-  await ask('SCRIPT', 'LOAD', tooLong);
-  assert.equal(await ask('HSTRLEN', '@db0/scripts', shaOf(tooLong)), ':0\r\n');
+  await call('SCRIPT', 'LOAD', tooLong);
+  assert.equal(await call('HSTRLEN', '@db0/scripts', shaOf(tooLong)), ':0\r\n');
 });
 
 test('a script updates keys atomically, including keys that it did not declare', async (context) => {
-  const { ask } = await startRedisHarness(context, { groups: ['{}'] });
+  const { call } = await startRedisHarness(context, { groups: ['{}'] });
   const buy = `
     if tonumber(redis.call('GET', KEYS[1])) < 1 then return 0 end
     redis.call('DECR', KEYS[1])
     redis.call('RPUSH', '{shop}log', ARGV[1])
     return redis.call('INCR', KEYS[2])`;
-  await ask('SET', '{shop}stock', '2');
+  await call('SET', '{shop}stock', '2');
   const answers: string[] = [];
   for (const buyer of ['ada', 'bob', 'cy'])
-    answers.push(await ask('EVAL', buy, '2', '{shop}stock', '{shop}sold', buyer));
+    answers.push(await call('EVAL', buy, '2', '{shop}stock', '{shop}sold', buyer));
   assert.deepEqual(answers, [':1\r\n', ':2\r\n', ':0\r\n']);
-  assert.equal(await ask('LRANGE', '{shop}log', '0', '-1'), '*2\r\n$3\r\nada\r\n$3\r\nbob\r\n');
-  assert.equal(await ask('EVAL', "return redis.call('GET', '{shop}sold')", '0'), '$1\r\n2\r\n');
+  assert.equal(await call('LRANGE', '{shop}log', '0', '-1'), '*2\r\n$3\r\nada\r\n$3\r\nbob\r\n');
+  assert.equal(await call('EVAL', "return redis.call('GET', '{shop}sold')", '0'), '$1\r\n2\r\n');
   const both = "return redis.call('MGET', KEYS[1], '{shop}sold')";
-  assert.equal(await ask('EVAL_RO', both, '1', '{shop}stock'), '*2\r\n$1\r\n0\r\n$1\r\n2\r\n');
+  assert.equal(await call('EVAL_RO', both, '1', '{shop}stock'), '*2\r\n$1\r\n0\r\n$1\r\n2\r\n');
   const rename = "return redis.call('RENAME', KEYS[1], KEYS[2])";
-  assert.equal(await ask('EVAL', rename, '2', '{shop}log', '{shop}old'), '+OK\r\n');
+  assert.equal(await call('EVAL', rename, '2', '{shop}log', '{shop}old'), '+OK\r\n');
   const elsewhere = `
     for index = 1, 20 do redis.call('INCR', 'k' .. index) end
     return redis.call('INCR', '{bank}a') + redis.call('INCR', KEYS[1]) + redis.call('GET', 'k20')`;
-  assert.equal(await ask('EVAL', elsewhere, '1', '{shop}stock'), ':3\r\n');
-  assert.equal(await ask('EVAL', elsewhere, '1', 'k20'), ':8\r\n');
-  assert.equal(await ask('EVAL', elsewhere, '2', '{bank}a', 'stock'), ':11\r\n');
-  assert.equal(await ask('EVAL', "return redis.call('GET', 'k1')", '1', '{shop}stock'), '$1\r\n3\r\n');
+  assert.equal(await call('EVAL', elsewhere, '1', '{shop}stock'), ':3\r\n');
+  assert.equal(await call('EVAL', elsewhere, '1', 'k20'), ':8\r\n');
+  assert.equal(await call('EVAL', elsewhere, '2', '{bank}a', 'stock'), ':11\r\n');
+  assert.equal(await call('EVAL', "return redis.call('GET', 'k1')", '1', '{shop}stock'), '$1\r\n3\r\n');
   for (const keys of [['0'], ['1', 'k1'], ['2', '{shop}stock', 'k1']])
     assert.equal(
-      await ask('EVAL_RO', "return redis.call('MGET', 'k1', '{bank}a', '{shop}stock')", ...keys),
+      await call('EVAL_RO', "return redis.call('MGET', 'k1', '{bank}a', '{shop}stock')", ...keys),
       '*3\r\n$1\r\n3\r\n$1\r\n4\r\n$1\r\n1\r\n',
     );
 });
@@ -316,14 +316,14 @@ test('pipelined scripts on one key group are batched in order, and a stopped scr
     Buffer.concat([multibulk('MULTI'), eval2(add, '{a}1', '7'), eval2(grow, '{a}1'), multibulk('EXEC')]),
   );
   assert.match((await client.replies(4)).at(-1) ?? '', tooMuchMemory);
-  assert.equal(await harness.ask('LRANGE', '{a}1', '3', '-1'), '*1\r\n$1\r\n6\r\n');
+  assert.equal(await harness.call('LRANGE', '{a}1', '3', '-1'), '*1\r\n$1\r\n6\r\n');
 });
 
 test('SCAN in a script lists the keys of its group, page by page', async (context) => {
-  const { ask } = await startRedisHarness(context, { groups: ['{}', 'bull:'] });
-  await ask('SET', 'other', 'x');
-  for (const job of [1, 2, 3, 4, 5]) await ask('HSET', `bull:mails:${job}`, 'data', 'x');
-  await ask('SET', 'bull:mails:id', '5');
+  const { call } = await startRedisHarness(context, { groups: ['{}', 'bull:'] });
+  await call('SET', 'other', 'x');
+  for (const job of [1, 2, 3, 4, 5]) await call('HSET', `bull:mails:${job}`, 'data', 'x');
+  await call('SET', 'bull:mails:id', '5');
   // Like Bull, remove jobs by a pattern while adding another job.
   const remove = `
     redis.call('HSET', 'bull:mails:6', 'data', 'x')
@@ -333,14 +333,14 @@ test('SCAN in a script lists the keys of its group, page by page', async (contex
   const removed: number[] = [];
   let cursor = '0';
   do {
-    const [, , next = '', count = ''] = (await ask('EVAL', remove, '1', 'bull:mails:id', cursor)).split(
+    const [, , next = '', count = ''] = (await call('EVAL', remove, '1', 'bull:mails:id', cursor)).split(
       '\r\n',
     );
     removed.push(Number(count.slice(1)));
     cursor = next;
   } while (cursor !== '0');
   assert.deepEqual(removed, [2, 2, 2, 0]);
-  assert.equal(await ask('EXISTS', 'bull:mails:id', 'bull:mails:1', 'bull:mails:5'), ':1\r\n');
+  assert.equal(await call('EXISTS', 'bull:mails:id', 'bull:mails:1', 'bull:mails:5'), ':1\r\n');
 });
 
 test('a read-only script sees the writes sent before it, and none sent after it', async (context) => {
@@ -358,7 +358,7 @@ test('a read-only script sees the writes sent before it, and none sent after it'
       ['SET', '{a}1', 'new'],
     ],
   ] as const) {
-    await harness.ask('SET', '{a}1', 'old');
+    await harness.call('SET', '{a}1', 'old');
     // The read takes longer than the write.
     node.read = async (request) => {
       node.read = undefined;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 import type { DatabaseContext } from '../session.ts';
 import { ScriptCache } from './script-cache.ts';
 import { findScripts, deleteScripts, storeScript } from './stored-scripts.ts';
@@ -11,7 +11,7 @@ import { findScripts, deleteScripts, storeScript } from './stored-scripts.ts';
 const script = new ScriptCache().add(Buffer.from('return ARGV[1]'));
 const always = (): boolean => true;
 
-function serversOf(stage: Stage): (node: number) => DatabaseContext {
+function serversOf(stage: SimHarness): (node: number) => DatabaseContext {
   const redis = new SimulatedRedis(stage.world);
   return (node) => {
     const client = redis.connect(stage.machine(node));
@@ -20,17 +20,17 @@ function serversOf(stage: Stage): (node: number) => DatabaseContext {
   };
 }
 
-function crash(stage: Stage, nodes: readonly number[]): void {
+function crash(stage: SimHarness, nodes: readonly number[]): void {
   for (const node of nodes) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
 }
 
-async function start(stage: Stage, nodes: readonly number[]): Promise<void> {
+async function start(stage: SimHarness, nodes: readonly number[]): Promise<void> {
   await Promise.all(nodes.map((node) => stage.machine(node).start()));
   await stage.world.sleep(5 * second);
 }
 
 test('a script that was loaded at one node is found at every node, also after a restart of all nodes', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const server = serversOf(stage);
     await storeScript(server(1), script, always);
     assert.deepEqual(await findScripts(server(2), ['0', script.sha]), [script.source]);
@@ -42,7 +42,7 @@ test('a script that was loaded at one node is found at every node, also after a 
   }));
 
 test('a script that was loaded without a quorum is stored once the replicas are back', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const server = serversOf(stage);
     crash(stage, [2, 3]);
     await storeScript(server(1), script, always);

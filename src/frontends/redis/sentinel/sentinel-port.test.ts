@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import fc from 'fast-check';
-import { accessWith, usersWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
-import { ask, multibulk, next, RawRedisClient } from '../../../../test/support/redis/test-harness.ts';
+import { call, multibulk, next, RawRedisClient } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
 import type { FailoverOutcome, MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
 import { Access } from '../../access/access.ts';
@@ -92,19 +92,19 @@ function raw(client: RawRedisClient, request: string): Promise<string> {
 }
 
 async function entries(client: RawRedisClient, request: string): Promise<readonly string[]> {
-  return ((await ask(client, request)) as string[][]).map((fields) => fields.join(' '));
+  return ((await call(client, request)) as string[][]).map((fields) => fields.join(' '));
 }
 
 const users = { app: { write: [''], channels: [''] }, ops: { isAdmin: true } };
 
 test('INFO, ROLE and HELLO say sentinel, without a login', async (context) => {
-  const stage = await start(context, { access: accessWith(users).access, masterNames: ['jobs'] });
+  const stage = await start(context, { access: createAccess(users).access, masterNames: ['jobs'] });
   const client = await stage.connect();
-  assert.deepEqual(await ask(client, 'ROLE'), ['sentinel', ['mymaster', 'shop', 'jobs']]);
+  assert.deepEqual(await call(client, 'ROLE'), ['sentinel', ['mymaster', 'shop', 'jobs']]);
   const info = await raw(client, 'INFO');
   assert.match(info, /redis_mode:sentinel\r\n[^]*sentinel_masters:3\r\n/);
   assert.match(info, /master2:name=jobs,status=ok,address=10.0.0.2:9001,slaves=2,sentinels=2\r\n/);
-  assert.ok(info.includes(`run_id:${String(await ask(client, 'SENTINEL MYID'))}\r\n`));
+  assert.ok(info.includes(`run_id:${String(await call(client, 'SENTINEL MYID'))}\r\n`));
   assert.doesNotMatch(await raw(client, 'INFO Sentinel'), /redis_mode/);
   // redis-py opens its connections like this.
   assert.match(await raw(client, 'HELLO 3'), /^%6\r\n[^]*mode\r\n\$8\r\nsentinel\r\n\$7\r\nmodules/);
@@ -114,7 +114,7 @@ test('INFO, ROLE and HELLO say sentinel, without a login', async (context) => {
 });
 
 test("StackExchange.Redis's handshake finds a sentinel, the master and the other sentinels", async (context) => {
-  const client = await (await start(context, { access: accessWith(users).access })).connect();
+  const client = await (await start(context, { access: createAccess(users).access })).connect();
   const handshake = [
     'SENTINEL MASTERS',
     'INFO replication',
@@ -138,7 +138,7 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
   const stage = await start(context);
   const client = await stage.connect();
   assert.match(
-    ((await ask(client, 'SENTINEL MASTER any')) as string[]).join(' '),
+    ((await call(client, 'SENTINEL MASTER any')) as string[]).join(' '),
     /^name any ip 10.0.0.2 port 9001 runid \w{40} flags master .*config-epoch 7 num-slaves 2 num-other-sentinels 1 quorum 2$/,
   );
   assert.equal((await entries(client, 'SENTINEL SENTINELS any')).length, 1);
@@ -161,7 +161,7 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
 test('subscribers hear of a failover and of replicas that come and go', async (context) => {
   const stage = await start(context);
   const client = await stage.connect();
-  await ask(client, 'PSUBSCRIBE *');
+  await call(client, 'PSUBSCRIBE *');
   for (const healthy of [
     ['n1', 'n3'],
     ['n1', 'n2', 'n3'],
@@ -184,13 +184,13 @@ test('subscribers hear of a failover and of replicas that come and go', async (c
     ],
   );
   assert.match(await raw(client, 'ROLE'), /^-ERR Can't execute 'role'/);
-  assert.deepEqual(await ask(client, 'PUNSUBSCRIBE'), ['punsubscribe', '*', 0]);
-  assert.deepEqual(await ask(client, 'UNSUBSCRIBE'), ['unsubscribe', null, 0]);
+  assert.deepEqual(await call(client, 'PUNSUBSCRIBE'), ['punsubscribe', '*', 0]);
+  assert.deepEqual(await call(client, 'UNSUBSCRIBE'), ['unsubscribe', null, 0]);
 });
 
 test('no data command exists, even for an admin', async (context) => {
-  const client = await (await start(context, { access: accessWith(users).access })).connect();
-  await ask(client, 'AUTH ops ops-token');
+  const client = await (await start(context, { access: createAccess(users).access })).connect();
+  await call(client, 'AUTH ops ops-token');
   const known: string[] = [];
   for (const { name } of commands.filter((command) => command.name !== 'quit')) {
     if (!(await raw(client, name)).startsWith('-ERR unknown command')) known.push(name);
@@ -203,15 +203,15 @@ test('no data command exists, even for an admin', async (context) => {
 });
 
 test('FAILOVER needs an admin wherever users exist', async (context) => {
-  const { access, logged } = accessWith(users);
+  const { access, logged } = createAccess(users);
   const stage = await start(context, { access });
   const client = await stage.connect();
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-NOAUTH /);
   assert.match(await raw(client, 'AUTH ops wrong'), /^-WRONGPASS /);
-  await ask(client, 'AUTH app app-token');
+  await call(client, 'AUTH app app-token');
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-NOPERM /);
   assert.equal(stage.state.failovers, 0);
-  await ask(client, 'HELLO 2 AUTH ops ops-token');
+  await call(client, 'HELLO 2 AUTH ops ops-token');
   const replies = {
     started: '+OK',
     'in-progress': '-INPROG',
@@ -223,14 +223,14 @@ test('FAILOVER needs an admin wherever users exist', async (context) => {
     assert.equal((await raw(client, 'SENTINEL FAILOVER mymaster')).split(/\s/)[0], reply);
   }
   assert.ok(logged.some((line) => line.includes('ops asked for a Sentinel failover')));
-  access.users = usersWith({ ...users, ops: {} });
+  access.users = createUsers({ ...users, ops: {} });
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-NOPERM /);
   access.users = undefined;
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-ERR SENTINEL FAILOVER needs/);
 });
 
 test('a login can be required, and a removed user hears no more events', async (context) => {
-  const { access } = accessWith(users);
+  const { access } = createAccess(users);
   const stage = await start(context, { access, needsLogin: true });
   const client = await stage.connect();
   for (const request of [
@@ -246,7 +246,7 @@ test('a login can be required, and a removed user hears no more events', async (
   }
   client.send(Buffer.concat([multibulk('AUTH', 'app', 'app-token'), multibulk('SUBSCRIBE', '+sdown')]));
   assert.match((await client.replies(2)).join(''), /^\+OK\r\n\*3/);
-  access.users = usersWith({ ops: users.ops });
+  access.users = createUsers({ ops: users.ops });
   stage.state.named = 'n1';
   stage.announce();
   assert.equal(await client.ended(), '');

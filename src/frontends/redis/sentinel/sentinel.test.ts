@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import {
-  ask,
+  call,
   multibulk,
   next,
   startRedisHarness,
@@ -35,21 +35,21 @@ async function start(context: TestContext, config: Partial<RedisFrontendConfig> 
 test('any master name gets the named node, with the fields of Redis in their order', async (context) => {
   const stage = await start(context);
   const client = await stage.connect();
-  assert.deepEqual(await ask(client, 'sentinel Get-Master-Addr-By-Name any'), ['127.0.0.1', '9002']);
-  const master = (await ask(client, 'SENTINEL MASTER any')) as string[];
+  assert.deepEqual(await call(client, 'sentinel Get-Master-Addr-By-Name any'), ['127.0.0.1', '9002']);
+  const master = (await call(client, 'SENTINEL MASTER any')) as string[];
   assert.match(
     master.join(' '),
     /^name any ip 127.0.0.1 port 9002 runid [\da-f]{40} flags master .*num-slaves 0 num-other-sentinels 2 quorum 2$/,
   );
-  const masters = await ask(client, 'SENTINEL MASTERS');
+  const masters = await call(client, 'SENTINEL MASTERS');
   assert.deepEqual(masters, [master.with(1, 'mymaster'), master.with(1, 'shop')]);
-  for (const arg of ['REPLICAS', 'SLAVES']) assert.deepEqual(await ask(client, `SENTINEL ${arg} any`), []);
+  for (const arg of ['REPLICAS', 'SLAVES']) assert.deepEqual(await call(client, `SENTINEL ${arg} any`), []);
   assert.match(
-    await stage.ask('SENTINEL', 'MASTER'),
+    await stage.call('SENTINEL', 'MASTER'),
     /^-ERR wrong number of arguments for 'sentinel\|master'/,
   );
-  assert.match(await stage.ask('SENTINEL', 'FAILOVER', 'any'), /^-ERR unknown subcommand 'FAILOVER'/);
-  await ask(client, 'HELLO 3');
+  assert.match(await stage.call('SENTINEL', 'FAILOVER', 'any'), /^-ERR unknown subcommand 'FAILOVER'/);
+  await call(client, 'HELLO 3');
   client.send(multibulk('SENTINEL', 'MASTER', 'any'));
   assert.match(await client.reply(), /^%10\r\n/);
 });
@@ -61,7 +61,7 @@ test('the other nodes are sentinels, once for all their workers and where the cl
     { ids: ['n4'], host: 'four', port: 4 },
   ];
   const client = await (await start(context, { members })).connect();
-  const listed = (await ask(client, 'SENTINEL SENTINELS any')) as string[][];
+  const listed = (await call(client, 'SENTINEL SENTINELS any')) as string[][];
   assert.deepEqual(
     listed.map((entry) => [entry[3], entry[5], entry[9]].join(' ')),
     ['127.0.0.1 2 sentinel', 'four 4 sentinel,s_down,disconnected'],
@@ -71,17 +71,17 @@ test('the other nodes are sentinels, once for all their workers and where the cl
 test('a node that names none answers so that clients ask the next sentinel', async (context) => {
   const stage = await start(context);
   stage.name(undefined);
-  assert.equal(await stage.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), '*-1\r\n');
-  assert.equal(await stage.ask('SENTINEL', 'MASTERS'), '*0\r\n');
-  assert.match(await stage.ask('SENTINEL', 'MASTER', 'any'), /^-MASTERDOWN /);
+  assert.equal(await stage.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), '*-1\r\n');
+  assert.equal(await stage.call('SENTINEL', 'MASTERS'), '*0\r\n');
+  assert.match(await stage.call('SENTINEL', 'MASTER', 'any'), /^-MASTERDOWN /);
 });
 
 test('subscribers hear of a change under each name in use, unless the name could forge an address', async (context) => {
   const stage = await start(context);
   const [channel, pattern] = [await stage.connect(), await stage.connect()];
-  for (const name of ['mymaster 0 0 evil 1', 'jobs']) await stage.ask('SENTINEL', 'MASTER', name);
-  await ask(channel, 'SUBSCRIBE +switch-master');
-  await ask(pattern, 'PSUBSCRIBE [-+]sdown');
+  for (const name of ['mymaster 0 0 evil 1', 'jobs']) await stage.call('SENTINEL', 'MASTER', name);
+  await call(channel, 'SUBSCRIBE +switch-master');
+  await call(pattern, 'PSUBSCRIBE [-+]sdown');
   for (const id of [undefined, 'n2', 'n3']) stage.name(id);
   const names = ['mymaster', 'shop', 'jobs'];
   for (const name of names) {
@@ -91,7 +91,7 @@ test('subscribers hear of a change under each name in use, unless the name could
       `${name} 127.0.0.1 9002 127.0.0.1 9003`,
     ]);
   }
-  assert.deepEqual(await ask(channel, 'PING'), ['pong', '']);
+  assert.deepEqual(await call(channel, 'PING'), ['pong', '']);
   for (const event of ['+sdown', '-sdown', '+sdown']) {
     for (const name of names) {
       assert.deepEqual(await next(pattern), [
@@ -105,7 +105,7 @@ test('subscribers hear of a change under each name in use, unless the name could
 });
 
 test('before a login exactly the documented commands are answered', async (context) => {
-  const stage = await start(context, { access: accessWith({ ops: { isAdmin: true } }).access });
+  const stage = await start(context, { access: createAccess({ ops: { isAdmin: true } }).access });
   const open = commands.flatMap((command) => [
     ...(getRequiredPermission(command) === 'none' ? [command.name] : []),
     ...[...command.permissions].flatMap(([arg, needs]) =>
@@ -119,11 +119,11 @@ test('before a login exactly the documented commands are answered', async (conte
     'utf8',
   );
   for (const arg of queries) {
-    assert.match(await stage.ask('SENTINEL', arg, ...(arg === 'masters' ? [] : ['any'])), /^\*/);
+    assert.match(await stage.call('SENTINEL', arg, ...(arg === 'masters' ? [] : ['any'])), /^\*/);
     assert.ok(page.includes(`\`${arg.toUpperCase()}`), arg);
   }
   for (const name of sentinelChannels) {
-    for (const command of ['SUBSCRIBE', 'PSUBSCRIBE']) assert.match(await stage.ask(command, name), /^\*3/);
+    for (const command of ['SUBSCRIBE', 'PSUBSCRIBE']) assert.match(await stage.call(command, name), /^\*3/);
     assert.ok(page.includes(`\`${name}\``), name);
   }
   const refused = [
@@ -146,16 +146,16 @@ test('before a login exactly the documented commands are answered', async (conte
       'PUBLISH +switch-master x',
     ],
   ];
-  for (const request of refused) assert.match(await stage.ask(...request.split(' ')), /^-NOAUTH /, request);
+  for (const request of refused) assert.match(await stage.call(...request.split(' ')), /^-NOAUTH /, request);
 });
 
 test('a subscriber without the right to a channel gets the events of the node, and no message of a client', async (context) => {
-  const stage = await start(context, { access: accessWith({ guest: {}, ops: { isAdmin: true } }).access });
+  const stage = await start(context, { access: createAccess({ guest: {}, ops: { isAdmin: true } }).access });
   const [stranger, guest, ops] = [await stage.connect(), await stage.connect(), await stage.connect()];
-  await ask(guest, 'AUTH guest guest-token');
-  await ask(ops, 'AUTH ops ops-token');
-  for (const client of [stranger, guest]) await ask(client, 'SUBSCRIBE +switch-master');
-  await ask(ops, 'PUBLISH +switch-master forged');
+  await call(guest, 'AUTH guest guest-token');
+  await call(ops, 'AUTH ops ops-token');
+  for (const client of [stranger, guest]) await call(client, 'SUBSCRIBE +switch-master');
+  await call(ops, 'PUBLISH +switch-master forged');
   stage.name('n1');
   for (const client of [stranger, guest]) {
     assert.deepEqual(await next(client), [
@@ -164,7 +164,7 @@ test('a subscriber without the right to a channel gets the events of the node, a
       'mymaster 127.0.0.1 9002 127.0.0.1 9001',
     ]);
     await next(client);
-    assert.deepEqual(await ask(client, 'PING'), ['pong', '']);
-    assert.deepEqual(await ask(client, 'UNSUBSCRIBE'), ['unsubscribe', '+switch-master', 0]);
+    assert.deepEqual(await call(client, 'PING'), ['pong', '']);
+    assert.deepEqual(await call(client, 'UNSUBSCRIBE'), ['unsubscribe', '+switch-master', 0]);
   }
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lost, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { second } from '../../../../test/support/replica/sim-harness.ts';
 import { FaultInjector } from '../../../sim/fault-injector.ts';
 import { inMacrotask } from '../../../sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../sim/kernel/simulation.ts';
@@ -28,14 +28,14 @@ const idleMs = 4_000;
 type Entries = readonly (readonly [id: string, fields: readonly string[] | null])[];
 
 /** The replies that clients got. */
-interface Told {
+interface WorkerReport {
   readonly added: Set<string>;
   /** When each entry's `XACK` was answered, by id. */
   readonly done: Map<string, number>;
 }
 
 class Workers {
-  readonly told: Told = { added: new Set(), done: new Map() };
+  readonly told: WorkerReport = { added: new Set(), done: new Map() };
   isOver = false;
   readonly #world: World;
   readonly #connect: () => ReturnType<SimulatedRedis['connect']>;
@@ -47,7 +47,7 @@ class Workers {
 
   async ask(request: string): Promise<unknown> {
     const client = this.#connect();
-    if (client !== undefined) return await client.ask(request);
+    if (client !== undefined) return await client.call(request);
     await this.#world.sleep(second / 10);
     return lost;
   }

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CommandKeys, valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import {
   commandsOnStreams,
-  comparable,
+  normalizeReply,
   randomStreamCalls,
 } from '../../../../test/support/redis/stream-calls.ts';
 import { createSeededRandom } from '../engine/seeded-random.ts';
@@ -18,7 +18,7 @@ test('a large stream gives the same replies as a small one', () => {
     for (const call of randomStreamCalls(random, 60)) {
       told.push(call.join(' '));
       const [expected, found] = [short, long].map((keys) => keys?.run(call.map((arg) => Buffer.from(arg))));
-      assert.equal(comparable(found ?? ''), comparable(expected ?? ''), told.join('\n'));
+      assert.equal(normalizeReply(found ?? ''), normalizeReply(expected ?? ''), told.join('\n'));
     }
   }
 });
@@ -50,28 +50,28 @@ test('with ~ entries are trimmed in units of 100, as in Redis, and large entries
   ]);
   const long = new CommandKeys(commandsOnStreams, 0);
   for (let ms = 1; ms <= 30; ms++) long.play([[`XADD k ${ms}-0 a ${'b'.repeat(5_000)}`, `${ms}-0`]]);
-  const removed = Number(valueOfReply(long.run(wordsOf('XTRIM k MAXLEN ~ 10'))));
+  const removed = Number(parseReply(long.run(splitArgs('XTRIM k MAXLEN ~ 10'))));
   assert.ok(removed > 10 && removed <= 20, `${removed} removed`);
 });
 
 test('a read is limited to the client output limit, and the next read returns the rest', () => {
   const keys = new CommandKeys(commandsOnStreams, 0);
   const idsOf = (request: string): unknown => {
-    const reply = valueOfReply(keys.run(wordsOf(request))) as [string, [string, unknown][]][];
+    const reply = parseReply(keys.run(splitArgs(request))) as [string, [string, unknown][]][];
     return reply[0]?.[1].map(([id]) => id);
   };
-  keys.run(wordsOf('XGROUP CREATE k g 0 MKSTREAM'));
+  keys.run(splitArgs('XGROUP CREATE k g 0 MKSTREAM'));
   const value = 'x'.repeat(3 << 20);
-  for (const id of ['1-0', '2-0', '3-0', '4-0', '5-0']) keys.run(wordsOf(`XADD k ${id} a ${value}`));
+  for (const id of ['1-0', '2-0', '3-0', '4-0', '5-0']) keys.run(splitArgs(`XADD k ${id} a ${value}`));
   assert.deepEqual(idsOf('XREAD COUNT 9 STREAMS k 0'), ['1-0', '2-0']);
   assert.deepEqual(idsOf('XREADGROUP GROUP g ada STREAMS k >'), ['1-0', '2-0']);
   assert.deepEqual(idsOf('XREADGROUP GROUP g ada STREAMS k >'), ['3-0', '4-0']);
   assert.deepEqual(idsOf('XREADGROUP GROUP g ada STREAMS k 1'), ['2-0', '3-0']);
-  const [next, claimed] = valueOfReply(keys.run(wordsOf('XAUTOCLAIM k g bob 0 0'))) as [string, unknown[]];
+  const [next, claimed] = parseReply(keys.run(splitArgs('XAUTOCLAIM k g bob 0 0'))) as [string, unknown[]];
   assert.deepEqual([next, claimed.length], ['3-0', 2]);
-  assert.equal((valueOfReply(keys.run(wordsOf('XCLAIM k g bob 0 3-0 4-0 1-0'))) as unknown[]).length, 2);
+  assert.equal((parseReply(keys.run(splitArgs('XCLAIM k g bob 0 3-0 4-0 1-0'))) as unknown[]).length, 2);
   keys.play([['XAUTOCLAIM k g eve 0 0 JUSTID', ['0-0', ['1-0', '2-0', '3-0', '4-0'], []]]]);
-  const backward = valueOfReply(keys.run(wordsOf('XREVRANGE k + -'))) as [string, unknown][];
+  const backward = parseReply(keys.run(splitArgs('XREVRANGE k + -'))) as [string, unknown][];
   assert.deepEqual(
     backward.map(([id]) => id),
     ['5-0', '4-0', '3-0', '2-0', '1-0'],

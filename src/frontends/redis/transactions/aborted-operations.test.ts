@@ -7,28 +7,28 @@ import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/supp
 import {
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 import { tinyPageLimits } from '../../../sim/plans/planned-cluster.ts';
 import type { Store } from '../../../storage/store.ts';
 
-function clientsOf(stage: Stage): (number: number) => SimulatedRedisClient {
+function clientsOf(stage: SimHarness): (number: number) => SimulatedRedisClient {
   const redis = new SimulatedRedis(stage.world);
   return (number) => redis.connect(stage.machine(number)) ?? assert.fail(`n${number} does not serve`);
 }
 
 async function transact(client: SimulatedRedisClient, ...commands: readonly string[]): Promise<unknown> {
-  for (const command of ['MULTI', ...commands]) await client.ask(command);
-  return await client.ask('EXEC');
+  for (const command of ['MULTI', ...commands]) await client.call(command);
+  return await client.call('EXEC');
 }
 
 /** The first name whose replicas pass the test. */
 function nameWith(
-  stage: Stage,
+  stage: SimHarness,
   nameOf: (at: number) => string,
   isWanted: (owners: string) => boolean,
 ): string {
@@ -43,7 +43,7 @@ function nameWith(
 }
 
 /** Makes n1 throw whenever an update reads a key whose name contains `poison`. */
-function poison(stage: Stage, error: Error): void {
+function poison(stage: SimHarness, error: Error): void {
   const node = stage.node(1);
   const change = node.updateKeys.bind(node);
   node.updateKeys = (request) =>
@@ -60,14 +60,14 @@ function poison(stage: Stage, error: Error): void {
 }
 
 test('without a majority of clocks, a transaction or script that sets a TTL changes nothing', () =>
-  playOnStage({ nodes: 4, groups: ['{}'] }, async (stage) => {
+  withSimCluster({ nodes: 4, groups: ['{}'] }, async (stage) => {
     const connect = clientsOf(stage);
     const isReachable = (owners: string): boolean => owners.startsWith('n1,n2');
     const [balance, receipt] = ['balance', 'receipt'].map((name) =>
       nameWith(stage, (at) => `${name}:${at}`, isReachable),
     );
     const tag = nameWith(stage, (at) => `{shop${at}}`, isReachable);
-    await connect(1).ask(`SET ${balance} 100`);
+    await connect(1).call(`SET ${balance} 100`);
     await stage.world.sleep(5 * second);
     for (const number of [3, 4, 1]) kill(stage.machine(number));
     await stage.cluster.startAll(10 * second, [stage.machine(1)]);
@@ -77,15 +77,15 @@ test('without a majority of clocks, a transaction or script that sets a TTL chan
     assert.match(String(paying), /^-TRYAGAIN .*clock readings.*; nothing was changed$/);
     const limiter = `"redis.call('INCR', KEYS[1]) redis.pcall('EXPIRE', KEYS[1], 60)"`;
     const replies = await Promise.all([
-      connect(1).ask(`EVAL ${limiter} 1 ${tag}a`),
-      connect(1).ask(`EVAL "return redis.call('INCR', KEYS[1])" 1 ${tag}other`),
-      connect(1).ask(`EVAL ${limiter} 1 ${tag}b`),
+      connect(1).call(`EVAL ${limiter} 1 ${tag}a`),
+      connect(1).call(`EVAL "return redis.call('INCR', KEYS[1])" 1 ${tag}other`),
+      connect(1).call(`EVAL ${limiter} 1 ${tag}b`),
     ]);
     assert.deepEqual(
       replies.map((reply) => String(reply).split(' ')[0]),
       ['-TRYAGAIN', '1', '-TRYAGAIN'],
     );
-    const left = await connect(2).ask(`MGET ${balance} ${receipt} ${tag}a ${tag}b ${tag}other`);
+    const left = await connect(2).call(`MGET ${balance} ${receipt} ${tag}a ${tag}b ${tag}other`);
     assert.deepEqual(left, ['100', null, null, null, '1']);
   }));
 
@@ -96,7 +96,7 @@ for (const [error, reply] of [
   [new TypeError('unforeseen'), '-ERR unforeseen; nothing was changed'],
 ] as const) {
   test(`"${error.message}" aborts its transaction or script, and the others of the batch commit once`, () =>
-    playOnStage({ groups: ['{}'] }, async (stage) => {
+    withSimCluster({ groups: ['{}'] }, async (stage) => {
       const connect = clientsOf(stage);
       poison(stage, error);
       const catching = `"redis.call('INCR', KEYS[1]) redis.pcall('GET', '{g}poison') pcall(redis.call, 'GET', '{g}poison')"`;
@@ -104,17 +104,17 @@ for (const [error, reply] of [
         transact(connect(1), 'INCR {g}a', 'INCR {g}b'),
         transact(connect(1), 'INCR {g}lost', 'GET {g}poison', 'INCR {g}lost'),
         transact(connect(1), 'INCR {g}a', 'LPUSH {g}a x'),
-        connect(1).ask(`EVAL ${catching} 1 {g}lost`),
+        connect(1).call(`EVAL ${catching} 1 {g}lost`),
         transact(connect(1), 'INCR lost', `EVAL ${catching} 1 lost`),
       ]);
       const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
       assert.deepEqual(replies, [[1, 1], reply, [2, wrongType], reply, reply]);
-      assert.deepEqual(await connect(2).ask('MGET {g}a {g}b {g}lost lost'), ['2', '1', null, null]);
+      assert.deepEqual(await connect(2).call('MGET {g}a {g}b {g}lost lost'), ['2', '1', null, null]);
     }));
 }
 
 test('a script whose other key has no quorum does not fail the scripts of its batch', () =>
-  playOnStage({ nodes: 5, groups: ['{}'] }, async (stage) => {
+  withSimCluster({ nodes: 5, groups: ['{}'] }, async (stage) => {
     const connect = clientsOf(stage);
     const tag = nameWith(
       stage,
@@ -130,14 +130,14 @@ test('a script whose other key has no quorum does not fail the scripts of its ba
     for (const number of [4, 5]) kill(stage.machine(number));
     await stage.world.sleep(5 * second);
     const count = (key: string): Promise<unknown> =>
-      connect(1).ask(`EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', '${key}')" 1 ${tag}a`);
+      connect(1).call(`EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', '${key}')" 1 ${tag}a`);
     const [first, failed, last] = await Promise.all([count(`${tag}b`), count(away), count(`${tag}b`)]);
     assert.match(String(failed), /^-TRYAGAIN/);
-    assert.deepEqual([first, last, await connect(1).ask(`GET ${tag}a`)], [1, 2, '2']);
+    assert.deepEqual([first, last, await connect(1).call(`GET ${tag}a`)], [1, 2, '2']);
   }));
 
 test('a transaction is aborted if its script cannot be looked up, or if its server command finds no quorum', () =>
-  playOnStage({ nodes: 5 }, async (stage) => {
+  withSimCluster({ nodes: 5 }, async (stage) => {
     const client = clientsOf(stage)(1);
     const stored = stage.node(1).placementOf(bytes('@db0/scripts')).owners;
     const down = stored.filter((id) => id !== 'n1').slice(0, 2);
@@ -156,34 +156,34 @@ test('a transaction is aborted if its script cannot be looked up, or if its serv
 
 /** Runs `play` with a long list that n1 does not store. While `pages.areUnavailable` is set, no replica serves its pages. */
 function withRemoteList(
-  play: (stage: Stage, key: string, pages: { areUnavailable: boolean }) => Promise<void>,
+  play: (stage: SimHarness, key: string, pages: { areUnavailable: boolean }) => Promise<void>,
 ): Promise<unknown> {
   const pages = { areUnavailable: false };
-  const aroundStore = (store: Store): Store => {
+  const wrapStore = (store: Store): Store => {
     const get = store.pages.get.bind(store.pages);
     store.pages.get = (tree, name) => (pages.areUnavailable ? undefined : get(tree, name));
     return store;
   };
-  return playOnStage({ nodes: 5, pageLimits: tinyPageLimits, aroundStore }, async (stage) => {
+  return withSimCluster({ nodes: 5, pageLimits: tinyPageLimits, wrapStore }, async (stage) => {
     const key = nameWith(
       stage,
       (at) => `list${at}`,
       (owners) => !owners.includes('n1'),
     );
     const elements = Array.from({ length: 2_000 }, (_, at) => `element${at}`).join(' ');
-    await clientsOf(stage)(2).ask(`RPUSH ${key} ${elements}`);
+    await clientsOf(stage)(2).call(`RPUSH ${key} ${elements}`);
     await play(stage, key, pages);
   });
 }
 
-async function waitForMissedPages({ cluster, world }: Stage): Promise<void> {
+async function waitForMissedPages({ cluster, world }: SimHarness): Promise<void> {
   assert.ok(await cluster.waitUntil(() => world.coverage.read('agreement.pages-missed') > 0, second, 100));
 }
 
 test('an update whose pages could not be fetched in its first round is retried, and shows no internal error', async () => {
   await withRemoteList(async (stage, key, pages) => {
     pages.areUnavailable = true;
-    const pushing = clientsOf(stage)(1).ask(`RPUSH ${key} last`);
+    const pushing = clientsOf(stage)(1).call(`RPUSH ${key} last`);
     await waitForMissedPages(stage);
     pages.areUnavailable = false;
     assert.equal(await pushing, 2_001);
@@ -194,7 +194,7 @@ test('an update can fetch pages of the value that an earlier update of its batch
   await withRemoteList(async (stage, key, pages) => {
     const connect = clientsOf(stage);
     // n1 now has the pages at the head of the list. So the push succeeds in the first round, and later rounds reuse its result.
-    await connect(1).ask(`LPUSH ${key} second`);
+    await connect(1).call(`LPUSH ${key} second`);
     pages.areUnavailable = true;
     const replies = Promise.all([
       transact(connect(1), `LPUSH ${key} first`, `LLEN ${key}`),
@@ -206,12 +206,12 @@ test('an update can fetch pages of the value that an earlier update of its batch
       [2_002, 2_002],
       ['element1000', 'OK'],
     ]);
-    assert.equal(await connect(2).ask(`LINDEX ${key} 1002`), 'middle');
+    assert.equal(await connect(2).call(`LINDEX ${key} 1002`), 'middle');
   });
 });
 
 test('a node with an empty disk runs no transaction or script in part before it knows the level of its cluster', () =>
-  playOnStage({ foundingLevel: firstLevel }, async (stage) => {
+  withSimCluster({ foundingLevel: firstLevel }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const machine = stage.machine(1);
     assert.ok(await stage.cluster.waitUntil(() => stage.node(1).supportsTransactions, 60 * second));
@@ -231,7 +231,7 @@ test('a node with an empty disk runs no transaction or script in part before it 
       replies.push(
         transact(blind, `SET a${at} 1`, `SET b${at} 1`),
         transact(counting, `INCR c${at}`, `INCR d${at}`),
-        scripting.ask(`EVAL ${script} 2 e${at} f${at}`),
+        scripting.call(`EVAL ${script} 2 e${at} f${at}`),
       );
     }
     await starting;

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { accessWith } from '../../../../test/support/access/known-users.ts';
-import { valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
-import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
+import { call, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
 
 /** Sends the requests of each connection while the store is blocked. Returns the last replies, and the number of updates. */
-async function atOnce(
+async function runConcurrently(
   context: TestContext,
   connections: readonly (readonly [user: string, ...requests: readonly string[]])[],
 ): Promise<{
@@ -17,11 +17,11 @@ async function atOnce(
   readonly updates: number;
   readonly get: (key: string) => Promise<unknown>;
 }> {
-  const { access } = accessWith({ ops: { isAdmin: true }, shop: { write: ['{g}shop'] } });
+  const { access } = createAccess({ ops: { isAdmin: true }, shop: { write: ['{g}shop'] } });
   const { node, connect, frontend } = await startRedisHarness(context, { groups: ['{}'], access });
   const login = async (user: string): ReturnType<typeof connect> => {
     const client = await connect();
-    await ask(client, `AUTH ${user} ${user}-token`);
+    await call(client, `AUTH ${user} ${user}-token`);
     return client;
   };
   const [held, change] = [createDeferred<void>(), node.changeRecords.bind(node)];
@@ -35,20 +35,20 @@ async function atOnce(
   for (const [user, ...requests] of connections) {
     const client = await login(user);
     const processed = frontend.stats.commandsProcessed + requests.length;
-    client.send(Buffer.concat(requests.map((request) => multibulk(...wordsOf(request)))));
-    replies.push(client.replies(requests.length).then((all) => valueOfReply(all.at(-1) ?? '')));
+    client.send(Buffer.concat(requests.map((request) => multibulk(...splitArgs(request)))));
+    replies.push(client.replies(requests.length).then((all) => parseReply(all.at(-1) ?? '')));
     while (frontend.stats.commandsProcessed < processed) await nextTurn();
   }
   await nextTurn();
   held.resolve();
   const reader = await login('ops');
-  return { replies: await Promise.all(replies), updates, get: (key) => ask(reader, `GET ${key}`) };
+  return { replies: await Promise.all(replies), updates, get: (key) => call(reader, `GET ${key}`) };
 }
 
 const counting = ['MULTI', 'INCR {g}a', 'INCR {g}b', 'EXEC'];
 
 test('scripts and transactions of all connections on a key group run as one update, in order', async (context) => {
-  const { replies, updates } = await atOnce(context, [
+  const { replies, updates } = await runConcurrently(context, [
     ['ops', ...counting],
     ['ops', `EVAL "return redis.call('INCR', KEYS[1])" 1 {g}b`],
     ['ops', 'MULTI', 'INCR {g}b', 'SET {g}a 0 NX XX', 'EXEC'],
@@ -61,7 +61,7 @@ test('scripts and transactions of all connections on a key group run as one upda
 });
 
 test('each user has a separate batch, with its own permissions', async (context) => {
-  const { replies, updates } = await atOnce(context, [
+  const { replies, updates } = await runConcurrently(context, [
     ['shop', 'MULTI', 'INCR {g}shop1', 'INCR {g}shop2', 'EXEC'],
     ['ops', ...counting],
     ['shop', `EVAL "return redis.pcall('GET', '{g}a')" 1 {g}shop1`],
@@ -76,7 +76,7 @@ test('each user has a separate batch, with its own permissions', async (context)
 
 test('each script of a batch has random numbers of its own', async (context) => {
   const random = ['ops', 'EVAL "return math.random(1e9)" 1 {g}a'] as const;
-  const { replies, updates } = await atOnce(context, [random, random, random]);
+  const { replies, updates } = await runConcurrently(context, [random, random, random]);
   assert.equal(updates, 1);
   assert.equal(new Set(replies).size, 3);
 });
@@ -89,7 +89,7 @@ test('a transaction that is aborted halfway changes nothing, and the others of i
     ...Array.from({ length: 40 }, () => 'GET {g}long'),
     'EXEC',
   ];
-  const { replies, get } = await atOnce(context, [
+  const { replies, get } = await runConcurrently(context, [
     ['ops', ...counting],
     ['ops', ...tooLong],
     ['ops', ...counting],

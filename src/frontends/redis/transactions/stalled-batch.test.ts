@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('a request whose client gave up during a stall is dropped, even in a batch with a client that still waits', () =>
-  playOnStage({ groups: ['{}'] }, async (stage) => {
+  withSimCluster({ groups: ['{}'] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [gone, waiting, other] = [1, 1, 2].map((node) => redis.connect(stage.machine(node)));
     assert.ok(gone !== undefined && waiting !== undefined && other !== undefined);
@@ -13,15 +13,15 @@ test('a request whose client gave up during a stall is dropped, even in a batch 
     stage.machine(1).scope?.pause();
     await stage.world.sleep(second);
     const replies = [
-      waiting.ask(set('{g}b', 'first')),
-      gone.ask(set('{g}a', 'stale')),
-      waiting.ask(set('{g}b', 'second')),
+      waiting.call(set('{g}b', 'first')),
+      gone.call(set('{g}a', 'stale')),
+      waiting.call(set('{g}b', 'second')),
     ];
     gone.close();
-    assert.equal(await other.ask('SET {g}a new'), 'OK');
+    assert.equal(await other.call('SET {g}a new'), 'OK');
     stage.machine(1).scope?.resume();
     const [first, stale, last] = await Promise.all(replies);
     assert.deepEqual([first, last], ['OK', 'OK']);
     assert.match(String(stale), /^-BUSY /);
-    assert.deepEqual(await other.ask('MGET {g}a {g}b'), ['new', 'second']);
+    assert.deepEqual(await other.call('MGET {g}a {g}b'), ['new', 'second']);
   }));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
-import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
+import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import {
-  ask,
+  call,
   multibulk,
   next,
   startRedisHarness,
@@ -74,7 +74,7 @@ test('the commands of a transaction are limited to the size of one request in to
   const calls = Array.from({ length: 5 }, () => 'SET a 1');
   assert.match(await transact(harness, ...calls), /^\*5/);
   assert.match(await transact(harness, ...calls, 'SET a 2'), /^-EXECABORT/);
-  assert.equal(await harness.ask('GET', 'a'), '$1\r\n1\r\n');
+  assert.equal(await harness.call('GET', 'a'), '$1\r\n1\r\n');
   assert.equal(harness.frontend.stats.requestBytes, 0);
 });
 
@@ -91,11 +91,11 @@ test('a transaction whose replies are too large, or that takes too long, changes
   const startMs = node.wallMs;
   let reads = 0;
   Object.defineProperty(node, 'wallMs', { get: () => startMs + reads++ });
-  hurryProcessorTime(context);
+  mockFastCpuTime(context);
   const increments = Array.from({ length: 400 }, () => 'INCR n');
   assert.match(await transact(harness, ...increments), /^-ERR .* may take 30 s of CPU time/);
-  assert.equal(await harness.ask('GET', 'n'), '$-1\r\n');
-  assert.equal(await harness.ask('STRLEN', 'long'), ':1048576\r\n');
+  assert.equal(await harness.call('GET', 'n'), '$-1\r\n');
+  assert.equal(await harness.call('STRLEN', 'long'), ':1048576\r\n');
 });
 
 test('other clients are answered while a long transaction runs', async (context) => {
@@ -108,13 +108,13 @@ test('other clients are answered while a long transaction runs', async (context)
   const other = await harness.connect();
   const change = node.changeRecords.bind(node);
   node.changeRecords = (request) => {
-    void ask(other, 'PING').then((reply) => answered.push(String(reply)));
+    void call(other, 'PING').then((reply) => answered.push(String(reply)));
     return change(request);
   };
   const increments = Array.from({ length: 2_000 }, () => 'INCR n');
   answered.push((await transact(harness, ...increments)).slice(0, 5));
   assert.deepEqual(answered, ['PONG', '*2000']);
-  assert.equal(await harness.ask('GET', 'n'), '$4\r\n2000\r\n');
+  assert.equal(await harness.call('GET', 'n'), '$4\r\n2000\r\n');
 });
 
 test('a batch stops reading once its replies are too large, but still writes', async (context) => {
@@ -139,7 +139,7 @@ test('a batch stops reading once its replies are too large, but still writes', a
 
 test('a read-only transaction sees all keys of the key group that its scripts access', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
-  await harness.ask('MSET', '{a}1', 'one', '{a}2', 'two');
+  await harness.call('MSET', '{a}1', 'one', '{a}2', 'two');
   const script = 'EVAL_RO return(redis.call("GET","{a}2")) 1 {a}1';
   assert.equal(await transact(harness, script, 'GET {a}1'), '*2\r\n$3\r\ntwo\r\n$3\r\none\r\n');
 });
@@ -147,10 +147,11 @@ test('a read-only transaction sees all keys of the key group that its scripts ac
 test('a single-key transaction publishes only if its update takes effect', async (context) => {
   const harness = await startRedisHarness(context);
   const reader = await harness.connect();
-  await ask(reader, 'SUBSCRIBE news');
-  harness.node.changing = () => Promise.resolve({ kind: 'refused', code: 'QUORUM_NOT_MET', message: 'No.' });
+  await call(reader, 'SUBSCRIBE news');
+  harness.node.updateOverride = () =>
+    Promise.resolve({ kind: 'refused', code: 'QUORUM_NOT_MET', message: 'No.' });
   assert.match(await transact(harness, 'PUBLISH news lost', 'INCR a'), /^-TRYAGAIN /);
-  harness.node.changing = undefined;
+  harness.node.updateOverride = undefined;
   assert.equal(await transact(harness, 'PUBLISH news told', 'INCR a'), '*2\r\n:1\r\n:1\r\n');
   assert.deepEqual(await next(reader), ['message', 'news', 'told']);
 });
@@ -178,7 +179,7 @@ test('a subcommand that is unknown, or has a wrong number of arguments, aborts i
   const harness = await startRedisHarness(context);
   for (const call of ['XGROUP CREATE s', 'OBJECT ENCODING', 'CLIENT NOTHING', 'CONFIG GET', 'SCRIPT LOAD'])
     assert.match(await transact(harness, 'SET a 1', call), /^-EXECABORT /, call);
-  assert.equal(await harness.ask('EXISTS', 'a'), ':0\r\n');
+  assert.equal(await harness.call('EXISTS', 'a'), ':0\r\n');
 });
 
 test('XREADGROUP consumes nothing from one stream if it fails on another', async (context) => {

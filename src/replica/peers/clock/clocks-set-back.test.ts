@@ -3,24 +3,24 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
-import { id, join, newMember, until } from '../../../../test/support/replica/members-stage.ts';
+import { id, join, newMember, until } from '../../../../test/support/replica/membership-helpers.ts';
 import {
   bytes,
   keyOf,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  textOf,
-  type Stage,
-  type StageOptions,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  readText,
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../../../test/support/replica/sim-harness.ts';
 
 const aheadMs = 7_200_000;
 const key = bytes('key');
 const alone = { nodes: 1, quorum: { n: 1, r: 1, w: 1 } };
 
-async function write(stage: Stage, through: number, value: string, w?: number): Promise<Dot> {
+async function write(stage: SimHarness, through: number, value: string, w?: number): Promise<Dot> {
   const outcome = await stage
     .node(through)
     .put({ key, value: bytes(value), ...(w === undefined ? {} : { w }) });
@@ -29,10 +29,13 @@ async function write(stage: Stage, through: number, value: string, w?: number): 
 }
 
 /** Runs a test after `key` was written with clocks two hours ahead, and the clocks were corrected. */
-function playSetBack(options: StageOptions, story: (stage: Stage, old: Dot) => Promise<void>): Promise<void> {
+function playSetBack(
+  options: SimHarnessOptions,
+  story: (stage: SimHarness, old: Dot) => Promise<void>,
+): Promise<void> {
   const { nodes = 3 } = options;
   const clockOffsetMs = (node: string): number => (Number(node.slice(1)) <= nodes ? aheadMs : 0);
-  return playOnStage({ ...options, clockOffsetMs }, async (stage) => {
+  return withSimCluster({ ...options, clockOffsetMs }, async (stage) => {
     const old = await write(stage, 1, 'old');
     for (const { hardware } of stage.cluster.nodes) hardware.setOffset(0);
     await stage.world.sleep(2 * second);
@@ -40,7 +43,7 @@ function playSetBack(options: StageOptions, story: (stage: Stage, old: Dot) => P
   });
 }
 
-async function restart(stage: Stage, ...numbers: readonly number[]): Promise<void> {
+async function restart(stage: SimHarness, ...numbers: readonly number[]): Promise<void> {
   const machines = numbers.map((number) => stage.machine(number));
   for (const machine of machines) kill(machine);
   for (const machine of machines) stage.cluster.start(machine);
@@ -56,7 +59,7 @@ test('a member that joins a lone founder mints timestamps above its versions, al
     await write(stage, 2, 'hinted');
     await restart(stage, 1, 2);
     await stage.world.sleep(5 * second);
-    assert.equal(textOf(await stage.node(1).get({ key })), 'hinted');
+    assert.equal(readText(await stage.node(1).get({ key })), 'hinted');
   }));
 
 test('a new member that has reached no owner acknowledges no write', () =>
@@ -81,7 +84,7 @@ for (const nodes of [2, 3, 5]) {
 }
 
 test('a timestamp that one node took only from its own clock is not spread to other nodes', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     stage.cluster.network.partition([id(1)], [id(2), id(3)]);
     stage.machine(1).hardware.setOffset(aheadMs);
     await restart(stage, 1);
@@ -97,7 +100,7 @@ test('a timestamp that one node took only from its own clock is not spread to ot
   }));
 
 test('a node that restarts with a wrong clock and hears no peer takes writes once the clock is right', () =>
-  playOnStage({ timing: { floorMs: 1_000 } }, async (stage) => {
+  withSimCluster({ timing: { floorMs: 1_000 } }, async (stage) => {
     const { network } = stage.cluster;
     // A promise that no round has used is cleared by a round of this node.
     stage.slowDown(2, 400);
@@ -124,7 +127,7 @@ test('the floor drops no value whose expiry lies between the wall clock and the 
     await stage.world.sleep(60 * second);
     await restart(stage, 1, 2, 3);
     await stage.world.sleep(20 * second);
-    assert.equal(textOf(await stage.node(1).get({ key })), 'kept');
+    assert.equal(readText(await stage.node(1).get({ key })), 'kept');
   }));
 
 for (const options of [alone, { nodes: 5 }]) {

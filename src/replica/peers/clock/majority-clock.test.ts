@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../../../core/config.ts';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { apply, id, join, until } from '../../../../test/support/replica/members-stage.ts';
+import { apply, id, join, until } from '../../../../test/support/replica/membership-helpers.ts';
 import {
   bytes,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
-  type Stage,
-  type StageOptions,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../../../test/support/replica/sim-harness.ts';
 import { MajorityClock } from './majority-clock.ts';
 
 type Ask = (node: number, request: string) => Promise<unknown>;
@@ -20,19 +20,19 @@ type Ask = (node: number, request: string) => Promise<unknown>;
 /** Plays a story on nodes whose clocks have these offsets. Nodes that join have the last offsets. */
 function play(
   offsetsMs: readonly number[],
-  options: StageOptions,
-  story: (stage: Stage, ask: Ask) => Promise<void>,
+  options: SimHarnessOptions,
+  story: (stage: SimHarness, ask: Ask) => Promise<void>,
 ): Promise<void> {
   const clockOffsetMs = (node: NodeId): number => offsetsMs[Number(node.slice(1)) - 1] ?? 0;
-  return playOnStage({ nodes: offsetsMs.length, clockOffsetMs, ...options }, (stage) => {
+  return withSimCluster({ nodes: offsetsMs.length, clockOffsetMs, ...options }, (stage) => {
     const redis = new SimulatedRedis(stage.world);
-    return story(stage, async (node, request) => await redis.connect(stage.machine(node))?.ask(request));
+    return story(stage, async (node, request) => await redis.connect(stage.machine(node))?.call(request));
   });
 }
 
 /** The time from the start of `take` until a client of the node `taker` has the lock. */
 function heldMs(
-  stage: Stage,
+  stage: SimHarness,
   ask: Ask,
   { key, taker }: { readonly key: string; readonly taker: number },
   take: () => Promise<unknown>,
@@ -51,13 +51,13 @@ function assertWithin(ms: number, leastMs: number, mostMs: number, what = ''): v
 }
 
 /** A key of which at least two owners are among the nodes up to this number. */
-function keyAmongFirst(stage: Stage, count: number): string {
+function keyAmongFirst(stage: SimHarness, count: number): string {
   const keys = Array.from({ length: 200 }, (_, index) => `lock:${index}`);
   const isUp = (owner: string): boolean => Number(owner.slice(1)) <= count;
   return keys.find((key) => stage.node(1).placementOf(bytes(key)).owners.filter(isUp).length >= 2) ?? '';
 }
 
-async function restart(stage: Stage, number: number, offsetMs: number): Promise<void> {
+async function restart(stage: SimHarness, number: number, offsetMs: number): Promise<void> {
   const machine = stage.machine(number);
   kill(machine);
   machine.hardware.setOffset(offsetMs);
@@ -83,7 +83,7 @@ for (const key of ['lock', '{group}lock']) {
       for (const [index, requests] of leases.entries()) {
         const name = `${key}${index}`;
         const take = async (): Promise<void> => {
-          for (const request of requests) await client?.ask(request.replaceAll('@', name));
+          for (const request of requests) await client?.call(request.replaceAll('@', name));
           assertWithin(Number(await ask(1, `PTTL ${name}`)), 950, 1_000, 'PTTL');
           // By the clock of n3 the lease expires soon. An update of a group drops its expired keys.
           await stage.world.sleep(850_000);

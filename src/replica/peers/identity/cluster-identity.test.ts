@@ -2,23 +2,28 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertAllFound, join, until, writeAll } from '../../../../test/support/replica/members-stage.ts';
+import {
+  assertAllFound,
+  join,
+  until,
+  writeAll,
+} from '../../../../test/support/replica/membership-helpers.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
-import { first, playInRegions } from '../../../../test/support/sim/two-regions.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
+import { first, withTwoRegions } from '../../../../test/support/sim/two-regions.ts';
 import { isClusterId } from '../../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
 
 /** Founded as in production: at the first compatibility level, which rises immediately. */
-const founded = { foundingLevel: undefined } as const;
+const initialRecord = { foundingLevel: undefined } as const;
 
 /** Waits until all nodes serve, are connected, and have one id. */
-async function agreedId(stage: Stage): Promise<string> {
+async function agreedId(stage: SimHarness): Promise<string> {
   const { cluster } = stage;
   const ids = (): Set<string | undefined> => new Set(cluster.nodes.map(({ api }) => api?.members.record.id));
   await until(stage, () => cluster.isConnected && ids().size === 1 && !ids().has(undefined));
@@ -30,13 +35,16 @@ async function agreedId(stage: Stage): Promise<string> {
 test('founders that start together agree on one id, and each cluster gets another', async () => {
   const ids = new Set<string>();
   for (const [seed, nodes] of [3, 3, 5, 9].entries()) {
-    await playOnStage({ ...founded, seed, nodes }, async (stage) => void ids.add(await agreedId(stage)));
+    await withSimCluster(
+      { ...initialRecord, seed, nodes },
+      async (stage) => void ids.add(await agreedId(stage)),
+    );
   }
   assert.equal(ids.size, 4);
 });
 
 test('a cluster gets its id when its last founder starts, and a node that joins has it too', () =>
-  playOnStage({ ...founded, started: 2 }, async (stage) => {
+  withSimCluster({ ...initialRecord, started: 2 }, async (stage) => {
     await until(stage, () => stage.node(1).members.record.level === latestLevel);
     await stage.world.sleep(10 * second);
     assert.equal(stage.node(1).members.record.id, undefined);
@@ -47,7 +55,7 @@ test('a cluster gets its id when its last founder starts, and a node that joins 
   }));
 
 test('a node whose disk is from before the upgrade adopts the id', () =>
-  playOnStage({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
+  withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
     await writeAll(stage, 1);
     const before = stage.machine(3).snapshotDisk();
     assert.equal(stage.node(1).members.record.id, undefined);
@@ -60,7 +68,7 @@ test('a node whose disk is from before the upgrade adopts the id', () =>
   }));
 
 test('a majority with empty disks takes the id and the data of the member that starts after it', () =>
-  playOnStage(founded, async (stage) => {
+  withSimCluster(initialRecord, async (stage) => {
     const { cluster, world } = stage;
     const id = await agreedId(stage);
     await writeAll(stage, 1);
@@ -77,7 +85,7 @@ test('a majority with empty disks takes the id and the data of the member that s
   }));
 
 test('regions that met before they had ids get one each, and learn that of the other', () =>
-  playInRegions({ foundingLevel: levelFor.clusterIds - 1, upgrade: 'manual' }, async (regions) => {
+  withTwoRegions({ foundingLevel: levelFor.clusterIds - 1, upgrade: 'manual' }, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     await first(eu).members.upgrade();
@@ -103,7 +111,7 @@ for (const [what, hasId] of [
   ['from before it had an id', false],
 ] as const) {
   test(`the disk of an earlier cluster, ${what}, brings no data in and stops no node`, () =>
-    playOnStage({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
+    withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
       const { cluster, world } = stage;
       if (hasId) await stage.node(1).members.upgrade();
       assert.equal((await stage.node(3).put({ key: keyOf(999), value: someValue })).kind, 'stored');

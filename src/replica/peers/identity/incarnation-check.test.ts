@@ -12,7 +12,7 @@ const n3 = 'n3' as NodeId;
 const log = { generation: 'abc', since: 0, entries: 5 };
 const own = { id: n1, incarnation: 6, life: 60, log };
 
-class Stage {
+class Harness {
   nowMs = 0;
   readonly told: string[] = [];
   readonly remembered = new Map<NodeId, IncarnationWithLog>();
@@ -37,7 +37,7 @@ class Stage {
 
 describe('the incarnations of peers', () => {
   test('are checked against the remembered ones', () => {
-    const { admission, remembered } = new Stage();
+    const { admission, remembered } = new Harness();
     const claimed = { id: n2, incarnation: 3, life: 1, log };
     assert.equal(
       admission.check(claimed, () => false),
@@ -66,7 +66,7 @@ describe('the incarnations of peers', () => {
   });
 
   test('are remembered with the length of their log', () => {
-    const stage = new Stage();
+    const stage = new Harness();
     stage.nowMs = 70;
     stage.admission.recordLogLength({ id: n2, incarnation: 3, life: 1 }, 9);
     assert.deepEqual(stage.told, ['n2 has 9 at 70']);
@@ -85,7 +85,7 @@ describe('the incarnations of peers', () => {
 
 describe('this node', () => {
   test('was rolled back if a peer that never admitted it knows another incarnation, which is reported once', () => {
-    const stage = new Stage();
+    const stage = new Harness();
     stage.admission.onAcceptedBy(n3);
     stage.refused(n2, 'ROLLED_BACK');
     stage.refused(n2, 'ROLLED_BACK');
@@ -95,7 +95,7 @@ describe('this node', () => {
 
   test('has a duplicate if a peer that admitted it has seen another incarnation; the message names both', () => {
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
-      const stage = new Stage();
+      const stage = new Harness();
       stage.admission.onAcceptedBy(n2);
       stage.refused(n2, code);
       assert.equal(stage.told.length, 1);
@@ -107,7 +107,7 @@ describe('this node', () => {
   });
 
   test('has a duplicate if its id stays in use for longer than a dead process seems alive', () => {
-    const stage = new Stage();
+    const stage = new Harness();
     stage.refused(n2, 'ID_IN_USE');
     stage.nowMs += replicaLimits.idInUseGraceMs - 1;
     stage.refused(n2, 'ID_IN_USE');
@@ -119,7 +119,7 @@ describe('this node', () => {
   });
 
   test('has no duplicate if a refusal for its former incarnation arrives late', () => {
-    const stage = new Stage();
+    const stage = new Harness();
     stage.admission.onAcceptedBy(n2);
     stage.refused(n2, 'ID_IN_USE', own.incarnation - 1);
     assert.deepEqual(stage.told, []);
@@ -128,7 +128,7 @@ describe('this node', () => {
   });
 
   test('has no duplicate if its id was in use only until its former process was seen to be dead', () => {
-    const stage = new Stage();
+    const stage = new Harness();
     stage.refused(n2, 'ID_IN_USE');
     stage.nowMs += limits.peerSilenceMsMax;
     stage.refused(n2, 'ROLLED_BACK');

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
-import { configWith } from '../../../../test/support/replica/replica-harness-contract.ts';
+import { createConfig } from '../../../../test/support/replica/replica-harness.ts';
 import { SimDisk } from '../../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../../sim/kernel/sim-random.ts';
 import { loadVerifiedState, NodeIdentity } from './node-identity.ts';
 
-const config = configWith({ n: 1, r: 1, w: 1 });
+const config = createConfig({ n: 1, r: 1, w: 1 });
 
 async function open(
   machine: SimDisk,

@@ -6,14 +6,14 @@ import { PeerSuspicion } from './peer-suspicion.ts';
 
 const [n2, n3] = ['n2' as NodeId, 'n3' as NodeId];
 
-interface Stage {
+interface Harness {
   readonly suspicion: PeerSuspicion;
   readonly changes: string[];
   /** Both peers answer within a millisecond for a while; returns the time at the end. */
   warmUp(): number;
 }
 
-function stage(): Stage {
+function createHarness(): Harness {
   const changes: string[] = [];
   const suspicion = new PeerSuspicion({
     peers: [n2, n3],
@@ -30,7 +30,7 @@ function stage(): Stage {
 }
 
 test('three slow answers make a peer suspect and put it last', () => {
-  const { suspicion, changes, warmUp } = stage();
+  const { suspicion, changes, warmUp } = createHarness();
   const startMs = warmUp();
   assert.equal(suspicion.hasDemoted, false);
   for (let index = 1; index <= 3; index++) {
@@ -43,7 +43,7 @@ test('three slow answers make a peer suspect and put it last', () => {
 });
 
 test('a peer that does not reply is suspect before any request to it has timed out', () => {
-  const { suspicion, warmUp } = stage();
+  const { suspicion, warmUp } = createHarness();
   const startMs = warmUp();
   for (let waitedMs = 0; waitedMs <= 60; waitedMs += 10) {
     suspicion.onStillWaiting(n3, { sentAtMs: startMs, nowMs: startMs + waitedMs });
@@ -52,7 +52,7 @@ test('a peer that does not reply is suspect before any request to it has timed o
 });
 
 test('three timeouts make a peer suspect, one or two with a quick answer in between do not', () => {
-  const { suspicion, changes, warmUp } = stage();
+  const { suspicion, changes, warmUp } = createHarness();
   let nowMs = warmUp();
   for (let round = 0; round < 10; round++) {
     suspicion.onTimeout(n3, { sentAtMs: nowMs, nowMs: nowMs + 2_000 });
@@ -68,7 +68,7 @@ test('three timeouts make a peer suspect, one or two with a quick answer in betw
 });
 
 test('all requests in flight during a single pause of a peer count as one strike', () => {
-  const { suspicion, changes, warmUp } = stage();
+  const { suspicion, changes, warmUp } = createHarness();
   const sentAtMs = warmUp();
   for (let index = 0; index < 100; index++) {
     suspicion.onReply(n3, { sentAtMs, nowMs: sentAtMs + 100 + index / 20 });
@@ -78,7 +78,7 @@ test('all requests in flight during a single pause of a peer count as one strike
 });
 
 test('two consecutive fast replies clear the suspicion', () => {
-  const { suspicion, changes, warmUp } = stage();
+  const { suspicion, changes, warmUp } = createHarness();
   let nowMs = warmUp();
   for (let index = 0; index < 3; index++, nowMs += 500) {
     suspicion.onReply(n3, { sentAtMs: nowMs, nowMs: nowMs + 500 });
@@ -93,7 +93,7 @@ test('two consecutive fast replies clear the suspicion', () => {
 });
 
 test('a node that stalled blames no peer for the requests that were in flight', () => {
-  const { suspicion, changes, warmUp } = stage();
+  const { suspicion, changes, warmUp } = createHarness();
   const sentAtMs = warmUp();
   const wokeAtMs = sentAtMs + 3_000;
   assert.equal(suspicion.onTimer({ dueAtMs: sentAtMs + 50, nowMs: wokeAtMs }), true);
@@ -109,7 +109,7 @@ test('a node that stalled blames no peer for the requests that were in flight', 
 });
 
 test('peers that are all slow are compared with each other, and none is suspect', () => {
-  const { suspicion, changes, warmUp } = stage();
+  const { suspicion, changes, warmUp } = createHarness();
   const startMs = warmUp();
   for (let index = 0; index < 200; index++) {
     // Load makes both slower bit by bit.
@@ -122,7 +122,7 @@ test('peers that are all slow are compared with each other, and none is suspect'
 });
 
 test('a distant peer is asked after the near ones, and is not suspect', () => {
-  const { suspicion, changes } = stage();
+  const { suspicion, changes } = createHarness();
   suspicion.onConnected(n3);
   for (let nowMs = 0; nowMs < 5_000; nowMs += 100) {
     suspicion.onReply(n2, { sentAtMs: nowMs - 1, nowMs });
@@ -133,7 +133,7 @@ test('a distant peer is asked after the near ones, and is not suspect', () => {
 });
 
 test('one slow answer among quick ones demotes no peer', () => {
-  const { suspicion, warmUp } = stage();
+  const { suspicion, warmUp } = createHarness();
   const nowMs = warmUp();
   suspicion.onReply(n3, { sentAtMs: nowMs - 400, nowMs });
   suspicion.onReply(n2, { sentAtMs: nowMs + 19, nowMs: nowMs + 20 });
@@ -141,7 +141,7 @@ test('one slow answer among quick ones demotes no peer', () => {
 });
 
 test('a suspect is probed at most once per interval, and other peers never', () => {
-  const { suspicion, warmUp } = stage();
+  const { suspicion, warmUp } = createHarness();
   const startMs = warmUp();
   for (let index = 1; index <= 3; index++) {
     suspicion.onTimeout(n3, { sentAtMs: startMs, nowMs: startMs + 100 * index });
@@ -155,7 +155,7 @@ test('a suspect is probed at most once per interval, and other peers never', () 
 });
 
 test('a new connection starts without suspicion', () => {
-  const { suspicion, warmUp } = stage();
+  const { suspicion, warmUp } = createHarness();
   const startMs = warmUp();
   for (let index = 1; index <= 3; index++) {
     suspicion.onTimeout(n3, { sentAtMs: startMs, nowMs: startMs + 100 * index });

@@ -8,7 +8,7 @@ const [self, dead, other] = ['n10', 'n11', 'n12'] as [NodeId, NodeId, NodeId];
 const healthy: PeerView = { isUp: () => true, isOverdue: () => false, hasStatusChanged: false };
 const silent: PeerView = { ...healthy, isOverdue: (peer) => peer === dead };
 
-function scheduleOf(count: number, level = latestLevel): ProbeSchedule {
+function createSchedule(count: number, level = latestLevel): ProbeSchedule {
   const schedule = new ProbeSchedule(self);
   schedule.setPeers(
     Array.from({ length: count }, (_, index) => `n${11 + index}` as NodeId),
@@ -19,7 +19,7 @@ function scheduleOf(count: number, level = latestLevel): ProbeSchedule {
 
 test('each peer is probed once in a rotation, and at most six at a heartbeat', () => {
   for (let peers = 1; peers < 256; peers++) {
-    const schedule = scheduleOf(peers);
+    const schedule = createSchedule(peers);
     for (let rotation = 0; rotation < 3; rotation++) {
       const length = heartbeatsPerRotation({ peers, level: latestLevel });
       const beats = Array.from({ length }, () => schedule.beat(healthy).peers);
@@ -30,12 +30,15 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
 });
 
 test('below the level of rumours every heartbeat probes all peers', () => {
-  const { peers, suspects } = scheduleOf(30, levelFor.gossip - 1).beat({ ...silent, hasStatusChanged: true });
+  const { peers, suspects } = createSchedule(30, levelFor.gossip - 1).beat({
+    ...silent,
+    hasStatusChanged: true,
+  });
   assert.deepEqual([peers.length, suspects], [30, []]);
 });
 
 test('a silent peer is named to all once, and probed at each heartbeat until it is down', () => {
-  const schedule = scheduleOf(30);
+  const schedule = createSchedule(30);
   schedule.beat(healthy);
   schedule.onProbeSent(dead);
   const { peers, suspects } = schedule.beat(silent);
@@ -46,7 +49,7 @@ test('a silent peer is named to all once, and probed at each heartbeat until it 
 });
 
 test('a rumour triggers one probe, and is not spread further', () => {
-  const schedule = scheduleOf(30);
+  const schedule = createSchedule(30);
   assert.deepEqual(schedule.onRumours(other, [dead, self, 'stranger' as NodeId]), [dead]);
   schedule.onProbeSent(dead);
   assert.deepEqual(schedule.onRumours(other, [dead]), []);
@@ -54,7 +57,7 @@ test('a rumour triggers one probe, and is not spread further', () => {
 });
 
 test('a node with news names itself, and is probed even if a probe is in flight', () => {
-  const schedule = scheduleOf(30);
+  const schedule = createSchedule(30);
   assert.deepEqual(schedule.beat({ ...healthy, hasStatusChanged: true }).suspects, [self]);
   schedule.onProbeSent(other);
   assert.deepEqual(schedule.onRumours(other, [other]), [other]);

@@ -8,7 +8,7 @@ import { encodeRecord } from '../../../core/record/record.ts';
 import type { Transport } from '../../../ports/transport.ts';
 import { decodeMessage } from '../../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../../protocol/message-frame.ts';
-import { runOf } from '../../../../test/support/core/entry-run-contract.ts';
+import { encodeRun } from '../../../../test/support/core/encode-run.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { RemoteCalls, type CallResult } from './remote-calls.ts';
@@ -70,7 +70,7 @@ test('a large record is sent to each peer without a copy', () => {
   const long = encodeRecord({ ...fields, value: new Uint8Array(limits.peerFragmentBytes) }, crc32, murmur3);
   const short = encodeRecord(fields, crc32, murmur3);
   for (const record of [long, short]) {
-    const run = runOf([record]);
+    const run = encodeRun([record]);
     const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax: 100, run } as const;
     remote.call([n2, n3], put, 100, () => undefined);
     if (record === long)

@@ -4,13 +4,13 @@ import fc from 'fast-check';
 import { RequestAge, tickMs, toTick } from './request-age.ts';
 
 /** A sender whose clock is unrelated to the receiver's. */
-function asker(clockOffsetMs: number, incarnation = 1) {
+function sender(clockOffsetMs: number, incarnation = 1) {
   return (sentMs: number) => ({ incarnation, sentTick: toTick(sentMs + clockOffsetMs) });
 }
 
 test('a message with the usual transit time has no delay', () => {
   const age = new RequestAge();
-  const sent = asker(123_456_789);
+  const sent = sender(123_456_789);
   for (let atMs = 0; atMs < 1_000_000; atMs += 10_007) {
     assert.ok(age.measure('n2', sent(atMs), atMs + 3) <= tickMs, `${atMs}`);
   }
@@ -27,7 +27,7 @@ test('the delay of a message is its excess over other messages, for any two cloc
       }),
       ({ offsetMs, startMs, wayMs, waitedMs }) => {
         const age = new RequestAge();
-        const sent = asker(offsetMs);
+        const sent = sender(offsetMs);
         age.measure('n2', sent(startMs), startMs + wayMs);
         const told = age.measure('n2', sent(startMs + 1_000), startMs + 1_000 + wayMs + waitedMs);
         assert.ok(Math.abs(told - waitedMs) <= 2 * tickMs, `${told}`);
@@ -38,7 +38,7 @@ test('the delay of a message is its excess over other messages, for any two cloc
 
 test('one late message does not change the measured delay of later messages', () => {
   const age = new RequestAge();
-  const sent = asker(0);
+  const sent = sender(0);
   age.measure('n2', sent(0), 5);
   assert.ok(age.measure('n2', sent(100), 4_100) >= 3_900);
   assert.ok(age.measure('n2', sent(4_200), 4_205) <= tickMs);
@@ -47,8 +47,8 @@ test('one late message does not change the measured delay of later messages', ()
 
 test('a new incarnation of the sender resets the measurement', () => {
   const age = new RequestAge();
-  age.measure('n2', asker(0, 1)(0), 5);
-  assert.equal(age.measure('n2', asker(-400_000, 2)(1_000), 1_005), 0);
+  age.measure('n2', sender(0, 1)(0), 5);
+  assert.equal(age.measure('n2', sender(-400_000, 2)(1_000), 1_005), 0);
 });
 
 test('clocks that drift apart by a hundred parts in a million are no delay', () => {
@@ -61,8 +61,8 @@ test('clocks that drift apart by a hundred parts in a million are no delay', () 
 
 test('different peers are measured independently', () => {
   const age = new RequestAge();
-  age.measure('n2', asker(0)(0), 5);
-  assert.equal(age.measure('n3', asker(0)(0), 3_000), 0);
+  age.measure('n2', sender(0)(0), 5);
+  assert.equal(age.measure('n3', sender(0)(0), 3_000), 0);
 });
 
 test('after a partition of a day, the drift of two clocks does not make requests look old', () => {

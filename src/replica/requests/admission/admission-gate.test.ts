@@ -9,9 +9,9 @@ import { AdmissionGate, type Admission } from './admission-gate.ts';
 import { createWrite } from '../api/client-request.ts';
 import { LargeWriteLimiter } from './large-write-limiter.ts';
 
-const patientMs = 10_000;
+const longTimeoutMs = 10_000;
 
-interface Stage {
+interface Harness {
   readonly clock: ManualClock;
   readonly gate: AdmissionGate;
   readonly counts: ReadonlyMap<string, number>;
@@ -27,7 +27,7 @@ interface Stage {
   readonly settle: () => Promise<void>;
 }
 
-function stage(limit: number): Stage {
+function createHarness(limit: number): Harness {
   const clock = new ManualClock();
   const counts = new Map<string, number>();
   const outcomes: string[] = [];
@@ -46,7 +46,7 @@ function stage(limit: number): Stage {
     gate,
     counts,
     outcomes,
-    wait: (name, { client, waitMsMax = patientMs } = {}) => {
+    wait: (name, { client, waitMsMax = longTimeoutMs } = {}) => {
       assert.equal(gate.tryEnter(), false, 'there is room');
       void gate.wait({ client, waitMsMax }).then(tell(name));
     },
@@ -63,7 +63,7 @@ function fill(gate: AdmissionGate, count: number): void {
 }
 
 test('requests enter at once up to the limit, and one more for each that leaves', async () => {
-  const { gate, wait, outcomes, settle, leave } = stage(2);
+  const { gate, wait, outcomes, settle, leave } = createHarness(2);
   fill(gate, 2);
   wait('a');
   wait('b');
@@ -78,7 +78,7 @@ test('requests enter at once up to the limit, and one more for each that leaves'
 });
 
 test('the queue is FIFO while waits are short', async () => {
-  const { gate, clock, wait, outcomes, leave } = stage(1);
+  const { gate, clock, wait, outcomes, leave } = createHarness(1);
   fill(gate, 1);
   for (const name of ['a', 'b', 'c', 'd']) {
     wait(name);
@@ -89,7 +89,7 @@ test('the queue is FIFO while waits are short', async () => {
 });
 
 test('when the oldest has waited for nearly as long as it may, the newest goes first', async () => {
-  const { gate, clock, wait, outcomes, leave } = stage(1);
+  const { gate, clock, wait, outcomes, leave } = createHarness(1);
   fill(gate, 1);
   for (const name of ['a', 'b', 'c', 'd']) {
     wait(name);
@@ -102,7 +102,7 @@ test('when the oldest has waited for nearly as long as it may, the newest goes f
 
 test('the client timeout is learned from disconnects, and the queue then switches to LIFO sooner', async () => {
   for (const gone of [0, 60]) {
-    const { gate, clock, wait, outcomes, settle } = stage(1);
+    const { gate, clock, wait, outcomes, settle } = createHarness(1);
     fill(gate, 1);
     for (let index = 0; index < gone; index++) {
       const client = { isDisconnected: false };
@@ -119,7 +119,7 @@ test('the client timeout is learned from disconnects, and the queue then switche
 });
 
 test('a few requests that wait for a slow disk are admitted in order, however long that takes', async () => {
-  const { gate, clock, wait, outcomes, settle } = stage(2);
+  const { gate, clock, wait, outcomes, settle } = createHarness(2);
   // A sync takes 300 ms and serves two writes. Two more wait, and each answered client asks again at once.
   const began: number[] = [];
   const begin = (): void => void began.push(clock.monotonicNow());
@@ -144,7 +144,7 @@ test('a few requests that wait for a slow disk are admitted in order, however lo
 });
 
 test('a request is refused after the maximum wait, and not before', async () => {
-  const { gate, clock, wait, outcomes, settle, counts } = stage(1);
+  const { gate, clock, wait, outcomes, settle, counts } = createHarness(1);
   fill(gate, 1);
   wait('patient');
   wait('hurried', { waitMsMax: 100 });
@@ -166,11 +166,11 @@ test('a request is refused after the maximum wait, and not before', async () => 
 });
 
 test('a request is not refused for time during which the process stalled', async () => {
-  const { gate, clock, wait, outcomes, settle, leave } = stage(1);
+  const { gate, clock, wait, outcomes, settle, leave } = createHarness(1);
   fill(gate, 1);
   wait('a');
   wait('hurried', { waitMsMax: 1_000 });
-  clock.sleepThrough(3 * replicaLimits.admissionWaitMsMax);
+  clock.stall(3 * replicaLimits.admissionWaitMsMax);
   await settle();
   assert.deepEqual(outcomes, ['hurried too-late'], 'its client has given up');
   await leave();
@@ -178,7 +178,7 @@ test('a request is not refused for time during which the process stalled', async
 });
 
 test('a request whose deadline has passed does not start, even below the limit', async () => {
-  const { gate, clock, wait, outcomes, leave } = stage(1);
+  const { gate, clock, wait, outcomes, leave } = createHarness(1);
   fill(gate, 1);
   wait('a', { waitMsMax: 30 });
   clock.advance(40);
@@ -188,7 +188,7 @@ test('a request whose deadline has passed does not start, even below the limit',
 });
 
 test('no request starts for a client that has disconnected', async () => {
-  const { gate, wait, outcomes, counts, leave } = stage(1);
+  const { gate, wait, outcomes, counts, leave } = createHarness(1);
   const client = { isDisconnected: false };
   const other = { isDisconnected: false };
   fill(gate, 1);
@@ -203,7 +203,7 @@ test('no request starts for a client that has disconnected', async () => {
 });
 
 test('a client that disconnects while it waits is noticed by the next sweep', async () => {
-  const { gate, clock, wait, outcomes, settle } = stage(1);
+  const { gate, clock, wait, outcomes, settle } = createHarness(1);
   const client = { isDisconnected: false };
   fill(gate, 1);
   wait('a', { client });
@@ -215,7 +215,7 @@ test('a client that disconnects while it waits is noticed by the next sweep', as
 });
 
 test('a request beyond the queue limit is refused immediately', async () => {
-  const { gate, wait, outcomes, settle, counts } = stage(1);
+  const { gate, wait, outcomes, settle, counts } = createHarness(1);
   fill(gate, 1);
   for (let index = 0; index < replicaLimits.admissionQueueMax; index++) {
     wait(String(index));
@@ -235,7 +235,7 @@ test('measurement windows continue while all requests hang, so that more may sta
   let admitted = 0;
   for (let index = 0; index < 100; index++) {
     assert.equal(gate.tryEnter(), false);
-    void gate.wait({ client: undefined, waitMsMax: patientMs }).then(({ kind }) => {
+    void gate.wait({ client: undefined, waitMsMax: longTimeoutMs }).then(({ kind }) => {
       if (kind === 'admitted') admitted++;
     });
   }
@@ -248,7 +248,7 @@ test('measurement windows continue while all requests hang, so that more may sta
 });
 
 test('stopping refuses all queued requests, and queues no more', async () => {
-  const { gate, clock, wait, outcomes, settle } = stage(1);
+  const { gate, clock, wait, outcomes, settle } = createHarness(1);
   fill(gate, 1);
   wait('a');
   wait('b');
@@ -262,7 +262,7 @@ test('stopping refuses all queued requests, and queues no more', async () => {
 });
 
 test('the status reports the queue and the latencies', () => {
-  const { gate, clock, wait } = stage(1);
+  const { gate, clock, wait } = createHarness(1);
   fill(gate, 1);
   wait('a');
   clock.advance(30);

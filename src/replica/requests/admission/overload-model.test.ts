@@ -20,7 +20,7 @@ const connectMs = 0.2;
 const capacityPerMs = 1 / (readMs + workMs);
 const stepMs = 1;
 
-type Manner = 'gate' | 'none' | 'refuse-at-once';
+type Behaviour = 'gate' | 'none' | 'refuse-at-once';
 
 interface Client {
   readonly deadlineMs: number;
@@ -30,7 +30,7 @@ interface Client {
 class ModelNode {
   readonly clock = new ManualClock();
   readonly gate: AdmissionGate;
-  readonly #manner: Manner;
+  readonly #manner: Behaviour;
   /** When the CPU has finished its current tasks. */
   #busyUntilMs = 0;
   inTime = 0;
@@ -39,7 +39,7 @@ class ModelNode {
   #latencyMs = 0;
   connections = 0;
 
-  constructor(manner: Manner) {
+  constructor(manner: Behaviour) {
     this.#manner = manner;
     const unlimited = { start: 1e9, min: 1e9, max: 1e9, targetMsMin: 20 };
     this.gate = new AdmissionGate({
@@ -128,7 +128,7 @@ async function drive(
   }
 }
 
-interface Figures {
+interface Stats {
   /** Answers in time, as a share of what the node can answer. */
   readonly share: number;
   readonly averageMs: number;
@@ -139,7 +139,7 @@ interface Figures {
 async function overload(
   node: ModelNode,
   pool: { readonly connectionsMax: number; readonly deadlineMs: number },
-): Promise<Figures> {
+): Promise<Stats> {
   await drive(node, { ...pool, times: 3, forMs: 1_000 });
   node.takeFigures();
   let worstQueue = 0;

@@ -12,11 +12,11 @@ import type { AdmissionStatus } from './admission-gate.ts';
 import type { WriteOutcome } from '../api/request-outcomes.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
 
 const recordMs = 2;
 /** Every node stores every record once; nothing else is fetched. */
@@ -39,11 +39,11 @@ interface Written {
 
 class Clients {
   readonly written: Written[] = [];
-  readonly #stage: Stage;
+  readonly #stage: SimHarness;
   #sent = 0;
   #connections = 0;
 
-  constructor(stage: Stage) {
+  constructor(stage: SimHarness) {
     this.#stage = stage;
   }
 
@@ -88,12 +88,12 @@ function inTime(written: readonly Written[]): Written[] {
   );
 }
 
-function gates({ node }: Stage): AdmissionStatus[] {
+function gates({ node }: SimHarness): AdmissionStatus[] {
   return [1, 2, 3].map((number) => node(number).admission());
 }
 
 test('at three times its capacity a cluster keeps its throughput, loses nothing, and recovers immediately', () =>
-  playOnStage({ aroundStore: oneAtATime, antiEntropy: false }, async (stage) => {
+  withSimCluster({ wrapStore: oneAtATime, antiEntropy: false }, async (stage) => {
     const clients = new Clients(stage);
     await clients.arrive(0.5, 1);
     await clients.arrive(3, 2);

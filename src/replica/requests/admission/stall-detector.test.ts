@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { StallDetector } from './stall-detector.ts';
 
-interface Stage {
+interface Harness {
   readonly clock: ManualClock;
   readonly standstill: StallDetector;
   /** Handles a write like the coordinator, and adds its outcome to `outcomes`. */
@@ -12,7 +12,7 @@ interface Stage {
   readonly pass: (ms: number) => Promise<void>;
 }
 
-function stage(): Stage {
+function createHarness(): Harness {
   const clock = new ManualClock();
   const standstill = new StallDetector({ clock, observer: { count: () => undefined } });
   const outcomes: string[] = [];
@@ -33,7 +33,7 @@ function stage(): Stage {
 const patient = { isDisconnected: false };
 
 test('after a stall a write waits until the EOF of its connection would have been read', async () => {
-  const { clock, write, outcomes, pass } = stage();
+  const { clock, write, outcomes, pass } = createHarness();
   const impatient = { isDisconnected: false };
   void write('before', patient);
   await pass(1_000);
@@ -45,15 +45,15 @@ test('after a stall a write waits until the EOF of its connection would have bee
     void write('patient', patient);
   });
   clock.startTimer(0, () => (impatient.isDisconnected = true));
-  clock.sleepThrough(5_000);
+  clock.stall(5_000);
   assert.equal(outcomes.length, 2);
   await pass(200);
   assert.deepEqual(outcomes.slice(2), ['impatient is left behind', 'patient']);
 });
 
 test('a connection that is accepted some time after a stall is read up to its EOF too', async () => {
-  const { clock, write, outcomes, pass } = stage();
-  clock.sleepThrough(300);
+  const { clock, write, outcomes, pass } = createHarness();
+  clock.stall(300);
   await pass(1_000);
   const late = { isDisconnected: false };
   void write('late', late);
@@ -65,21 +65,21 @@ test('a connection that is accepted some time after a stall is read up to its EO
 });
 
 test('a request that was sent after the last stall runs although its client has disconnected', async () => {
-  const { clock, standstill, pass } = stage();
+  const { clock, standstill, pass } = createHarness();
   const told: number[] = [];
   standstill.subscribe((stalls) => told.push(stalls));
-  clock.sleepThrough(300);
+  clock.stall(300);
   await pass(200);
   assert.deepEqual(told, [0, 1]);
   assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 0 }), true);
   assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), false);
-  clock.sleepThrough(300);
+  clock.stall(300);
   await pass(200);
   assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), true);
 });
 
 test('a suspend of the machine is detected by the wall clock', async () => {
-  const { clock, write, outcomes, pass } = stage();
+  const { clock, write, outcomes, pass } = createHarness();
   clock.setWall(clock.wallNow() + 60_000);
   void write('first', patient);
   assert.deepEqual(outcomes, []);
@@ -88,11 +88,11 @@ test('a suspend of the machine is detected by the wall clock', async () => {
 });
 
 test('a second stall restarts the wait, and no timer runs after a stop', async () => {
-  const { clock, standstill, write, outcomes, pass } = stage();
-  clock.sleepThrough(1_000);
+  const { clock, standstill, write, outcomes, pass } = createHarness();
+  clock.stall(1_000);
   const impatient = { isDisconnected: false };
   void write('impatient', impatient);
-  clock.sleepThrough(1_000);
+  clock.stall(1_000);
   await pass(40);
   impatient.isDisconnected = true;
   assert.deepEqual(outcomes, []);

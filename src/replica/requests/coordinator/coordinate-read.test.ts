@@ -15,16 +15,16 @@ import type { ErrorCode } from '../../../core/errors.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { Reply, Request } from '../../../protocol/messages.ts';
 import {
-  configWith,
-  nodeClockOn,
-  replicaOn,
+  createConfig,
+  createNodeClock,
+  createReplica,
   silentCounters,
-} from '../../../../test/support/replica/replica-harness-contract.ts';
+} from '../../../../test/support/replica/replica-harness.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { SimDisk } from '../../../sim/disk/sim-disk.ts';
 import type { LogStore } from '../../../storage/log-store.ts';
-import { openTestStore } from '../../../../test/support/storage/log-store-harness-contract.ts';
-import { textOf } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { openTestStore } from '../../../../test/support/storage/log-store-harness.ts';
+import { readText } from '../../../../test/support/replica/sim-harness.ts';
 import { createRead } from '../api/client-request.ts';
 import { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
 import { coordinateReads } from './coordinate-read.ts';
@@ -47,14 +47,14 @@ const [n1, n2, n3] = ['n1' as NodeId, 'n2' as NodeId, 'n3' as NodeId];
 const key = new TextEncoder().encode('cart/1');
 const wallMs = 1_000_000;
 
-const config = configWith({ n: 3, r: 3, w: 2 });
+const config = createConfig({ n: 3, r: 3, w: 2 });
 
 function recordAt(counter: number, value: string): StoredRecord {
   const dot = { wallMs, counter, actor: 'n2.abcdef' };
   return encodeRecord({ key, dot, value: new TextEncoder().encode(value) }, crc32, murmur3);
 }
 
-interface Stage {
+interface Harness {
   readonly store: LogStore;
   readonly clock: ManualClock;
   readonly suspicion: PeerSuspicion;
@@ -73,7 +73,7 @@ async function startCoordinator(
   held: (peer: NodeId, want: ReadKind, timeoutMs: number) => MaybeLater<StoredRecord | undefined>,
   refusal: (peer: NodeId) => MaybeLater<ErrorCode | undefined> = () => undefined,
   isUnsure: (peer: NodeId) => boolean = () => false,
-): Promise<Stage> {
+): Promise<Harness> {
   const answer = async (peer: NodeId, request: Request): Promise<Reply> => {
     if (request.kind === 'get') {
       const records = [await held(peer, 'records', request.timeoutMs)];
@@ -92,7 +92,7 @@ async function startCoordinator(
   };
   const clock = new ManualClock(wallMs);
   const observer = silentCounters();
-  const nodeClock = nodeClockOn(clock);
+  const nodeClock = createNodeClock(clock);
   const transport: Pick<Transport, 'send'> = {
     send(to, frame) {
       const message = decodeMessage(frame, murmur3);
@@ -112,7 +112,7 @@ async function startCoordinator(
     peerIncarnation: () => 1,
   });
   const store = await openTestStore(new SimDisk());
-  const replica = replicaOn(store, { config, clock: nodeClock, observer });
+  const replica = createReplica(store, { config, clock: nodeClock, observer });
   // Drawing 0 makes a read ask all three nodes.
   let drawn = 0;
   const random: Random = { below: () => drawn };
@@ -196,7 +196,7 @@ test('a read returns a newer version that appears while an older one is written 
     return older;
   });
   await store.merge(recordAt(1, 'plums'));
-  assert.equal(textOf(await read(2)), 'pears');
+  assert.equal(readText(await read(2)), 'pears');
 });
 
 test('a replica that can store nothing does not fail a read while another is about to answer', async () => {
@@ -247,7 +247,7 @@ test('a silent replica is replaced after a few milliseconds', async () => {
   clock.advance(10);
   await settle();
   assert.equal(new Set(asked).size, 2);
-  assert.equal(textOf(await reading), 'apples');
+  assert.equal(readText(await reading), 'apples');
 });
 
 test('a replica that is asked later gets only the remaining time of the read', async () => {
@@ -287,7 +287,7 @@ test('a holder that does not hand out its record is replaced by another holder',
   clock.advance(25);
   await settle();
   assert.equal(new Set(handedOut).size, 2);
-  assert.equal(textOf(await reading), 'pears');
+  assert.equal(readText(await reading), 'pears');
 });
 
 test('a replica that never answers is asked last after a few reads', async () => {
@@ -303,11 +303,11 @@ test('a replica that never answers is asked last after a few reads', async () =>
     const reading = read(2);
     await settle();
     clock.advance(30);
-    assert.equal(textOf(await reading), 'apples');
+    assert.equal(readText(await reading), 'apples');
   }
   ask('required');
   asked.length = 0;
-  assert.equal(textOf(await read(2)), 'apples');
+  assert.equal(readText(await read(2)), 'apples');
   assert.deepEqual(asked.slice(0, 1), [n3]);
 });
 
@@ -322,7 +322,7 @@ test('a read during which this node stalled asks no further replica and suspects
   ask('required');
   void read(2);
   await settle();
-  clock.sleepThrough(300);
+  clock.stall(300);
   await settle();
   assert.equal(asked.length, 1);
   assert.equal(suspicion.hasDemoted, false);
@@ -383,7 +383,7 @@ test('a replica that has lost data and returns an older version is repaired too'
   );
   await stage.store.merge(newer);
   stage.ask('all');
-  assert.equal(textOf(await stage.read(2)), 'pears');
+  assert.equal(readText(await stage.read(2)), 'pears');
   await settle();
   assert.deepEqual(repaired, [n3]);
   await stage.store.close();
@@ -419,7 +419,7 @@ test('while a key moves, a hint for a replica that is down still counts toward t
     await settle();
     stage.clock.advance(50);
   }
-  assert.equal(textOf(await reading), 'held');
+  assert.equal(readText(await reading), 'held');
   await stage.store.close();
 });
 
@@ -429,6 +429,6 @@ test('an owner that comes up during a read is asked too', async () => {
     undefined,
     (peer) => peer === n2,
   );
-  assert.equal(textOf(await stage.read(2, jointReplicaSet([n1, n2, n3]), [n1, n2])), 'held');
+  assert.equal(readText(await stage.read(2, jointReplicaSet([n1, n2, n3]), [n1, n2])), 'held');
   await stage.store.close();
 });

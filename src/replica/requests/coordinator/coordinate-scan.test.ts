@@ -9,11 +9,11 @@ import type { NodeApi } from '../../node-api.ts';
 import type { KeyEntry, ScanOutcome } from '../api/request-outcomes.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
 
 const begin: Token = { high: 0, low: 0 };
 
@@ -50,13 +50,13 @@ function names(from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, index) => `key-${from + index}`).toSorted();
 }
 
-async function loseThird({ machine, world }: Stage): Promise<void> {
+async function loseThird({ machine, world }: SimHarness): Promise<void> {
   machine(3).crash({ kind: 'killed', unsynced: 'lose' });
   await world.sleep(2 * second);
 }
 
 test('every node shows all keys of the cluster, each once and in token order, whoever owns them', () =>
-  playOnStage({ nodes: 5 }, async ({ node }) => {
+  withSimCluster({ nodes: 5 }, async ({ node }) => {
     await writeKeys(node(1), 0, 300);
     for (const number of [1, 2, 5]) {
       const { entries, pages } = await scanAll(node(number), 40);
@@ -70,7 +70,7 @@ test('every node shows all keys of the cluster, each once and in token order, wh
   }));
 
 test('a scan of nothing, and of what is deleted, is one page without a key', () =>
-  playOnStage({}, async ({ node, world }) => {
+  withSimCluster({}, async ({ node, world }) => {
     assert.deepEqual(await scanAll(node(1), 10), { entries: [], pages: 1 });
     await writeKeys(node(1), 0, 10);
     await node(2).delete({ key: keyOf(3) });
@@ -87,9 +87,8 @@ test('a scan of nothing, and of what is deleted, is one page without a key', () 
 test('a record that this node cannot read comes from another owner', () => {
   const readTokens: Store['readTokens'] = () => Promise.resolve({ records: [], rest: [] });
   let opened = 0;
-  const aroundStore = (store: Store): Store =>
-    ++opened === 1 ? withOverrides(store, { readTokens }) : store;
-  return playOnStage({ aroundStore }, async ({ node, world }) => {
+  const wrapStore = (store: Store): Store => (++opened === 1 ? withOverrides(store, { readTokens }) : store);
+  return withSimCluster({ wrapStore }, async ({ node, world }) => {
     await writeKeys(node(1), 0, 30);
     await world.sleep(second);
     assert.deepEqual(namesOf((await scanAll(node(1), 10)).entries), names(0, 30));
@@ -97,7 +96,7 @@ test('a record that this node cannot read comes from another owner', () => {
 });
 
 test('a scan shows the newest version of keys that this node lacks', () =>
-  playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, cluster, machine, world } = stage;
     await writeKeys(node(1), 0, 20);
     await world.sleep(second);
@@ -115,7 +114,7 @@ test('a scan shows the newest version of keys that this node lacks', () =>
   }));
 
 test('no key is skipped when replies are truncated because values are large', () =>
-  playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, cluster, machine, world } = stage;
     const long = new Uint8Array(90_000);
     await writeKeys(node(1), 0, 40, long);
@@ -131,7 +130,7 @@ test('no key is skipped when replies are truncated because values are large', ()
   }));
 
 test('a scan works with one replica down, but not without a quorum', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { node, machine, world } = stage;
     await writeKeys(node(1), 0, 30);
     await loseThird(stage);
@@ -145,7 +144,7 @@ test('a scan works with one replica down, but not without a quorum', () =>
   }));
 
 test('a replica that has lost data is asked, but does not count', () =>
-  playOnStage({ antiEntropy: false }, async (stage) => {
+  withSimCluster({ antiEntropy: false }, async (stage) => {
     const { node, cluster, machine, world } = stage;
     await writeKeys(node(1), 0, 30);
     await world.sleep(second);
@@ -185,12 +184,12 @@ const sessions = Array.from({ length: 300 }, (_, index) => `session:${index}`);
 for (const nodes of [3, 9]) {
   test(`a listing by prefix reads and sends only the keys of its branch, on ${nodes} nodes`, () => {
     let [read, listed] = [0, 0];
-    const aroundStore = (store: Store): Store =>
+    const wrapStore = (store: Store): Store =>
       withOverrides(store, {
         readTokens: (tokens, bytesMax) => ((read += tokens.length), store.readTokens(tokens, bytesMax)),
         listVersions: (range, limit) => (listed++, store.listVersions(range, limit)),
       });
-    return playOnStage({ nodes, aroundStore, antiEntropy: false }, async (stage) => {
+    return withSimCluster({ nodes, wrapStore, antiEntropy: false }, async (stage) => {
       await writeNamed(stage.node(1), [...carts, ...sessions]);
       await stage.world.sleep(second);
       [read, listed] = [0, 0];
@@ -211,7 +210,7 @@ for (const nodes of [3, 9]) {
 }
 
 test('a listing by prefix finds keys in groups of every kind', () =>
-  playOnStage({ nodes: 5, groups: ['{}', 'bull:'] }, async ({ node }) => {
+  withSimCluster({ nodes: 5, groups: ['{}', 'bull:'] }, async ({ node }) => {
     const grouped = [
       'cart/{1}',
       'cart/{1}:a',

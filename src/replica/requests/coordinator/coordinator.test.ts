@@ -14,12 +14,12 @@ import type { WaitingClient } from '../admission/admission-gate.ts';
 import type { Decision } from '../api/update-request.ts';
 import { createRead, createWrite, type KeyRequest } from '../api/client-request.ts';
 import {
-  textOf,
+  readText,
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+} from '../../../../test/support/replica/sim-harness.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -82,7 +82,7 @@ async function held(node: NodeApi, index: number): Promise<string | undefined> {
 }
 
 test('writes that came together are stored by all owners, each under a dot of its own', () =>
-  playOnStage({}, async ({ world, node }) => {
+  withSimCluster({}, async ({ world, node }) => {
     const outcomes = await put(node(1), putsOf(40));
     assert.deepEqual(kindsOf(outcomes), { stored: 40 });
     const dots = outcomes.map((outcome) => (outcome.kind === 'stored' ? formatDot(outcome.dot) : ''));
@@ -93,15 +93,15 @@ test('writes that came together are stored by all owners, each under a dot of it
   }));
 
 test('reads that came together are answered one by one, found or missing', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     await put(node(1), putsOf(3));
     const outcomes = await get(node(2), keysOf(5));
-    assert.deepEqual(outcomes.map(textOf), ['a', 'a', 'a', 'missing', 'missing']);
+    assert.deepEqual(outcomes.map(readText), ['a', 'a', 'a', 'missing', 'missing']);
     for (const outcome of outcomes) assert.ok(outcome.kind !== 'unavailable' && outcome.answered >= 2);
   }));
 
 test('in a larger cluster each key goes to its own owners', () =>
-  playOnStage({ nodes: 6 }, async ({ node }) => {
+  withSimCluster({ nodes: 6 }, async ({ node }) => {
     assert.deepEqual(kindsOf(await put(node(1), putsOf(60))), { stored: 60 });
     for (const number of [1, 4, 6]) {
       assert.deepEqual(kindsOf(await get(node(number), keysOf(60))), { found: 60 });
@@ -111,13 +111,13 @@ test('in a larger cluster each key goes to its own owners', () =>
   }));
 
 test('of a key that is written twice at once the later one wins', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     await put(node(1), [...putsOf(1, 'first'), ...putsOf(1, 'last')]);
-    assert.equal(textOf((await get(node(3), keysOf(1)))[0]), 'last');
+    assert.equal(readText((await get(node(3), keysOf(1)))[0]), 'last');
   }));
 
 test('an imported version keeps its time, or gets a time that loses to all recent writes', () =>
-  playOnStage({}, async ({ world, node }) => {
+  withSimCluster({}, async ({ world, node }) => {
     const nowMs = node(1).wallNow();
     const dotOf = async (index: number, wallMs: number): Promise<number> => {
       const originalVersion = { wallMs, counter: 7, actor: 'n9.other' };
@@ -133,20 +133,20 @@ test('an imported version keeps its time, or gets a time that loses to all recen
 
     await put(node(1), [{ key: keyOf(3), value: encoder.encode('newer') }]);
     await dotOf(3, 1);
-    assert.equal(textOf((await get(node(3), [{ key: keyOf(3) }]))[0]), 'newer');
+    assert.equal(readText((await get(node(3), [{ key: keyOf(3) }]))[0]), 'newer');
 
     // This key is under consensus.
     const value = encoder.encode('agreed');
     const decide = () => ({ mutation: { kind: 'put', value } as const, result: undefined });
     assert.equal((await node(1).update({ key: keyOf(4), decide })).kind, 'done');
     await dotOf(4, 1);
-    assert.equal(textOf((await get(node(3), [{ key: keyOf(4) }]))[0]), 'agreed');
+    assert.equal(readText((await get(node(3), [{ key: keyOf(4) }]))[0]), 'agreed');
     await world.sleep(second);
     for (const number of [1, 2, 3]) assert.equal(await held(node(number), 1), 'a value');
   }));
 
 test('an invalid write is refused without affecting its batch', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     const value = encoder.encode('a');
     const outcomes = await put(node(1), [
       { key: new Uint8Array(0), value },
@@ -167,13 +167,13 @@ test('an invalid write is refused without affecting its batch', () =>
       { key: keyOf(3) },
     ]);
     assert.ok(unnamed?.kind === 'unavailable' && unnamed.code === 'MISSING_KEY');
-    assert.equal(textOf(small), 'a');
-    assert.equal(textOf(missing), 'missing');
+    assert.equal(readText(small), 'a');
+    assert.equal(readText(missing), 'missing');
     assert.ok(long?.kind === 'found' && long.version.value.length === 50_000);
   }));
 
 test('an owner that hangs gets a hint for each write at the deadline', () =>
-  playOnStage({}, async ({ world, node, machine }) => {
+  withSimCluster({}, async ({ world, node, machine }) => {
     machine(3).scope?.pause();
     assert.deepEqual(kindsOf(await put(node(1), putsOf(20))), { stored: 20 });
     assert.equal(node(1).hints().count, 0);
@@ -186,7 +186,7 @@ test('an owner that hangs gets a hint for each write at the deadline', () =>
   }));
 
 test('acknowledgements that come after the deadline cancel the hints', () =>
-  playOnStage({ timing: { requestTimeoutMs: 400 } }, async ({ world, node, slowDown }) => {
+  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async ({ world, node, slowDown }) => {
     slowDown(3, 600);
     await put(node(1), putsOf(5));
     await world.sleep(second);
@@ -195,7 +195,7 @@ test('acknowledgements that come after the deadline cancel the hints', () =>
   }));
 
 test('an owner that is down gets a hint for each write', () =>
-  playOnStage({}, async ({ world, cluster, node, machine }) => {
+  withSimCluster({}, async ({ world, cluster, node, machine }) => {
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(3 * second);
     assert.deepEqual(kindsOf(await put(node(1), putsOf(20))), { stored: 20 });
@@ -207,7 +207,7 @@ test('an owner that is down gets a hint for each write', () =>
   }));
 
 test('writes that only one replica acknowledges are unknown, each with its own details', () =>
-  playOnStage({ hintedHandoff: false }, async ({ node, machine }) => {
+  withSimCluster({ hintedHandoff: false }, async ({ node, machine }) => {
     machine(2).scope?.pause();
     machine(3).scope?.pause();
     const outcomes = await put(node(1), putsOf(5));
@@ -216,7 +216,7 @@ test('writes that only one replica acknowledges are unknown, each with its own d
   }));
 
 test('an owner that refuses records has not acknowledged them, and the client hears why', () =>
-  playOnStage({ hintedHandoff: false }, async ({ world, node, machine }) => {
+  withSimCluster({ hintedHandoff: false }, async ({ world, node, machine }) => {
     machine(3).disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
     machine(2).scope?.pause();
     const outcomes = await put(node(1), putsOf(5));
@@ -231,7 +231,7 @@ test('an owner that refuses records has not acknowledged them, and the client he
   }));
 
 test('a node with timestamps far ahead of the others refuses each write, and stores nothing', () =>
-  playOnStage({}, async ({ world, cluster, node, machine }) => {
+  withSimCluster({}, async ({ world, cluster, node, machine }) => {
     await put(node(1), putsOf(20));
     for (const number of [1, 2, 3]) machine(number).crash({ kind: 'killed', unsynced: 'lose' });
     machine(1).hardware.setOffset(3_600_000);
@@ -257,7 +257,7 @@ test('a node with timestamps far ahead of the others refuses each write, and sto
   }));
 
 test('a replica that has lost its disk does not prove that a key is missing', () =>
-  playOnStage({ antiEntropy: false }, async ({ world, cluster, node, machine }) => {
+  withSimCluster({ antiEntropy: false }, async ({ world, cluster, node, machine }) => {
     await put(node(1), putsOf(20));
     await world.sleep(second);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -276,7 +276,7 @@ test('a replica that has lost its disk does not prove that a key is missing', ()
   }));
 
 test('replicas that have all lost their disks do not prove that a key is missing', () =>
-  playOnStage({ antiEntropy: false }, async ({ world, cluster, node, machine }) => {
+  withSimCluster({ antiEntropy: false }, async ({ world, cluster, node, machine }) => {
     await put(node(1), putsOf(5));
     await world.sleep(second);
     for (const lost of [machine(2), machine(3)]) {
@@ -294,7 +294,7 @@ test('replicas that have all lost their disks do not prove that a key is missing
   }));
 
 test('a version with a timestamp far ahead of the clock of this node is rejected', () =>
-  playOnStage({}, async ({ node, machine }) => {
+  withSimCluster({}, async ({ node, machine }) => {
     const dot = { wallMs: node(1).wallNow() + 60_000, counter: 0, actor: 'n1.aaaaaa' };
     for (const number of [1, 2, 3]) {
       for (const { key } of keysOf(5)) {
@@ -310,7 +310,7 @@ test('a version with a timestamp far ahead of the clock of this node is rejected
   }));
 
 test('reads that too few replicas answer are unavailable at the deadline, and not before', () =>
-  playOnStage({}, async ({ node, machine, timeMs }) => {
+  withSimCluster({}, async ({ node, machine, timeMs }) => {
     await put(node(1), putsOf(5));
     machine(2).scope?.pause();
     machine(3).scope?.pause();
@@ -321,7 +321,7 @@ test('reads that too few replicas answer are unavailable at the deadline, and no
   }));
 
 test('a replica that hangs is replaced by the next one', () =>
-  playOnStage({}, async ({ world, node, machine, timeMs }) => {
+  withSimCluster({}, async ({ world, node, machine, timeMs }) => {
     await put(node(1), putsOf(40));
     await world.sleep(second);
     machine(3).scope?.pause();
@@ -332,7 +332,7 @@ test('a replica that hangs is replaced by the next one', () =>
   }));
 
 test('if replicas differ, the newest version is returned, and no later read returns an older one', () =>
-  playOnStage({ antiEntropy: false }, async ({ world, node }) => {
+  withSimCluster({ antiEntropy: false }, async ({ world, node }) => {
     await put(node(1), putsOf(10));
     await world.sleep(second);
     const wallMs = Date.UTC(2001, 0, 1);
@@ -352,7 +352,7 @@ test('if replicas differ, the newest version is returned, and no later read retu
       for (const number of [1, 3, 2]) {
         const outcomes = await get(node(number), keysOf(10));
         assert.deepEqual(kindsOf(outcomes), { found: 10 });
-        const value = textOf(outcomes[4]);
+        const value = readText(outcomes[4]);
         assert.ok(!seen.has('newer') || value === 'newer', `${value} after the newer one`);
         seen.add(value);
       }
@@ -361,14 +361,14 @@ test('if replicas differ, the newest version is returned, and no later read retu
   }));
 
 test('an expired value reads as missing', () =>
-  playOnStage({}, async ({ world, node }) => {
+  withSimCluster({}, async ({ world, node }) => {
     await put(node(1), [...putsOf(1), { key: keyOf(1), value: encoder.encode('b'), expiresAtMs: 1 }]);
     await world.sleep(second);
-    assert.deepEqual((await get(node(2), keysOf(2))).map(textOf), ['a', 'missing']);
+    assert.deepEqual((await get(node(2), keysOf(2))).map(readText), ['a', 'missing']);
   }));
 
 test('requests beyond the concurrency limit are queued, and all are answered', () =>
-  playOnStage({}, async ({ node }) => {
+  withSimCluster({}, async ({ node }) => {
     const count = limits.admissionLimitStart + 200;
     assert.deepEqual(kindsOf(await put(node(1), putsOf(count))), { stored: count });
     assert.deepEqual(kindsOf(await get(node(1), keysOf(count))), { found: count });
@@ -377,7 +377,7 @@ test('requests beyond the concurrency limit are queued, and all are answered', (
   }));
 
 test('the last write of a client to a key wins, even if the writes are queued', () =>
-  playOnStage({}, async ({ world, node }) => {
+  withSimCluster({}, async ({ world, node }) => {
     const client = { isDisconnected: false };
     const waiting = limits.admissionLimitStart - 5;
     // Nothing is stored before the concurrency limit is reached. The remaining writes wait until the queue switches to LIFO.
@@ -397,7 +397,7 @@ test('the last write of a client to a key wins, even if the writes are queued', 
   }));
 
 test('a write gets no timestamp after the deadline of its client, with or without consensus', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     const key = keyOf(1);
     const waiting = (ms: number): WaitingClient => ({

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { apiOf, bytes, playOnStage } from '../../../../test/support/replica/stage-harness-contract.ts';
+import { apiOf, bytes, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
 import { createRead } from '../api/client-request.ts';
 import type { ReadMemoryBudget, ReadOutcome } from '../api/request-outcomes.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -11,7 +11,7 @@ const sizes = { small: 100, large: 100_000, larger: 200_000, '{g}large': 150_000
 const refusal = { code: 'OVERLOADED', message: 'no memory' } as const;
 
 test('on every node, a batch fetches a large value only if its client admits the size, and small values regardless', () =>
-  playOnStage({ nodes: 5, groups: ['{}'], valueBytesMax: 1 << 20 }, async ({ cluster }) => {
+  withSimCluster({ nodes: 5, groups: ['{}'], valueBytesMax: 1 << 20 }, async ({ cluster }) => {
     const apis = cluster.nodes.map(apiOf);
     for (const [name, size] of Object.entries(sizes))
       assert.equal(

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import { placementFor } from '../../../../test/support/core/placement-for.ts';
-import { nodeClockOn } from '../../../../test/support/replica/replica-harness-contract.ts';
+import { createNodeClock } from '../../../../test/support/replica/replica-harness.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { SiblingKeys } from '../../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeConfig, type NodeId } from '../../../core/config.ts';
@@ -23,7 +23,7 @@ const members = ['n2', 'n3', 'n4'].map((id) => ({ id: id as NodeId, weight: 1, z
 const timeoutMs = 1_000;
 
 /** A node that coordinates for three owners, which all refuse writes with one code. */
-class Stage {
+class Harness {
   readonly clock = new ManualClock();
   readonly finished: ((outcome: WriteOutcome | undefined) => void)[] = [];
   isInGroup = false;
@@ -51,7 +51,7 @@ class Stage {
       placement: placementFor(config),
       calls: Object.assign(this.#calls, { call: refuse, batch: (work: () => void) => work() }),
       replica: { hasConsensusVersion: () => false },
-      nodeClock: nodeClockOn(clock),
+      nodeClock: createNodeClock(clock),
       clock,
       checksum: crc32,
       siblingKeys: new SiblingKeys(),
@@ -85,7 +85,7 @@ class Stage {
 }
 
 test('a write that became an atomic update does not restart under a new placement', async () => {
-  const stage = new Stage('AGREED', 0);
+  const stage = new Harness('AGREED', 0);
   stage.write();
   await stage.pass(0);
   assert.equal(stage.finished.length, 1);
@@ -100,7 +100,7 @@ test('a write that became an atomic update does not restart under a new placemen
 });
 
 test('a write that restarts under a new placement keeps its deadline', async () => {
-  const stage = new Stage('STALE_VERSION', 300);
+  const stage = new Harness('STALE_VERSION', 300);
   stage.write();
   stage.changeOwners();
   await stage.pass(100, 8);
@@ -113,7 +113,7 @@ test('a write that restarts under a new placement keeps its deadline', async () 
 });
 
 test('a write whose group was enabled while it was in flight is finished by its replicas, or passed on if none has it', async () => {
-  const stage = new Stage('STALE_VERSION', 0);
+  const stage = new Harness('STALE_VERSION', 0);
   stage.write();
   stage.isInGroup = true;
   stage.changeOwners();

@@ -7,21 +7,21 @@ import {
   bytes,
   keyOf,
   kill,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
 
 const keys = Array.from({ length: 24 }, (_, at) => keyOf(at));
 
-async function killAll(stage: Stage, numbers: readonly number[]): Promise<void> {
+async function killAll(stage: SimHarness, numbers: readonly number[]): Promise<void> {
   for (const number of numbers) kill(stage.machine(number));
   await stage.world.sleep(5 * second);
 }
 
 async function outcomesAt(
-  stage: Stage,
+  stage: SimHarness,
   numbers: readonly number[],
   written = keys,
 ): Promise<readonly string[]> {
@@ -36,7 +36,7 @@ for (const [nodes, workers] of [
   [5, 3],
 ] as const) {
   test(`the workers of one of ${nodes} machines acknowledge no write alone`, () =>
-    playOnStage({ nodes: nodes * workers, workers }, async (stage) => {
+    withSimCluster({ nodes: nodes * workers, workers }, async (stage) => {
       await killAll(
         stage,
         Array.from({ length: (nodes - 1) * workers }, (_, at) => workers + 1 + at),
@@ -46,7 +46,7 @@ for (const [nodes, workers] of [
 }
 
 test('two of five machines acknowledge every write, and each of them holds it', () =>
-  playOnStage({ nodes: 10, workers: 2 }, async (stage) => {
+  withSimCluster({ nodes: 10, workers: 2 }, async (stage) => {
     await killAll(stage, [5, 6, 7, 8, 9, 10]);
     assert.deepEqual(await outcomesAt(stage, [1, 2, 3, 4]), ['stored']);
     for (const number of [1, 2]) stage.machine(number).replaceDisk();
@@ -56,7 +56,7 @@ test('two of five machines acknowledge every write, and each of them holds it', 
   }));
 
 test('with exactly N machines, no worker stands in for a replica', () =>
-  playOnStage({ nodes: 6, workers: 2 }, async (stage) => {
+  withSimCluster({ nodes: 6, workers: 2 }, async (stage) => {
     const key = bytes('key');
     assert.deepEqual(await outcomesAt(stage, [1], [key]), ['stored']);
     const owners = stage
@@ -70,14 +70,14 @@ test('with exactly N machines, no worker stands in for a replica', () =>
   }));
 
 test('with fewer machines than N, workers count as copies', () =>
-  playOnStage({ nodes: 4, workers: 2 }, async (stage) => {
+  withSimCluster({ nodes: 4, workers: 2 }, async (stage) => {
     await killAll(stage, [3, 4]);
     assert.deepEqual(await outcomesAt(stage, [1, 2]), ['stored']);
   }));
 
 for (const coordinator of [1, 2]) {
   test(`a fallback whose hints for one replica are at their limit stores a hint for another, through n${coordinator}`, () =>
-    playOnStage({ nodes: 4, hintBytesPerTargetMax: 20_000 }, async (stage) => {
+    withSimCluster({ nodes: 4, hintBytesPerTargetMax: 20_000 }, async (stage) => {
       const ownedBy = (owners: string): Uint8Array[] =>
         Array.from({ length: 400 }, (_, at) => keyOf(at)).filter(
           (key) => stage.node(1).placementOf(key).owners.toSorted().join() === owners,

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
 
 /** Isolates n1, and returns a key that it owns with the other owners. */
-function isolate(stage: Stage): { readonly key: Uint8Array; readonly others: readonly string[] } {
+function isolate(stage: SimHarness): { readonly key: Uint8Array; readonly others: readonly string[] } {
   const node = stage.node(1);
   let index = 0;
   while (!node.placementOf(keyOf(index)).owners.includes(node.id)) index++;
@@ -32,7 +32,7 @@ function isolate(stage: Stage): { readonly key: Uint8Array; readonly others: rea
 for (const nodes of [3, 5, 9]) {
   for (const timeoutMs of [undefined, 300]) {
     test(`a write that times out says so, and names the silent replicas (${nodes} nodes, timeout ${timeoutMs ?? 'default'})`, () =>
-      playOnStage({ nodes }, async (stage) => {
+      withSimCluster({ nodes }, async (stage) => {
         const { key, others } = isolate(stage);
         const outcome = await stage.node(1).put({ key, value: someValue, timeoutMs });
         assert.ok(outcome.kind === 'unknown');
@@ -42,7 +42,7 @@ for (const nodes of [3, 5, 9]) {
   }
 
   test(`an atomic update that times out says so, within one and a half times its timeout (${nodes} nodes)`, () =>
-    playOnStage({ nodes }, async (stage) => {
+    withSimCluster({ nodes }, async (stage) => {
       const { key, others } = isolate(stage);
       const mutations = [{ key, mutation: { kind: 'put', value: someValue } }] as const;
       const tookMs = await stage.timeMs(async () => {
@@ -58,7 +58,7 @@ for (const nodes of [3, 5, 9]) {
 }
 
 test('a write that fails at once, since replicas are down, names them and is no timeout', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const { key, others } = isolate(stage);
     await stage.world.sleep(10 * second);
     const outcome = await stage.node(1).put({ key, value: someValue, w: 3, quorumMode: 'strict' });

@@ -6,16 +6,16 @@ import { replicaLimits } from '../../replica-limits.ts';
 import type { NodeApi } from '../../node-api.ts';
 import {
   keyOf,
-  playOnStage,
+  withSimCluster,
   second,
   someValue,
-  type Stage,
-} from '../../../../test/support/replica/stage-harness-contract.ts';
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
 
 const value = someValue;
 
 /** Reads, four at a time, through a node that owns every key. Returns how long each read took. */
-async function readFor({ world, timeMs }: Stage, node: NodeApi, durationMs: number): Promise<number[]> {
+async function readFor({ world, timeMs }: SimHarness, node: NodeApi, durationMs: number): Promise<number[]> {
   const untilMicros = world.scheduler.nowMicros + durationMs * 1000;
   const tookMs: number[] = [];
   const client = async (first: number): Promise<void> => {
@@ -40,7 +40,7 @@ async function putAll(node: NodeApi, count = 20): Promise<void> {
 }
 
 test('a slow owner costs a few slow reads, makes no write wait, and gets no hint', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
     await readFor(stage, node, 500);
@@ -56,7 +56,7 @@ test('a slow owner costs a few slow reads, makes no write wait, and gets no hint
   }));
 
 test('a replica that falls silent costs a few slow reads before it counts as down', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
     await readFor(stage, node, 500);
@@ -72,7 +72,7 @@ test('a replica that falls silent costs a few slow reads before it counts as dow
   }));
 
 test('a replica that is fast again is no longer suspect after two seconds, without any read', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
     stage.slowDown(3, 500);
@@ -85,7 +85,7 @@ test('a replica that is fast again is no longer suspect after two seconds, witho
   }));
 
 test('a node that has stalled suspects no peer', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
     await readFor(stage, node, 500);
@@ -99,7 +99,7 @@ test('a node that has stalled suspects no peer', () =>
   }));
 
 test('an acknowledgement that comes after the deadline cancels the hint', () =>
-  playOnStage({ timing: { requestTimeoutMs: 400 } }, async (stage) => {
+  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async (stage) => {
     const node = stage.node(1);
     stage.slowDown(3, 600);
     await putAll(node, 5);
@@ -112,7 +112,7 @@ test('an acknowledgement that comes after the deadline cancels the hint', () =>
   }));
 
 test('a refusal that comes after the deadline leaves the hint where it is', () =>
-  playOnStage({ timing: { requestTimeoutMs: 400 } }, async (stage) => {
+  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async (stage) => {
     const node = stage.node(1);
     stage.machine(3).disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
     stage.slowDown(3, 600);
@@ -122,7 +122,7 @@ test('a refusal that comes after the deadline leaves the hint where it is', () =
   }));
 
 test('a short client timeout causes no hint for a replica that answers within the normal timeout', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const node = stage.node(1);
     stage.slowDown(3, 500);
     const { kind } = await node.put({ key: keyOf(1), value, w: 3, timeoutMs: 50 });
@@ -132,7 +132,7 @@ test('a short client timeout causes no hint for a replica that answers within th
   }));
 
 test('a replica that is up but always times out gets hints at a limited rate', () =>
-  playOnStage({ timing: { requestTimeoutMs: 200 } }, async (stage) => {
+  withSimCluster({ timing: { requestTimeoutMs: 200 } }, async (stage) => {
     const node = stage.node(1);
     stage.slowDown(3, 5_000);
     const writes = replicaLimits.hintsPerSecondWhileUp + 200;
@@ -147,7 +147,7 @@ test('a replica that is up but always times out gets hints at a limited rate', (
   }));
 
 test('an owner that went down gets a hint for every write that it missed, at any rate', () =>
-  playOnStage({}, async (stage) => {
+  withSimCluster({}, async (stage) => {
     const others = [stage.machine(1).id, stage.machine(2).id];
     // The owner still counts as up when the writes are sent, but no longer when they time out.
     stage.cluster.network.partition(others, [stage.machine(3).id]);
@@ -160,7 +160,7 @@ test('an owner that went down gets a hint for every write that it missed, at any
   }));
 
 test('with hinted handoff switched off no hint is kept, and writes are acknowledged all the same', () =>
-  playOnStage({ hintedHandoff: false }, async (stage) => {
+  withSimCluster({ hintedHandoff: false }, async (stage) => {
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(second);
     await putAll(stage.node(1));

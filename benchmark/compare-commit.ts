@@ -1,0 +1,252 @@
+/**
+ * Compares this checkout with another version of the store, or with a bare `node:http` server, under the same loads in the same
+ * minutes.
+ *
+ * Both run all the time and are driven alternately; each round begins with the other server. The result is the ratio of the runs within a
+ * round. On a busy machine, compare the servers' CPU per operation instead.
+ *
+ * Two starts of the same version can differ by 5 % for as long as they run. To resolve smaller differences, pool several `--starts`.
+ *
+ * Each version chooses its own heap flags. To compare only the code, set `NODE_OPTIONS=--max-semi-space-size=8`: this checkout keeps a
+ * size that is set, and releases up to c19ced35 always use 8 MiB.
+ *
+ *   npm run bench:beside -- 5ecfe3e                       a commit, which is installed in a temporary folder
+ *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
+ *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions and jobs, beside `SET`
+ *   npm run compare                                       the bare server: the least that Node.js does for a request
+ */
+
+import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+
+import { Redis } from 'ioredis';
+
+import { startBareServer, ProcessRegistry } from './server-process.ts';
+import {
+  fillKeys,
+  measureAlternately,
+  smallValueBytes,
+  type MeasureContext,
+  type PointPlan,
+} from './suite/bench.ts';
+import { storeHttp, storeRedis, type Contestant, type RunningContestant } from './suite/contestants.ts';
+import { LoaderPool } from './suite/loader-pool.ts';
+import { counts, gets, puts } from './suite/mix.ts';
+import type { Run } from './suite/results.ts';
+import { measureJobs } from './suite/sections/queues.ts';
+import { round, computeSpread } from './suite/spread.ts';
+import { groups, startVersion } from './suite/store-cluster.ts';
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '7' },
+    // How often both clusters are started. Each start runs all rounds.
+    starts: { type: 'string', default: '1' },
+    // The length of each run.
+    seconds: { type: 'string', default: '1' },
+    // Seconds of load for each server before the first round of a kind.
+    'warm-up': { type: 'string', default: '3' },
+    // The name of a load, or else a part of the names of several. May be repeated.
+    only: { type: 'string', multiple: true, default: [''] },
+    // Atomic updates instead of plain reads and writes. The other version must support key groups.
+    changes: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
+  },
+});
+
+interface Load extends Pick<PointPlan['spec'], 'mix' | 'connections' | 'pipeline'> {
+  readonly name: string;
+  readonly protocol: Contestant;
+  /** The size of the key range that its commands draw from, if it differs from the number of keys. */
+  readonly numbers?: number;
+}
+
+const keys = 20_000;
+const operations = Object.entries({ put: puts, get: gets });
+const plainLoads: readonly Load[] = [
+  ...[64, 8, 1].flatMap((connections) =>
+    operations.map(([name, mix]) => {
+      const load = { mix, connections, pipeline: 1, protocol: storeHttp };
+      return { ...load, name: `http-${name}, ${connections} connections` };
+    }),
+  ),
+  ...[1, 16].flatMap((pipeline) =>
+    operations.map(([name, mix]) => {
+      const load = { mix, connections: 64, pipeline, protocol: storeRedis };
+      return { ...load, name: `redis-${name}, 64 connections, pipeline ${pipeline}` };
+    }),
+  ),
+];
+
+const members = 1_000_000;
+const ofRedis = { connections: 64, pipeline: 1, protocol: storeRedis };
+const changeLoads: readonly Load[] = [
+  { ...ofRedis, name: 'SET', mix: puts },
+  { ...ofRedis, name: 'GET', mix: gets },
+  ...Object.entries({
+    INCR: ['INCR n#'],
+    'INCR, new keys': ['INCR n#-#'],
+    'INCR, one key': ['INCR hot'],
+    'HSET, small': ['HSET h# name value#'],
+    'EVAL of one INCR': [`EVAL "return redis.call('INCR', KEYS[1])" 1 n#`],
+    'MULTI, random keys': ['MULTI', 'INCR m#', 'INCR m#', 'EXEC'],
+    'MULTI, one group': ['MULTI', 'INCR {g}#', 'INCR {g}#', 'EXEC'],
+  }).map(([name, commands]) => ({ ...ofRedis, name, mix: { ...counts, commands } })),
+  // A Node.js application shares one connection, so these rates limit the whole process.
+  ...Object.entries({
+    HSET: 'HSET ph# name value#',
+    RPUSH: 'RPUSH pl# job',
+    EVAL: `EVAL "return redis.call('INCR', KEYS[1])" 1 pn#`,
+  }).map(([name, command]) => {
+    const load = { ...ofRedis, connections: 1, pipeline: 100, numbers: 2_000 };
+    return { ...load, name: `${name}, pipelined`, mix: { ...counts, commands: [command] } };
+  }),
+  { ...ofRedis, name: 'ZADD, large', mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
+];
+const loads = values.changes ? changeLoads : plainLoads;
+const jobs = { name: 'BullMQ job', count: 2_000 };
+
+const names = [...loads, ...(values.changes ? [jobs] : [])].map(({ name }) => name);
+const chosen = new Set(
+  values.only.flatMap((part) =>
+    names.includes(part) ? [part] : names.filter((name) => name.includes(part)),
+  ),
+);
+
+/** The runs of one load on this checkout and on the other server, in pairs of the same round. */
+type Runs = Record<'fresh' | 'old', readonly Run[]>;
+
+const bare = 'bare';
+const here = join(import.meta.dirname, '..');
+
+/** Clones this repository at a commit, and installs its packages. */
+function install(commit: string, folder: string): void {
+  const run = (program: string, ...words: string[]): void => {
+    execFileSync(program, words, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
+  };
+  run('git', 'clone', '--quiet', '--no-checkout', here, '.');
+  run('git', 'checkout', '--quiet', commit);
+  run('npm', 'ci', '--ignore-scripts', '--no-audit', '--no-fund');
+  run('node', 'scripts/link-runtime.mjs');
+}
+
+async function compare(
+  bench: MeasureContext,
+  load: Load,
+  servers: readonly RunningContestant[],
+): Promise<Runs> {
+  const measure = async (seconds: string, rounds: number): Promise<readonly (readonly Run[])[]> => {
+    const { name: operation, protocol, numbers = keys, ...shape } = load;
+    const time = { durationMs: Number(seconds) * 1_000, warmUpMs: 100, pace: { kind: 'closed' } } as const;
+    const spec = { ...shape, ...time, keys: numbers, valueBytes: smallValueBytes };
+    const plans = servers.map(({ id, server }) => ({
+      contestant: { ...protocol, id, server },
+      operation,
+      at: shape.connections,
+      spec,
+    }));
+    return (await measureAlternately(bench, plans, rounds)).map(({ runs }) => runs);
+  };
+  await measure(values['warm-up'], 1);
+  const [fresh = [], old = []] = await measure(values.seconds, Number(values.rounds));
+  return { fresh, old };
+}
+
+async function compareJobs(servers: readonly RunningContestant[]): Promise<Runs> {
+  const runs: Run[][] = [[], []];
+  // Code gets compiled in the first round, which does not count.
+  for (let round = 0; round <= Number(values.rounds); round++) {
+    for (const [at, server] of servers.entries())
+      runs[at]?.push(await measureJobs(server, { jobs: jobs.count, round }));
+  }
+  const [fresh = [], old = []] = runs.map((each) => each.slice(1));
+  return { fresh, old };
+}
+
+async function fillSortedSet({ server }: RunningContestant): Promise<void> {
+  const { hostname, port } = server.urls[0] ?? new URL('');
+  const client = new Redis(Number(port), hostname);
+  const atOnce = 5_000;
+  for (let first = 0; first < members; first += atOnce) {
+    const added = Array.from({ length: atOnce }, (_, at) => [first + at, first + at]);
+    await client.zadd('long', ...added.flat());
+  }
+  client.disconnect();
+}
+
+function report(name: string, { fresh, old }: Runs): void {
+  const ratio = (of: (run: Run) => number | null): string => {
+    const ratios = fresh.map((run, index) => (of(run) ?? Number.NaN) / (of(old[index] ?? run) ?? Number.NaN));
+    const { min = 0, median = 0, max = 0 } = computeSpread(ratios) ?? {};
+    return `${round(median, 3)} (${round(min, 3)} to ${round(max, 3)})`.padEnd(24);
+  };
+  const typical = (runs: readonly Run[]): string => {
+    const perSecond = computeSpread(runs.map((run) => run.operationsPerSecond))?.median ?? 0;
+    const cpuMicros = computeSpread(runs.map((run) => run.serverCpuMsPer1000))?.median ?? 0;
+    const failed = runs
+      .flatMap(({ problems }) => Object.values(problems))
+      .reduce((sum, count) => sum + count, 0);
+    return `${Math.round(perSecond)}/s at ${round(cpuMicros, 1)} µs${failed > 0 ? `, ${failed} failed` : ''}`;
+  };
+  process.stdout.write(
+    `${name.padEnd(38)} this/other ${ratio((run) => run.operationsPerSecond)} ` +
+      `CPU ${ratio((run) => run.serverCpuMsPer1000)} this ${typical(fresh)}, other ${typical(old)}\n`,
+  );
+}
+
+const [version] = positionals;
+if (version === undefined || values.help) {
+  process.stdout.write(
+    `npm run bench:beside -- <commit, or a folder with an installed checkout, or "${bare}">\n` +
+      '  [--starts 1] [--rounds 7] [--seconds 1] [--warm-up 3] [--changes] [--only <part of a name>]...\n\n' +
+      `Loads:\n${names.map((name) => `  ${name}\n`).join('')}`,
+  );
+  process.exit(values.help ? 0 : 2);
+}
+const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-beside-'));
+const started = new ProcessRegistry();
+try {
+  const bench = {
+    loaders: await started.start(() => Promise.resolve(new LoaderPool(1))),
+    profile: { repeats: 0 },
+    say: () => undefined,
+  };
+  const isFolder = existsSync(join(version, 'src/cli/main.ts'));
+  if (!isFolder && version !== bare) install(version, folder);
+  const startStore = (checkout: string) => () =>
+    startVersion(resolve(checkout, 'src/cli/main.ts'), {
+      nodes: 3,
+      settings: values.changes ? { groups } : {},
+    });
+  const startOther = version === bare ? startBareServer : startStore(isFolder ? version : folder);
+  const pooled = new Map<string, Runs>();
+  for (let left = Number(values.starts); left > 0; left--) {
+    const add = (name: string, runs: Runs): void => {
+      const { fresh = [], old = [] } = pooled.get(name) ?? {};
+      const all = { fresh: [...fresh, ...runs.fresh], old: [...old, ...runs.old] };
+      pooled.set(name, all);
+      if (left === 1) report(name, all);
+    };
+    const servers = [
+      { ...storeHttp, id: 'this', server: await started.start(startStore(here)) },
+      { ...storeHttp, id: 'other', server: await started.start(startOther) },
+    ];
+    for (const server of servers) await fillKeys(bench, server, { to: keys, valueBytes: smallValueBytes });
+    for (const load of loads) {
+      const isSpoken = version !== bare || load.protocol === storeHttp;
+      if (!isSpoken || !chosen.has(load.name)) continue;
+      if (load.numbers === members) for (const server of servers) await fillSortedSet(server);
+      add(load.name, await compare(bench, load, servers));
+    }
+    if (chosen.has(jobs.name)) add(jobs.name, await compareJobs(servers));
+    if (left > 1) await Promise.all(servers.map(({ server }) => server.stop()));
+  }
+} finally {
+  await started.stop();
+  await rm(folder, { recursive: true, force: true });
+}

@@ -1,0 +1,263 @@
+/** Requests that wait at a node while it learns of groups find their keys there. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  apiOf,
+  bytes,
+  withSimCluster,
+  second,
+  readText,
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
+import type { NodeConfig, NodeId } from '../../core/config.ts';
+import { GroupKeys } from '../../core/groups/group-keys.ts';
+import { readsAsDeleted } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
+import type { NodeApi } from '../node-api.ts';
+import type { UpdateOutcome } from '../requests/api/update-request.ts';
+import { createDelete, createRead } from '../requests/api/client-request.ts';
+import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
+import { withPages } from '../pages/tree-pages.ts';
+import { GroupedKeys } from './grouped-keys.ts';
+import type { RecordRequests } from './key-migration.ts';
+
+/** Sends a request as soon as a node takes requests, and repeats it until the node has executed it. */
+async function askAtLast<Outcome extends { readonly kind: string }>(
+  { cluster, machine, world }: SimHarness,
+  ask: (node: NodeApi) => Promise<Outcome>,
+  number = 3,
+): Promise<Outcome> {
+  for (let tries = 0; ; tries++) {
+    assert.ok(tries < 5_000, 'it is not carried out');
+    assert.ok(await cluster.waitUntil(() => machine(number).isServing, 10 * second, 1_000));
+    const outcome = await new Promise<Outcome>((resolve) => {
+      machine(number).scope?.enter(() => void ask(apiOf(machine(number))).then(resolve));
+    });
+    if (outcome.kind !== 'refused' && outcome.kind !== 'unavailable') return outcome;
+    await world.sleep(1_000);
+  }
+}
+
+/** One client of n3 reads the first key, and others write the rest, which all nodes have to show afterwards. */
+async function findAtLast(stage: SimHarness, keys: readonly string[]): Promise<void> {
+  const [first = '', ...others] = keys;
+  const [read, together, page, ...written] = await Promise.all([
+    askAtLast(stage, (api) => api.get({ key: bytes(first) })),
+    askAtLast(stage, (api) => api.readSnapshot({ key: bytes(first) })),
+    askAtLast(stage, (api) => api.scan({ from: { high: 0, low: 0 }, limit: 100 })),
+    ...others.map((key) => askAtLast(stage, (api) => api.put({ key: bytes(key), value: bytes('new') }))),
+  ]);
+  assert.equal(readText(read), 'old');
+  assert.ok(together.kind === 'read' && page.kind === 'page');
+  const held = await withPages(together.pages, () => together.stored(bytes(first))?.value);
+  assert.deepEqual(held?.result, bytes('old'));
+  const live = page.entries.filter(
+    ({ fingerprint }) => !readsAsDeleted(fingerprint, stage.node(3).wallNow()),
+  );
+  const listed = new Set(live.map(({ key }) => new TextDecoder().decode(key)));
+  assert.deepEqual(listed, new Set(keys));
+  assert.deepEqual(new Set(written.map(({ kind }) => kind)), new Set(['stored']));
+  await stage.world.sleep(second);
+  for (const at of [1, 2, 3]) {
+    const found = await Promise.all(keys.map((key) => stage.node(at).get({ key: bytes(key) })));
+    assert.deepEqual(found.map(readText), ['old', ...others.map(() => 'new')], `at n${at}`);
+  }
+}
+
+test('a node with an emptied disk puts waiting writes into the groups of the cluster', () =>
+  withSimCluster({ groups: ['{}'] }, async (stage) => {
+    const { node, machine } = stage;
+    const keys = Array.from({ length: 8 }, (_, at) => `{shop}${at}`);
+    for (const key of keys) await node(1).put({ key: bytes(key), value: bytes('old') });
+    machine(3).replaceDisk();
+    void machine(3).start();
+    await findAtLast(stage, keys);
+  }));
+
+for (const [what, stop, goOn] of [
+  [
+    'stood still',
+    ({ machine }: SimHarness) => machine(3).scope?.pause(),
+    ({ machine }: SimHarness) => machine(3).scope?.resume(),
+  ],
+  [
+    'was down',
+    ({ machine }: SimHarness) => machine(3).crash({ kind: 'killed', unsynced: 'lose' }),
+    ({ machine }: SimHarness) => void machine(3).start(),
+  ],
+] as const) {
+  test(`a node that ${what} as a group was configured finds its keys there`, () =>
+    withSimCluster({ groups: ['{}'] }, async (stage) => {
+      const { node, world } = stage;
+      const keys = Array.from({ length: 8 }, (_, at) => `a:${at}`);
+      for (const key of keys) await node(1).put({ key: bytes(key), value: bytes('before') });
+      stop(stage);
+      await world.sleep(3 * second);
+      await node(1).members.set({ groups: ['{}', 'a:'] });
+      for (const key of keys) await node(1).put({ key: bytes(key), value: bytes('old') });
+      const asking = findAtLast(stage, keys);
+      await world.sleep(second / 10);
+      goOn(stage);
+      await asking;
+    }));
+}
+
+test('the last write of a client wins, even if the group of the key was enabled in between', () =>
+  withSimCluster({ groups: ['{}'] }, async ({ node, world }) => {
+    const client = { isDisconnected: false };
+    const outcomes: Promise<WriteOutcome>[] = [];
+    // From then on the key is under consensus.
+    const mutation = { kind: 'put', value: bytes('0') } as const;
+    await node(1).update({ key: bytes('a:2'), decide: () => ({ mutation, result: undefined }) });
+    const naming = node(1).members.set({ groups: ['{}', 'a:'] });
+    for (let number = 1; number <= 100; number++) {
+      const request = { key: bytes('a:1'), value: bytes(String(number)), client };
+      outcomes.push(...[1, 2].map((at) => node(at).put({ ...request, key: bytes(`a:${at}`) })));
+      await world.sleep(1_000);
+    }
+    await naming;
+    const kinds = (await Promise.all(outcomes)).map(({ kind }) => kind);
+    const shown = await Promise.all(['a:1', 'a:2'].map((key) => node(3).get({ key: bytes(key) })));
+    assert.deepEqual([new Set(kinds), shown.map(readText)], [new Set(['stored']), ['100', '100']]);
+  }));
+
+test('a write that must first migrate its key does not overwrite a later write of another client', () =>
+  withSimCluster({ groups: ['{}'] }, async ({ node, world }) => {
+    const key = bytes('a:1');
+    await node(1).put({ key, value: bytes('old') });
+    await node(1).members.set({ groups: ['{}', 'a:'] });
+    // A write with an expiry migrates its key first. A write without one need not.
+    const first = node(1).put({
+      key,
+      value: bytes('first'),
+      expiresAtMs: 2 ** 44,
+      client: { isDisconnected: false },
+    });
+    await world.sleep(100);
+    const later = node(1).put({ key, value: bytes('later'), client: { isDisconnected: false } });
+    assert.deepEqual([(await first).kind, (await later).kind], ['stored', 'stored']);
+    assert.equal(readText(await node(3).get({ key })), 'later');
+  }));
+
+test('a plain write that goes through consensus is not lost while other nodes look for its key in the group', () =>
+  withSimCluster({ groups: ['{}'] }, async ({ node, world, slowDown, cluster }) => {
+    const keys = Array.from({ length: 40 }, (_, at) => bytes(`a:${at}`));
+    const mutation = { kind: 'put', value: bytes('old') } as const;
+    for (const key of keys) await node(1).update({ key, decide: () => ({ mutation, result: undefined }) });
+    slowDown(1, 150);
+    const naming = node(2).members.set({ groups: ['{}', 'a:'] });
+    const asking = keys.map(async (key, at) => {
+      await world.sleep(at * 10_000);
+      const writing = node(1).put({ key, value: bytes('new') });
+      await cluster.waitUntil(() => node(3).groupOf(key) !== undefined, second);
+      await node(3).get({ key });
+      return (await writing).kind;
+    });
+    assert.deepEqual(new Set(await Promise.all(asking)), new Set(['stored']));
+    await naming;
+    const found = await Promise.all(keys.map((key) => node(2).get({ key })));
+    assert.deepEqual(new Set(found.map(readText)), new Set(['new']));
+  }));
+
+/** Writes the same value to two keys atomically. */
+async function putBoth(node: NodeApi, value: string): Promise<UpdateOutcome<undefined>> {
+  const mutations = ['{m}1', '{m}2'].map((key) => ({
+    key: bytes(key),
+    mutation: { kind: 'put', value: bytes(value) } as const,
+  }));
+  const outcome = await node.updateKeys({
+    key: bytes('{m}1'),
+    decide: () => ({ mutations, result: undefined }),
+  });
+  if (outcome.kind === 'done') assert.deepEqual(node.members.settings.groups, ['{}']);
+  return outcome;
+}
+
+test('a new cluster has its groups from the first write on, also while a founding node has never started', () =>
+  withSimCluster({ groups: ['{}'], foundingLevel: undefined, started: 0 }, async (stage) => {
+    const { cluster, machine, node, world } = stage;
+    const start = (number: number): Promise<boolean> => cluster.startAll(10 * second, [machine(number)]);
+    assert.ok(await start(1));
+    await world.sleep(3 * second);
+    const alone = await putBoth(node(1), 'alone');
+    assert.ok(alone.kind === 'refused' && alone.code === 'NOT_READY');
+    assert.equal((await node(1).put({ key: bytes('{m}1'), value: bytes('alone'), w: 1 })).kind, 'refused');
+    assert.equal(node(1).readiness().ready, false);
+    assert.ok(await start(2));
+    const isReady = (): boolean => [1, 2].every((at) => node(at).readiness().ready);
+    const becomesReady = cluster.waitUntil(isReady, second);
+    const [one, other] = await Promise.all([
+      askAtLast(stage, (api) => putBoth(api, 'one'), 1),
+      askAtLast(stage, (api) => putBoth(api, 'other'), 2),
+    ]);
+    assert.deepEqual([one.kind, other.kind, await becomesReady], ['done', 'done', true]);
+    assert.deepEqual(node(1).members.settings.wholeGroups, [], 'the third may have keys of another time');
+    assert.ok(await start(3));
+    await world.sleep(second);
+    for (const at of [1, 2, 3]) {
+      const [left, right] = await Promise.all(
+        ['{m}1', '{m}2'].map(async (key) => readText(await node(at).get({ key: bytes(key) }))),
+      );
+      assert.ok(left === right && (left === 'one' || left === 'other'), `n${at} shows ${left} and ${right}`);
+    }
+  }));
+
+test('a new cluster whose nodes all start has nothing outside of its groups', () =>
+  withSimCluster({ groups: ['{}'], foundingLevel: undefined }, ({ node }) => {
+    const { version, settings } = node(1).members.record;
+    assert.deepEqual([version, settings], [2, { groups: ['{}'], wholeGroups: ['{}'] }]);
+    return Promise.resolve();
+  }));
+
+test('keys of groups are unavailable until a new cluster is founded', async () => {
+  const keys = new GroupKeys({ has: () => false });
+  keys.configure(['{}'], [], true);
+  const groups = new GroupedKeys({
+    partitioner: murmur3,
+    keys,
+    records: { supportsTransactions: () => true } as RecordRequests,
+    config: () => ({}) as NodeConfig,
+  });
+  const key = bytes('{m}1');
+  const outcomes = [
+    await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }) }),
+    await groups.readSnapshot({ key }),
+    await new Promise<WriteOutcome>((resolve) =>
+      groups.requests.put([createDelete(murmur3, { key }, resolve)]),
+    ),
+    await new Promise<ReadOutcome>((resolve) => groups.requests.get([createRead(murmur3, { key }, resolve)])),
+  ];
+  for (const outcome of outcomes) assert.equal('code' in outcome && outcome.code, 'NOT_READY');
+});
+
+test('the last of many writes and deletes wins while keys are migrated into their group', () =>
+  withSimCluster({ groups: ['{}'], seed: 24 }, async ({ node, world }) => {
+    const key = bytes('a:1');
+    const outcomes: Promise<WriteOutcome>[] = [];
+    const naming = node(1).members.set({ groups: ['{}', 'a:'] });
+    for (let [number, left] = [1, 60]; left > 0; number++) {
+      if (node(1).groupOf(key) !== undefined) left--;
+      const isDelete = number % 3 === 0 && left > 0;
+      outcomes.push(isDelete ? node(1).delete({ key }) : node(1).put({ key, value: bytes(`${left}`) }));
+      if (world.random.below(6) === 0) await world.sleep(world.random.below(2_500));
+    }
+    await Promise.all([naming, ...outcomes]);
+    assert.equal(readText(await node(3).get({ key })), '0');
+  }));
+
+test('a write from before the group that arrives late does not undo a delete', () =>
+  withSimCluster({ groups: ['{}'] }, async ({ node, machine, world, cluster }) => {
+    const key = bytes('a:1');
+    const [n1, n2, n3] = [1, 2, 3].map((number) => machine(number).id) as [NodeId, NodeId, NodeId];
+    cluster.network.partition([n1], [n2, n3]);
+    await world.sleep(8 * second);
+    await node(1).put({ key, value: bytes('late') });
+    await node(2).members.set({ groups: ['{}', 'a:'] });
+    await node(2).put({ key, value: bytes('new') });
+    await node(2).delete({ key });
+    cluster.network.heal();
+    await world.sleep(20 * second);
+    assert.equal((await node(3).get({ key })).kind, 'missing');
+  }));

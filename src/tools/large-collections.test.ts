@@ -1,0 +1,225 @@
+/** Collections of any size are exported from a cluster or its backup, and imported into another cluster, in parts. */
+
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+import { Hash } from '../frontends/values/collections/hash.ts';
+import { List } from '../frontends/values/collections/list.ts';
+import { MemberSet } from '../frontends/values/collections/member-set.ts';
+import { SortedSet } from '../frontends/values/collections/sorted-set.ts';
+import { startStoredNode, temporaryFolder } from '../../test/support/frontends/stored-node.ts';
+import { startHarness, type Harness } from '../../test/support/frontends/test-harness.ts';
+import { buildBTreeRun } from '../../test/support/pages/tree-run.ts';
+import type { Collection } from '../frontends/values/collection-codec.ts';
+import { collectionToJson } from '../frontends/values/json-value.ts';
+import { decodeValue, openLargeValue, toStored, type RedisValue } from '../frontends/values/redis-value.ts';
+import { Stream } from '../frontends/values/streams/stream.ts';
+import { withPages } from '../replica/pages/tree-pages.ts';
+import { readManifest } from './backup/backup-manifest.ts';
+import { exportKeys } from './export-keys.ts';
+import { toImportEntries, importKeys, type ImportResult } from './import-keys.ts';
+import { formatLine } from './json-line.ts';
+import { LongTask } from './long-task.ts';
+import { mergeBackup } from './backup/merge-backup.ts';
+import { RetryingClient } from './retrying-client.ts';
+import { zeroCounts } from './version-writer.ts';
+import { takeBackup } from './backup/take-backup.ts';
+import { readLines } from './line-reader.ts';
+
+/** Two parts; the list has three. */
+const size = 6_000;
+const numbers = Array.from({ length: size }, (_, index) => index);
+const collections: readonly Collection[] = [
+  new Hash(new Map(numbers.map((number) => [`field ${number}`, `${number}`]))),
+  MemberSet.of(numbers.map((number) => `member ${number}`)),
+  new SortedSet(new Map(numbers.map((number) => [`member ${number}`, number / 4]))),
+  new List([...numbers, ...numbers].map((number) => `item ${number % 7}`)),
+  largeStream(),
+];
+
+function largeStream(): Stream {
+  const stream = new Stream();
+  for (const number of numbers) stream.add({ id: BigInt(number + 1), fields: ['number', `${number}`] });
+  stream.remove([7n]);
+  const group = stream.addGroup('group', { lastId: 9n, entriesRead: 8 });
+  group.deliver(9n, { consumer: group.touchConsumer('ada', 1).number, deliveredMs: 2, deliveries: 1 });
+  return stream;
+}
+
+async function write({ node }: Harness, value: Collection): Promise<void> {
+  const mutation = toStored(value, 0);
+  assert.ok('trees' in mutation);
+  await node.update({ key: Buffer.from(value.kind), decide: () => ({ mutation, result: undefined }) });
+}
+
+/** The content of a key, in an order that does not depend on how it came there. */
+async function stored({ node }: Harness, { kind }: Collection): Promise<unknown> {
+  const read = await node.get({ key: Buffer.from(kind) });
+  assert.ok(read.kind === 'found', kind);
+  const pages = node.pagesOf(read);
+  const { contentType, value } = read.version;
+  if (pages === undefined) return comparable(collectionIn(decodeValue({ value, contentType })));
+  const found = await withPages(pages, () => {
+    return collectionIn(openLargeValue({ trees: pages.trees, contentType }));
+  });
+  return comparable(found?.result);
+}
+
+function collectionIn(value: RedisValue): Collection | undefined {
+  return value.kind === 'string' ? undefined : value;
+}
+
+function comparable(value: Collection | undefined): unknown {
+  switch (value?.kind) {
+    case 'hash':
+      return Object.fromEntries(value);
+    case 'set':
+      return new Set(value.keys());
+    case 'zset':
+      return Object.fromEntries(value);
+    case 'list':
+      return [...value];
+    case 'stream':
+      return collectionToJson(value);
+    default:
+      return value;
+  }
+}
+
+async function exported({ port }: Harness): Promise<readonly string[]> {
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
+  const lines: string[] = [];
+  const { failure, keys } = await exportKeys({
+    client,
+    task: new LongTask(),
+    prefix: '',
+    from: undefined,
+    onRefused: (_, reason) => assert.fail(reason),
+    write: async (part) => void lines.push(await Promise.resolve(formatLine(part))),
+  });
+  assert.equal(failure, undefined);
+  assert.equal(keys, collections.length);
+  return lines;
+}
+
+const errors: string[] = [];
+
+async function imported(
+  { port }: Harness,
+  lines: readonly string[],
+  overwrite = false,
+): Promise<ImportResult> {
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
+  const source = async function* (): AsyncGenerator<Buffer> {
+    yield await Promise.resolve(Buffer.from(lines.join('')));
+  };
+  errors.length = 0;
+  return await importKeys({
+    client,
+    task: new LongTask(),
+    from: 1,
+    overwrite,
+    entries: toImportEntries(readLines(source(), 10_000_000)),
+    progress: () => 0,
+    onError: (_, reason) => void errors.push(reason),
+  });
+}
+
+async function start(t: Parameters<typeof startHarness>[0]): Promise<Harness> {
+  const harness = await startHarness(t);
+  harness.node.treeThresholdBytes = 8_192;
+  return harness;
+}
+
+test('large collections are exported in parts and imported unchanged, even if the import is restarted', async (t) => {
+  const [source, target] = [await start(t), await start(t)];
+  for (const value of collections) await write(source, value);
+  const lines = await exported(source);
+  target.node.wallMs += 3_600_000;
+  assert.equal(lines.length, 2 * collections.length + 1);
+  // Interrupted in the middle, and then started again.
+  await imported(target, lines.slice(0, lines.length / 2));
+  const { counts } = await imported(target, lines);
+  assert.equal(counts.refused, 0, errors.join());
+  for (const value of collections)
+    assert.deepEqual(await stored(target, value), comparable(value), value.kind);
+  assert.equal((await imported(target, lines)).counts.written, 0);
+  assert.equal((await imported(target, lines, true)).counts.written, collections.length);
+  for (const value of collections)
+    assert.deepEqual(await stored(target, value), comparable(value), value.kind);
+});
+
+test('all parts are of one version, though clients change the key meanwhile', async (t) => {
+  const { request, ...source } = await start(t);
+  const harness = { request, ...source };
+  const [, , , list] = collections;
+  assert.ok(list?.kind === 'list');
+  await write(harness, list);
+  const first = await request('GET', '/kv/list', { headers: { range: 'items=0-' } });
+  assert.equal(first.status, 206);
+  const [, last = '', all] = /^items 0-(\d+)\/(\d+)$/.exec(first.headers['content-range'] ?? '') ?? [];
+  assert.equal(Number(all), 2 * size);
+  await write(harness, new List(['other', ...list]));
+  const next = { range: `items=${Number(last) + 1}-`, 'if-match': first.headers['etag'] ?? '' };
+  assert.equal((await request('GET', '/kv/list', { headers: next })).status, 206);
+  const unknown = { ...next, 'if-match': '"5-0-n9.x"' };
+  assert.equal((await request('GET', '/kv/list', { headers: unknown })).status, 412);
+});
+
+test('an import stops writing a collection that clients have changed, and reports it', async (t) => {
+  const [source, target] = [await start(t), await start(t)];
+  for (const value of collections) await write(source, value);
+  const lines = await exported(source);
+  target.node.wallMs += 3_600_000;
+  const ofList = lines.filter((line) => line.includes('"key":"list"'));
+  const { node } = target;
+  const change = node.changeRecords.bind(node);
+  let changes = 0;
+  node.changeRecords = async (request) => {
+    // A client is quicker than the second part.
+    if (++changes === 2) await write(target, new List(['of a client']));
+    return await change(request);
+  };
+  const { counts } = await imported(target, ofList);
+  assert.equal(counts.refused, 1);
+  assert.match(errors[0] ?? '', /a client modified this collection/);
+  assert.deepEqual(await stored(target, new List([])), ['of a client']);
+});
+
+test('large collections are restored unchanged, even if no node had all of their pages', async (t) => {
+  const folder = await temporaryFolder(t);
+  const segmentBytesMax = 1_000_000;
+  const few = numbers.slice(0, 1_500);
+  const backedUp: readonly Collection[] = [
+    new Hash(new Map(few.map((number) => [`field ${number}`, `${number}`]))),
+    new SortedSet(new Map(few.map((number) => [`member ${number}`, number / 4]))),
+    new List(few.map((number) => `item ${number % 7}`)),
+  ];
+  const nodes = [
+    await startStoredNode(t, { id: 'n1', folder, segmentBytesMax }),
+    await startStoredNode(t, { id: 'n2', folder, segmentBytesMax }),
+  ];
+  for (const [number, value] of backedUp.entries()) {
+    const dot = { wallMs: 1_000 + number, counter: 0, actor: 'n1.test' };
+    const stored = toStored(value, 0);
+    assert.ok('trees' in stored);
+    const key = Buffer.from(value.kind);
+    for (const [index, { store }] of nodes.entries())
+      await store.mergeRun(
+        buildBTreeRun(key, dot, stored, (page) => page % nodes.length === index),
+        'write',
+      );
+  }
+  const backup = join(folder, 'backup');
+  await takeBackup({ folder: backup, nodes, writeQuorum: 2, onNode: () => undefined });
+  for (const { store } of nodes) await store.close();
+
+  const target = await start(t);
+  using client = new RetryingClient({ host: '127.0.0.1', port: target.port });
+  const manifest = await readManifest(backup);
+  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false };
+  const { counts, refused } = await mergeBackup(options);
+  assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: backedUp.length }, []]);
+  for (const value of backedUp) assert.deepEqual(await stored(target, value), comparable(value), value.kind);
+});

@@ -1,0 +1,207 @@
+/** Data stored by released versions (test/fixtures) opens completely, also after the compatibility level has risen. */
+
+import assert from 'node:assert/strict';
+import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
+
+import { Redis } from 'ioredis';
+
+import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+const script = "return redis.call('GET',KEYS[1])";
+
+/** Opens the data of a fixture, and lets `look` at it once the cluster has the current compatibility level and an id. */
+async function withFormerData(
+  fixture: string,
+  others: Readonly<Record<string, unknown>>,
+  look: (redis: Redis, cluster: TemporaryCluster) => Promise<void>,
+  beforeStart?: (cluster: TemporaryCluster) => Promise<void>,
+): Promise<void> {
+  const settings = {
+    clusterName: 'fixture',
+    partitions: 4,
+    n: 1,
+    r: 1,
+    w: 1,
+    groups: ['{}', 'bull:'],
+    ...others,
+  };
+  const root = join(import.meta.dirname, '../fixtures', fixture);
+  const ids = (await readdir(root)).filter((name) => /^n\d$/.test(name));
+  const cluster = await TemporaryCluster.create({ nodes: ids.length, settings });
+  try {
+    for (const id of ids) {
+      const [from, folder] = [join(root, id), cluster.dataDirectory(id)];
+      await mkdir(folder, { recursive: true });
+      await cp(from, folder, { recursive: true });
+      for (const name of await readdir(join(folder, 'log'))) {
+        const packed = join(folder, 'log', name);
+        await writeFile(packed.replace(/\.gz$/, ''), gunzipSync(await readFile(packed)));
+        await rm(packed);
+      }
+    }
+    await beforeStart?.(cluster);
+    await cluster.start();
+    const { host, port } = cluster.node('n1').address;
+    const redis = new Redis({ host, port });
+    const hasRisen = async (): Promise<boolean> => {
+      const pages = await Promise.all(
+        cluster.nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster')),
+      );
+      return pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
+    };
+    assert.ok(await waitUntil(hasRisen, { timeoutMs: waitTimeoutMs }));
+    try {
+      await look(redis, cluster);
+    } finally {
+      redis.disconnect();
+    }
+  } finally {
+    await cluster.remove();
+  }
+}
+
+test('a node opens the data of commit 8048b195, and continues with it', () =>
+  withFormerData('level-2', {}, async (redis) => {
+    assert.deepEqual(await redis.mget('plain', 'counter', '{shop}stock', '{shop}sold', 'gone'), [
+      'hello',
+      '2',
+      '12',
+      '3',
+      null,
+    ]);
+    assert.deepEqual([await redis.hlen('long'), await redis.hget('long', 'f1499')], [1_500, 'v1499']);
+    assert.deepEqual(await redis.zrevrange('{shop}scores', 0, 0, 'WITHSCORES'), ['m1199', '1199']);
+    assert.deepEqual(await redis.xpending('jobs', 'workers'), [1, '1-1', '1-1', [['w1', '1']]]);
+    assert.equal(await redis.evalsha('620cd258c2c9c88c9d10db67812ccf663d96bdc6', 1, 'plain'), 'hello');
+    assert.equal(await redis.eval(script, 1, '{shop}stock'), '12');
+    assert.equal(await redis.pexpiretime('later'), 4_102_444_800_000);
+    const moved = await redis
+      .multi()
+      .incr('counter')
+      .hset('long', 'f0', 'new')
+      .zadd('{shop}scores', 9_999, 'last')
+      .exec();
+    assert.deepEqual(
+      moved?.map(([, answer]) => answer),
+      [3, 0, 1],
+    );
+    assert.deepEqual([await redis.hlen('long'), await redis.zcard('{shop}scores')], [1_500, 1_201]);
+    await redis.select(3);
+    assert.equal(await redis.get('elsewhere'), '3');
+  }));
+
+test('a node opens the data of commit db3acec4, with an unresolved transaction', () =>
+  withFormerData('level-3', { caches: { 'cache:': '10 MB' } }, async (redis) => {
+    const keys = ['plain', 'counter', '{shop}stock', 'from', 'to', 'cache:a', 'gone'];
+    assert.deepEqual(await redis.mget(keys), ['hello', '2', '12', '0', '2', '1', null]);
+    assert.equal(await redis.call('FCALL', 'stock', 1, '{shop}stock'), '12');
+    const moved = await redis.multi().incr('from').decr('to').hset('hash', 'f', 'w').incr('counter').exec();
+    assert.deepEqual(
+      moved?.map(([, answer]) => answer),
+      [1, 1, 0, 3],
+    );
+    assert.deepEqual(await redis.mget(keys.slice(3, 5)), ['1', '1']);
+    assert.equal(await redis.pexpiretime('later'), 4_102_444_800_000);
+  }));
+
+test('three nodes open the data of commit 4a021705, deliver its hints, and get a cluster id', () =>
+  withFormerData(
+    'level-4',
+    { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } },
+    async (redis, cluster) => {
+      const values = {
+        plain: 'hello',
+        counter: '2',
+        overwritten: 'plain',
+        '{shop}stock': '12',
+        later: '1',
+        session: 's',
+        expired: null,
+        gone: null,
+        dropped: null,
+        'cache:a': '1',
+        imported: 'old',
+        hinted: '1',
+        plain2: 'x',
+        from: '0',
+        to: '2',
+      };
+      assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
+      for (const key of ['later', 'session']) assert.equal(await redis.pexpiretime(key), 4_102_444_800_000);
+      assert.ok(
+        await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, {
+          timeoutMs: waitTimeoutMs,
+        }),
+      );
+      const held = await cluster
+        .client('n3')
+        .request('POST', '/internal/get', Buffer.from('{"key":"hinted"}'));
+      assert.ok(held.kind === 'answered' && JSON.parse(held.body.toString()).found);
+      const changes = redis.multi().incr('from').decr('to').hset('hash', 'f', 'w').incr('counter');
+      const changed = await changes.incr('hinted').append('imported', '!').incr('gone').exec();
+      assert.deepEqual(
+        changed?.map(([, answer]) => answer),
+        [1, 1, 0, 3, 2, 4, 1],
+      );
+      await redis.set('counter', '7');
+      assert.deepEqual(await redis.mget('counter', 'from', 'to'), ['7', '1', '1']);
+    },
+    async (cluster) => {
+      await cluster.start('n1');
+      assert.ok((await cluster.client('n1').hintCount()) > 0);
+    },
+  ));
+
+test('three nodes open the data of commit c19ced35, with its field expiries, hints and cluster id', () =>
+  withFormerData('level-5', { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } }, async (redis, cluster) => {
+    const laterMs = 4_102_444_800_000;
+    const values = {
+      plain: 'hello',
+      counter: '2',
+      '{shop}stock': '12',
+      'cache:a': '1',
+      session: 's',
+      hinted: '1',
+      from: '0',
+      to: '2',
+      expired: null,
+      gone: null,
+    };
+    assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
+    assert.equal(await redis.pexpiretime('session'), laterMs);
+    assert.deepEqual([await redis.hlen('short'), await redis.hlen('long')], [2, 1_499]);
+    for (const key of ['short', 'long']) {
+      assert.deepEqual(await redis.hmget(key, 'f0', 'f1', 'f2'), ['v0', 'v1', null]);
+      assert.deepEqual(await redis.call('HPEXPIRETIME', key, 'FIELDS', 3, 'f0', 'f1', 'f2'), [
+        -1,
+        laterMs,
+        -2,
+      ]);
+    }
+    const stored = await readFile(join(import.meta.dirname, '../fixtures/level-5/n1/cluster.json'), 'utf8');
+    const page = await callRouteOrUndefined(cluster.node('n3').address, 'GET /cluster');
+    assert.ok(stored.includes(`"id":"${page?.cluster_id}"`));
+    assert.ok(
+      await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, {
+        timeoutMs: waitTimeoutMs,
+      }),
+    );
+    const changed = await redis
+      .multi()
+      .incr('from')
+      .hset('long', 'f2', 'w')
+      .incr('counter')
+      .incr('gone')
+      .exec();
+    assert.deepEqual(
+      changed?.map(([, answer]) => answer),
+      [1, 1, 3, 1],
+    );
+  }));

@@ -1,0 +1,323 @@
+/** The node that sentinels report as the master, in simulated clusters with default settings. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Member, NodeId } from '../../src/core/config.ts';
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { murmur3 } from '../../src/core/ring/partitioner.ts';
+import { decodeMessage } from '../../src/protocol/message-codec.ts';
+import { inMacrotask } from '../../src/sim/kernel/drain.ts';
+import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
+import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
+import type { SimCluster } from '../../src/sim/sim-cluster.ts';
+import type { SimNode } from '../../src/sim/sim-node.ts';
+import {
+  collectPushes,
+  SimulatedRedis,
+  type SimulatedRedisClient,
+} from '../support/redis/simulated-redis.ts';
+import { withTwoRegions } from '../support/sim/two-regions.ts';
+
+class Stage {
+  readonly world: World;
+  readonly cluster: SimCluster;
+  readonly #redis: SimulatedRedis;
+
+  constructor(world: World, cluster: SimCluster) {
+    this.world = world;
+    this.cluster = cluster;
+    this.#redis = new SimulatedRedis(world);
+  }
+
+  node(id: string): SimNode {
+    return this.cluster.nodes.find((node) => node.id === id) ?? assert.fail(`no node ${id}`);
+  }
+
+  others(...ids: readonly string[]): readonly SimNode[] {
+    return this.cluster.nodes.filter(({ id }) => !ids.includes(id));
+  }
+
+  connect(node: SimNode | undefined): SimulatedRedisClient {
+    return (node && this.#redis.connect(node)) ?? assert.fail('the node serves');
+  }
+
+  /** The different answers of these nodes. */
+  answersOf(nodes: readonly SimNode[]): readonly (NodeId | undefined)[] {
+    return [...new Set(nodes.map(({ api }) => api?.master.getMaster()))];
+  }
+
+  /** Waits until all these nodes name the same node, and not `former`. */
+  async agree(nodes: readonly SimNode[], withinMs: number, former?: string): Promise<NodeId> {
+    const isAgreed = (): boolean => {
+      const [first, ...more] = this.answersOf(nodes);
+      return more.length === 0 && first !== undefined && first !== former;
+    };
+    const isInTime = await this.cluster.waitUntil(isAgreed, withinMs * 1_000, 20_000);
+    assert.ok(isInTime, `after ${withinMs} ms the answers are ${this.answersOf(nodes).join()}`);
+    return this.answersOf(nodes)[0] ?? assert.fail();
+  }
+
+  /** Checks that these nodes name `named` throughout that time. */
+  async keep(nodes: readonly SimNode[], forMs: number, named: string | undefined): Promise<void> {
+    for (let passedMs = 0; passedMs < forMs; passedMs += 100) {
+      assert.deepEqual(this.answersOf(nodes), [named], `after ${passedMs} ms`);
+      await this.world.sleep(100_000);
+    }
+  }
+
+  /** Subscribes at a node; the list fills with the texts of `+switch-master` for `mymaster`. */
+  async follow(node: SimNode | undefined): Promise<() => readonly unknown[]> {
+    const client = this.connect(node);
+    const pushed = collectPushes(client);
+    await client.call('SUBSCRIBE +switch-master');
+    return () => pushed.map(([, , text]) => String(text)).filter((text) => text.startsWith('mymaster '));
+  }
+}
+
+type Options = NonNullable<Parameters<typeof createDefaultCluster>[1]> & {
+  readonly members?: readonly Member[];
+};
+
+async function play(options: Options, story: (stage: Stage, named: NodeId) => Promise<void>): Promise<void> {
+  const body = async (world: World): Promise<void> => {
+    const cluster = createDefaultCluster(world, options);
+    if (options.members !== undefined) cluster.changeMembers(options.members);
+    assert.ok(await cluster.startAll(60e6));
+    const stage = new Stage(world, cluster);
+    await stage.agree(cluster.nodes, 200);
+    await world.sleep(2e6);
+    await story(stage, await stage.agree(cluster.nodes, 0));
+  };
+  await inMacrotask(() => runWorld({ seed: 1 }, body));
+}
+
+const idsOf = (nodes: readonly SimNode[]): readonly NodeId[] => nodes.map(({ id }) => id);
+
+for (const nodes of [3, 5, 9, 30]) {
+  test(`${nodes} nodes name the same healthy node after a kill, a freeze, a partition and a stop`, async () => {
+    await play({ nodes }, async (stage, first) => {
+      const { cluster } = stage;
+      const witness = cluster.nodes.at(-1);
+      const events = await stage.follow(witness);
+      const expected: string[] = [];
+      let named = first;
+      /** The former master is not chosen again when it returns. */
+      const failOver = async (withinMs: number, mend: (former: SimNode) => unknown): Promise<void> => {
+        const former = named;
+        named = await stage.agree(stage.others(former), withinMs, former);
+        expected.push(`mymaster ${former} 1 ${named} 1`);
+        assert.equal(await stage.connect(stage.node(named)).call(`INCR failovers`), expected.length);
+        await mend(stage.node(former));
+        assert.equal(await stage.agree(cluster.nodes, 10_000, former), named);
+        await stage.keep(cluster.nodes, 1_500, named);
+      };
+      stage.node(named).crash({ kind: 'killed', unsynced: 'lose' });
+      await failOver(200, (former) => cluster.start(former));
+
+      stage.node(named).scope?.pause();
+      await failOver(3_000, (former) => former.scope?.resume());
+
+      cluster.network.partition([named], idsOf(stage.others(named)));
+      await failOver(3_000, async (former) => {
+        await stage.world.sleep(1e6);
+        await stage.keep([former], 500, undefined);
+        cluster.network.heal();
+      });
+
+      const leaving = stage.node(named);
+      const ownEvents = await stage.follow(leaving);
+      const stopped = leaving.stop();
+      assert.ok(await cluster.waitUntil(() => leaving.api?.readiness().ready !== true, 200_000, 100));
+      assert.ok(!stage.answersOf(stage.others(named)).includes(named), 'it hands over while it serves');
+      await stopped;
+      await failOver(0, (former) => cluster.start(former));
+      assert.deepEqual(ownEvents(), expected.slice(-1));
+      assert.deepEqual(events(), expected);
+    });
+  });
+}
+
+test('one broken link moves no client, and both its ends agree', async () => {
+  await play({ nodes: 5 }, async (stage, named) => {
+    stage.cluster.network.partition([named], idsOf(stage.others(named).slice(0, 1)));
+    await stage.keep(stage.cluster.nodes, 10_000, named);
+  });
+});
+
+test('a minority names no node, and moves no client when it returns', async () => {
+  await play({ nodes: 5 }, async (stage, named) => {
+    const minority = stage.others(named).slice(0, 2);
+    const majority = stage.others(...idsOf(minority));
+    stage.cluster.network.partition(idsOf(minority), idsOf(majority));
+    await stage.keep(majority, 4_000, named);
+    await stage.keep(minority, 1_000, undefined);
+    stage.cluster.network.heal();
+    await stage.keep(majority, 8_000, named);
+    assert.equal(await stage.agree(stage.cluster.nodes, 0), named);
+  });
+});
+
+test('a node that has lost its quorum is not named, even by a node that reaches it', async () => {
+  await play({ nodes: 5 }, async (stage, named) => {
+    stage.cluster.network.partition([named], idsOf(stage.others(named).slice(1)));
+    const next = await stage.agree(stage.cluster.nodes, 4_000, named);
+    await stage.keep(stage.cluster.nodes, 5_000, next);
+  });
+});
+
+test('a node is still named when two of nine are down, and so none is ready', async () => {
+  await play({ nodes: 9 }, async (stage, named) => {
+    const { owners } = stage.node(named).api?.placementOf(Buffer.from('key')) ?? assert.fail();
+    const lost = owners.filter((id) => id !== named).slice(0, 2);
+    for (const id of lost) stage.node(id).crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.keep(stage.others(...lost), 3_000, named);
+    assert.equal(stage.node(named).api?.readiness().ready, false);
+    for (const { api } of stage.others(...lost)) assert.equal(api?.master.unhealthyReason(), undefined);
+  });
+});
+
+test('a node without a quorum disconnects its clients, but only where Sentinel is used', async () => {
+  const body = async (world: World): Promise<void> => {
+    const cluster = createDefaultCluster(world);
+    assert.ok(await cluster.startAll(60e6));
+    const stage = new Stage(world, cluster);
+    const hungUp = new Set<string>();
+    const connect = (name: string): SimulatedRedisClient => {
+      const client = stage.connect(stage.node('n1'));
+      client.session.hangUp = () => hungUp.add(name);
+      return client;
+    };
+    const cutOff = async (forMicros: number): Promise<void> => {
+      cluster.network.heal();
+      await world.sleep(10e6);
+      cluster.network.partition([stage.node('n1').id], idsOf(stage.others('n1')));
+      await world.sleep(forMicros);
+    };
+    connect('writer');
+    await cutOff(4e6);
+    assert.deepEqual([...hungUp], []);
+    await stage.connect(stage.node('n2')).call('SENTINEL MASTERS');
+    await connect('subscriber').call('SUBSCRIBE +switch-master');
+    await cutOff(2.5e6);
+    assert.deepEqual([...hungUp], ['writer']);
+    connect('sent by a peer that noticed later');
+    await world.sleep(6e6);
+    connect('operator');
+    await world.sleep(2e6);
+    assert.deepEqual([...hungUp], ['writer', 'sent by a peer that noticed later']);
+  };
+  await inMacrotask(() => runWorld({ seed: 1 }, body));
+});
+
+for (const nodes of [3, 9]) {
+  test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
+    await play({ nodes }, async (stage, first) => {
+      const naming = stage.node('n2').api?.master ?? assert.fail();
+      const hungUp: string[] = [];
+      for (const node of stage.cluster.nodes) stage.connect(node).session.hangUp = () => hungUp.push(node.id);
+      const former: NodeId[] = [];
+      let named = first;
+      while (former.length < nodes) {
+        const { term } = naming;
+        assert.deepEqual([naming.failOver(), naming.failOver()], ['started', 'in-progress']);
+        former.push(named);
+        named = await stage.agree(stage.cluster.nodes, 200, named);
+        await stage.keep(stage.cluster.nodes, 1_500, named);
+        assert.ok(naming.term > term);
+        assert.deepEqual(hungUp, former);
+      }
+      assert.equal(new Set(former).size, nodes);
+    });
+  });
+}
+
+test('a forced failover skips unhealthy nodes, and is refused without a quorum', async () => {
+  await play({ nodes: 3 }, async (stage, named) => {
+    const naming = stage.node(named).api?.master ?? assert.fail();
+    const [lost, other] = stage.others(named);
+    lost?.crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(1e6);
+    assert.deepEqual(naming.healthyNodes, [named, other?.id]);
+    assert.equal(naming.failOver(), 'started');
+    assert.equal(await stage.agree(stage.others(lost?.id ?? ''), 200, named), other?.id);
+    other?.crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(1e6);
+    assert.equal(naming.failOver(), 'no-successor');
+  });
+});
+
+test('the term keeps rising across a restart of the whole cluster', async () => {
+  await play({ nodes: 3 }, async (stage) => {
+    const { cluster } = stage;
+    stage.node('n1').api?.master.failOver();
+    const before = stage.node('n1').api?.master.term ?? assert.fail();
+    for (const node of cluster.nodes) node.crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(2e6);
+    assert.ok(await cluster.startAll(60e6));
+    await stage.agree(cluster.nodes, 1_000);
+    for (const { api } of cluster.nodes) assert.ok((api?.master.term ?? 0) > before);
+  });
+});
+
+test('a follower node that alone has lost its link to the home region is not named, but an outage of that region moves no client', () =>
+  withTwoRegions({}, async (regions) => {
+    const { world, eu, us } = regions;
+    await regions.join();
+    const stage = new Stage(world, us);
+    const named = await stage.agree(us.nodes, 1_000);
+    // A node serves forwarded Redis commands once it has a Redis frontend.
+    for (const node of eu.nodes) stage.connect(node);
+    let hangUps = 0;
+    for (const node of us.nodes) stage.connect(node).session.hangUp = () => hangUps++;
+    regions.partition();
+    await stage.keep(us.nodes, 15_000, named);
+    regions.heal();
+    await stage.keep(us.nodes, 15_000, named);
+    assert.equal(hangUps, 0);
+
+    eu.network.partition([named], idsOf(eu.nodes));
+    const next = await stage.agree(us.nodes, 7_000, named);
+    await stage.keep(us.nodes, 3_000, next);
+    assert.match(stage.node(named).api?.master.unhealthyReason() ?? '', /home region/);
+    assert.ok(hangUps > 0);
+    assert.equal(await stage.connect(stage.node(next)).call('INCR counter'), 1);
+    regions.heal();
+    await regions.until(() => stage.node(next).api?.master.healthyNodes.length === 3);
+    assert.equal(await stage.agree(us.nodes, 0), next);
+  }));
+
+test('workers name a node whose workers are all healthy, if there is one', async () => {
+  const members = ['a', 'b', 'c'].flatMap((node) =>
+    [node, `${node}-2`].map((id) => ({ id: id as NodeId, node: node as NodeId, zone: node, weight: 1 })),
+  );
+  await play({ names: members.map(({ id }) => id), members }, async (stage, first) => {
+    assert.match(first, /^[abc]$/);
+    stage.node(`${first}-2`).scope?.pause();
+    const second = await stage.agree(stage.others(`${first}-2`), 3_000, first);
+    stage.node(`${first}-2`).scope?.resume();
+    assert.equal(await stage.agree(stage.cluster.nodes, 1_000), second);
+    await Promise.all([second, `${second}-2`].map((id) => stage.node(id).stop()));
+    assert.match(await stage.agree(stage.others(second, `${second}-2`), 0, second), /^[abc]$/);
+  });
+});
+
+test('below level 5 nothing new is sent, and all name the first node that is up', async () => {
+  await play({ nodes: 5, config: { foundingLevel: 4, upgrade: 'manual' } }, async (stage, named) => {
+    const { cluster } = stage;
+    assert.equal(named, 'n1');
+    assert.equal(stage.node('n2').api?.master.failOver(), 'level-too-low');
+    const events = await stage.follow(stage.node('n1'));
+    cluster.network.beforeSend = (_, frame) =>
+      assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), /naming|rumours/);
+    await stage.node('n1').stop();
+    assert.deepEqual(events(), ['mymaster n1 1 n2 1']);
+    assert.equal(await stage.agree(stage.others('n1'), 200, 'n1'), 'n2');
+    cluster.start(stage.node('n1'));
+    assert.equal(await stage.agree(cluster.nodes, 5_000, 'n2'), 'n1');
+    cluster.network.beforeSend = undefined;
+    await stage.world.sleep(1e6);
+    const upgraded = stage.node('n3').api?.members.upgrade();
+    await stage.keep(cluster.nodes, 3_000, 'n1');
+    assert.equal((await upgraded)?.level, latestLevel);
+  });
+});

@@ -1,0 +1,64 @@
+/**
+ * Links two nodes in different regions. One is in the home region, which executes the updates of all keys. Requests are forwarded without
+ * delay, unless a test delays or drops them.
+ */
+
+import type { ForwardAnswer, ForwardService } from '../../../src/replica/peers/forwarded-requests.ts';
+import type { HomeApi, HomeRegionRequest } from '../../../src/replica/regions/home-forwarder.ts';
+import type { MemoryNode } from './memory-node.ts';
+
+export class RemoteHome {
+  /** The requests forwarded to the home region, in order. */
+  readonly sent: HomeRegionRequest[] = [];
+  /** The last reply of the home region. */
+  lastReply = new Uint8Array();
+  /** If set, requests get this reply instead of being executed. */
+  cannedReply: ForwardAnswer | undefined;
+  /** The next request is delayed until this resolves. */
+  hold: Promise<void> | undefined;
+  readonly #services = new Map<string, ForwardService>();
+  readonly #replicate: () => void;
+
+  /**
+   * `follower` forwards updates, and `home` executes them. Create this link before starting a frontend on either node. With each reply, all
+   * records of `home` are copied to `follower`; nothing is replicated between replies.
+   */
+  constructor(follower: MemoryNode, home: MemoryNode) {
+    this.#replicate = () => {
+      for (const [key, record] of home.records) follower.records.set(key, record);
+    };
+    const localApi: HomeApi = {
+      ...home.members.regions.home,
+      serve: (service, run) => this.#services.set(service, run),
+    };
+    const remoteApi: HomeApi = {
+      isRemote: true,
+      defaultRemoteHome: 'eu',
+      remoteHomeOf: () => 'eu',
+      serve: () => {},
+      send: (_, request) => this.#send(request),
+    };
+    Object.assign(home.members.regions, { home: localApi });
+    Object.assign(follower.members.regions, { home: remoteApi });
+  }
+
+  async #send(request: HomeRegionRequest): Promise<ForwardAnswer> {
+    this.sent.push(request);
+    const { hold } = this;
+    this.hold = undefined;
+    await hold;
+    const execute = this.#services.get(request.service);
+    if (this.cannedReply !== undefined || execute === undefined) {
+      return this.cannedReply ?? { kind: 'refused', code: 'NOT_READY', message: 'nobody serves' };
+    }
+    const client = { isDisconnected: false, onGone: () => {} };
+    request.signal?.addEventListener('abort', () => {
+      client.isDisconnected = true;
+      client.onGone();
+    });
+    const content = await execute(request.content.slice(), client);
+    this.#replicate();
+    this.lastReply = content.slice();
+    return { kind: 'answered', content };
+  }
+}
