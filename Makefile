@@ -78,7 +78,7 @@ sim: setup ## two thousand seeds of simulated faults
 	@$(NPM_RUN) sim
 
 bench: install ## measure the store beside Redis, etcd and NATS, for about fifteen minutes
-	@node scripts/fault-tools.mjs --bench
+	@node scripts/test/install-test-tools.mjs --bench
 	@$(NPM_RUN) bench
 
 compare: install ## measure the store beside a bare node:http server

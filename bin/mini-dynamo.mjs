@@ -12,14 +12,14 @@ import { existsSync } from 'fs';
 import os from 'os';
 import { isatty } from 'tty';
 import { fileURLToPath } from 'url';
-import { argumentsProblem, isSupported, pinnedRuntime, runsPackage, tooOldMessage } from './runtime.mjs';
+import { checkArguments, isSupported, findPinnedRuntime, canRunPackage, tooOldMessage } from './runtime.mjs';
 
 const source = new URL('../src/cli/main.ts', import.meta.url);
 const isCheckout = existsSync(source);
 const root = fileURLToPath(new URL('..', import.meta.url));
-const problem = argumentsProblem(process.argv.slice(2));
-if (problem !== undefined) {
-  console.error(problem);
+const argumentError = checkArguments(process.argv.slice(2));
+if (argumentError !== undefined) {
+  console.error(argumentError);
   process.exitCode = 2;
 } else if (
   isCheckout &&
@@ -28,10 +28,10 @@ if (problem !== undefined) {
   !install()
 ) {
   process.exitCode = 1;
-} else if (isCheckout ? isSupported(process.versions.node) : runsPackage(process.versions.node)) {
+} else if (isCheckout ? isSupported(process.versions.node) : canRunPackage(process.versions.node)) {
   import(String(isCheckout ? source : new URL('../dist/cli/main.js', import.meta.url))).catch(fail);
 } else {
-  const executable = isCheckout ? pinnedRuntime() : undefined;
+  const executable = isCheckout ? findPinnedRuntime() : undefined;
   if (executable === undefined) {
     console.error(tooOldMessage(process.versions.node, isCheckout));
     process.exitCode = 1;

@@ -39,7 +39,7 @@ export function isSupported(version) {
  * @param {string} version
  * @returns {boolean}
  */
-export function runsPackage(version) {
+export function canRunPackage(version) {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major > 20 || (major === 20 && minor >= 16);
 }
@@ -49,7 +49,7 @@ export function runsPackage(version) {
  * cannot run here, as on a Linux with musl or without libatomic.
  * @returns {string | undefined}
  */
-export function pinnedRuntime() {
+export function findPinnedRuntime() {
   const name = runtimePackages[`${process.platform}-${process.arch}`];
   if (name === undefined) return undefined;
   let manifestPath;
@@ -67,12 +67,12 @@ export function pinnedRuntime() {
 
 /**
  * The program and the arguments with which to run npm. On Windows, npm is a batch file, which only the command interpreter can start.
- * @param {readonly string[]} words
+ * @param {readonly string[]} args
  * @param {string} platform
  * @returns {[program: string, words: string[]]}
  */
-export function npmCommand(words, platform = process.platform) {
-  return platform === 'win32' ? ['cmd.exe', ['/d', '/c', 'npm', ...words]] : ['npm', [...words]];
+export function npmCommand(args, platform = process.platform) {
+  return platform === 'win32' ? ['cmd.exe', ['/d', '/c', 'npm', ...args]] : ['npm', [...args]];
 }
 
 /**
@@ -98,18 +98,18 @@ export function tooOldMessage(version, isCheckout = true) {
  * @param {readonly string[]} commandLine
  * @returns {string | undefined}
  */
-export function argumentsProblem(commandLine) {
-  const broken = commandLine.find((argument) => argument.includes('\uFFFD'));
-  if (broken === undefined || wasTyped()) return undefined;
+export function checkArguments(commandLine) {
+  const invalidArgument = commandLine.find((argument) => argument.includes('\uFFFD'));
+  if (invalidArgument === undefined || isCommandLineUtf8()) return undefined;
   return [
-    `An argument is not UTF-8, so the program would get other bytes: ${broken}`,
+    `An argument is not UTF-8, so the program would get other bytes: ${invalidArgument}`,
     'Give a value with --file or on the standard input. Send a key of any bytes by HTTP, percent-encoded:',
     '  curl http://127.0.0.1:9001/kv/caf%E9',
   ].join('\n');
 }
 
 /** Whether the raw command line is valid UTF-8, which means that the user really typed U+FFFD. This can be checked only on Linux. */
-function wasTyped() {
+function isCommandLineUtf8() {
   try {
     const bytes = readFileSync('/proc/self/cmdline');
     return Buffer.from(bytes.toString('utf8')).equals(bytes);

@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs';
 
 const makefile = readFileSync(new URL('../Makefile', import.meta.url), 'utf8');
 console.log('mini-dynamo\n');
-for (const [, name = '', does = ''] of makefile.matchAll(/^([\w%-]+):.*?## (.+)$/gm)) {
+for (const [, name = '', description = ''] of makefile.matchAll(/^([\w%-]+):.*?## (.+)$/gm)) {
   const script = name.replace('-%', ' n2');
-  console.log(`  make ${name.replace('%', 'n2').padEnd(12)} npm run ${script.padEnd(12)} ${does}`);
+  console.log(`  make ${name.replace('%', 'n2').padEnd(12)} npm run ${script.padEnd(12)} ${description}`);
 }
 console.log(
   '\nWithout make, first run "npm run setup", or "npm run setup -- --tooling" for checks, tests and benchmarks.',

@@ -14,9 +14,9 @@ const hasTooling = existsSync(`${root}node_modules/mini-dynamo-tooling`);
 const workspaces =
   hasTooling || process.argv.includes('--tooling') ? [] : ['--workspace=runtime', '--include-workspace-root'];
 // `npm ci` would first empty node_modules, from which the nodes of `make up` may be running.
-const verb = isInstalled ? ['install', '--no-save'] : ['ci'];
-const words = [
-  ...verb,
+const subcommand = isInstalled ? ['install', '--no-save'] : ['ci'];
+const args = [
+  ...subcommand,
   ...workspaces,
   '--include=dev',
   '--ignore-scripts',
@@ -25,7 +25,7 @@ const words = [
   '--loglevel=error',
 ];
 
-const { status, error } = spawnSync(...npmCommand(words), { cwd: root, stdio: ['ignore', 2, 2] });
+const { status, error } = spawnSync(...npmCommand(args), { cwd: root, stdio: ['ignore', 2, 2] });
 if (error !== undefined) console.error(`npm did not start: ${error.message}`);
 if (status === 0) await import('./link-runtime.mjs');
 else process.exitCode = 1;

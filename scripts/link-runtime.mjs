@@ -11,10 +11,10 @@
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { pinnedRuntime } from '../bin/runtime.mjs';
+import { findPinnedRuntime } from '../bin/runtime.mjs';
 
 const folder = fileURLToPath(new URL('../node_modules/.bin', import.meta.url));
-const executable = pinnedRuntime();
+const executable = findPinnedRuntime();
 
 if (executable === undefined) {
   for (const name of ['node', 'node.cmd', 'node.ps1']) rmSync(path.join(folder, name), { force: true });

@@ -3,7 +3,7 @@
  * which takes three times as much CPU time at startup and 50 MB more memory.
  */
 
-import { bundleProgram } from './bundle-program.mjs';
+import { bundleCli } from './build/bundle-cli.mjs';
 
-process.env['NODE_OPTIONS'] = await bundleProgram();
+process.env['NODE_OPTIONS'] = await bundleCli();
 await import('../bin/mini-dynamo.mjs');

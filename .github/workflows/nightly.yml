@@ -55,7 +55,7 @@ jobs:
       - uses: ./.github/actions/prepare
       - name: The chart at a real API server
         run: |
-          sudo env "PATH=$PATH" node scripts/fault-tools.mjs --nightly
+          sudo env "PATH=$PATH" node scripts/test/install-test-tools.mjs --nightly
           npx node test/deploy/api-server-check.ts
       - name: The runbooks, which only root can run with a service user
         run: |

@@ -25,7 +25,7 @@ jobs:
         run: |
           mkdir release
           npm run --silent package -- release
-          node scripts/package-chart.mjs release "ghcr.io/$GITHUB_REPOSITORY"
+          node scripts/build/pack-helm-chart.mjs release "ghcr.io/$GITHUB_REPOSITORY"
           cd release
           sha256sum -- *.tgz > SHA256SUMS
       - uses: actions/upload-artifact@v4

@@ -8,7 +8,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { pinnedRedisFolder } from '../../scripts/test-environment.mjs';
+import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import type { CommandLine } from './install.ts';
 
 export const systems = ['mini-dynamo', 'redis'] as const;

@@ -177,7 +177,7 @@ test(
 
 test('the released chart names the released image with its tag', { skip }, async (context) => {
   const folder = await temporaryFolder(context);
-  execFileSync(process.execPath, ['scripts/package-chart.mjs', folder, 'ghcr.io/Shop/mini-dynamo'], {
+  execFileSync(process.execPath, ['scripts/build/pack-helm-chart.mjs', folder, 'ghcr.io/Shop/mini-dynamo'], {
     cwd: repository,
   });
   const chart = path.join(folder, `mini-dynamo-chart-${manifest.version}.tgz`);

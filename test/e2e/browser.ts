@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
-import { browsers, findProgram } from '../../scripts/test-environment.mjs';
+import { browsers, findProgram } from '../../scripts/test/environment.mjs';
 import { missing, systemOnly } from '../support/skips.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 

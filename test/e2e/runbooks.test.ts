@@ -46,7 +46,7 @@ describe('the runbooks for an upgrade and its rollback', { skip, concurrency: tr
 async function play(context: TestContext, where: string, ...others: readonly string[]): Promise<void> {
   const problem = checkNamespaceSupport();
   if (problem !== undefined) return context.skip(unsupported(problem));
-  const build = ['scripts/package.mjs', folder, '--noCheck'];
+  const build = ['scripts/build/pack-tarball.mjs', folder, '--noCheck'];
   packageName ??= execFileSync(process.execPath, build, { cwd: repositoryRoot, encoding: 'utf8' }).trim();
   const main = join(import.meta.dirname, 'runbooks.ts');
   const { result } = startCommand([where, join(folder, packageName), ...others], {

@@ -29,7 +29,7 @@ function check(
     writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ scripts: { 'test:e2e': command } }));
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
-      [path.join(scripts, 'checks.mjs'), 'test:e2e', ...flags],
+      [path.join(scripts, 'run-checks.mjs'), 'test:e2e', ...flags],
       { cwd: folder, encoding: 'utf8', env: { ...process.env, NODE_TEST_CONTEXT: undefined, CI: ci } },
     );
     return { code: status, said: stdout + stderr };

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
 import manifest from '../../package.json' with { type: 'json' };
-import { entries } from '../../scripts/compile.mjs';
+import { entries } from '../../scripts/build/compile-package.mjs';
 import { run } from './run-program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');

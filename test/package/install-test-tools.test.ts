@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test';
 
 import { withoutLinux } from '../support/skips.ts';
 
-const script = path.join(import.meta.dirname, '../../scripts/fault-tools.mjs');
+const script = path.join(import.meta.dirname, '../../scripts/test/install-test-tools.mjs');
 
 /** Runs the installer as root on a distribution whose package `promtoolPackage` has promtool. */
 function install(

@@ -16,7 +16,7 @@ import { promisify } from 'node:util';
 
 import { unsupported } from '../support/skips.ts';
 import manifest from '../../package.json' with { type: 'json' };
-import { bundle } from '../../scripts/bundle-program.mjs';
+import { bundle } from '../../scripts/build/bundle-cli.mjs';
 import { downloadNode } from '../support/releases/node-versions.ts';
 
 const program = path.join(import.meta.dirname, '../../src/cli/commands/program.ts');

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 
-const script = path.join(import.meta.dirname, '../../scripts/release.mjs');
+const script = path.join(import.meta.dirname, '../../scripts/build/release.mjs');
 
 test('a release is a section of the changelog, a tag and a tarball, or a reason why not', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-release-'));

@@ -13,7 +13,13 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { unsupported, withoutLinux, withoutPosix, withoutProgram } from '../support/skips.ts';
-import { isSupported, nodeMajorMin, npmCommand, pinnedRuntime, runtimePackages } from '../../bin/runtime.mjs';
+import {
+  isSupported,
+  nodeMajorMin,
+  npmCommand,
+  findPinnedRuntime,
+  runtimePackages,
+} from '../../bin/runtime.mjs';
 import { shellQuote } from '../../src/program/command-line.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
@@ -223,7 +229,7 @@ test('the runtime packages are those that a checkout installs', () => {
 
 /** Undefined where there is none for this platform. */
 function pinnedVersion(): string | undefined {
-  const executable = pinnedRuntime();
+  const executable = findPinnedRuntime();
   if (executable === undefined) return undefined;
   return spawnSync(executable, ['-p', 'process.versions.node'], { encoding: 'utf8' }).stdout.trim();
 }

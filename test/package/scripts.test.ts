@@ -7,8 +7,8 @@ import path from 'node:path';
 import { test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
-import { rewriting } from '../../scripts/bundle-program.mjs';
-import { listSuite } from '../../scripts/test-suites.mjs';
+import { rewritePlugin } from '../../scripts/build/bundle-cli.mjs';
+import { listSuite } from '../../scripts/test/suites.mjs';
 import tooling from '../../tooling/package.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -88,7 +88,7 @@ test('make test installs no program, and what starts nodes installs no package t
 test('the bundler rewrites sources whose paths have either kind of slash', () => {
   const filters: RegExp[] = [];
   const onLoad = ({ filter }: { readonly filter: RegExp }): number => filters.push(filter);
-  void Reflect.apply(rewriting((text) => text).setup, undefined, [{ onLoad }]);
+  void Reflect.apply(rewritePlugin((text) => text).setup, undefined, [{ onLoad }]);
   for (const file of ['/work/src/program/version.ts', String.raw`C:\work\src\program\version.ts`]) {
     assert.ok(
       filters.some((filter) => filter.test(file)),

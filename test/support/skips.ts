@@ -4,21 +4,21 @@
  *   test('…', { skip: withoutProgram('promtool') }, …);
  *   if (disk.folder === undefined) return context.skip(unsupported(disk.problem));
  *
- * In continuous integration `scripts/checks.mjs` fails if a test is skipped for any reason other than `unsupported`.
+ * In continuous integration `scripts/test/run-checks.mjs` fails if a test is skipped for any reason other than `unsupported`.
  *
- * `missing`, `withoutProgram` and `systemOnly` also move a test from `make test` to `make test-system` (`scripts/test-suites.mjs`).
+ * `missing`, `withoutProgram` and `systemOnly` also move a test from `make test` to `make test-system` (`scripts/test/suites.mjs`).
  */
 
 import {
-  deferredMark,
+  deferredReason,
   findProgram,
   isInContinuousIntegration,
   testScope,
-  unsupportedMark,
-} from '../../scripts/test-environment.mjs';
+  unsupportedPrefix,
+} from '../../scripts/test/environment.mjs';
 
 /** The `skip` value for an end-to-end test that needs more than Node, such as a package registry. */
-export const systemOnly: string | false = testScope() === 'node' && deferredMark;
+export const systemOnly: string | false = testScope() === 'node' && deferredReason;
 
 /**
  * Returns the skip reason for a dependency that is not installed. Throws in continuous integration, where a green run must mean that the
@@ -32,7 +32,7 @@ export function missing(what: string): string {
 
 /** Returns the skip reason for a platform or sandbox restriction that cannot be fixed by installing something. */
 export function unsupported(reason: string): string {
-  return `${unsupportedMark} ${reason}`;
+  return `${unsupportedPrefix} ${reason}`;
 }
 
 /** Returns false if all the named programs are on the `PATH`, otherwise the result of `missing`. */

@@ -20,7 +20,7 @@ runs:
       with:
         init-shell: none
     # In CI a test fails if its program is missing.
-    - run: sudo env "PATH=$PATH" node scripts/fault-tools.mjs
+    - run: sudo env "PATH=$PATH" node scripts/test/install-test-tools.mjs
       shell: bash
     # Fault tests create network namespaces and attach strace to nodes. Ubuntu allows neither by default, except to root.
     - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0 kernel.yama.ptrace_scope=0

@@ -6,7 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { findProgram } from '../../../scripts/test-environment.mjs';
+import { findProgram } from '../../../scripts/test/environment.mjs';
 import { repositoryRoot } from '../run-command.ts';
 import { examplesUnder } from '../../clients/applications.ts';
 import { Program, withPorts } from './client-port-clients.ts';

@@ -22,7 +22,7 @@ export async function buildPreviousPackage({ commit }: Release): Promise<string>
       });
       await run('tar', ['-xf', 'release.tar'], { cwd: source });
       await symlink(path.join(repository, 'node_modules'), path.join(source, 'node_modules'), 'junction');
-      await run(process.execPath, ['scripts/package.mjs', target, '--noCheck'], { cwd: source });
+      await run(process.execPath, ['scripts/build/pack-tarball.mjs', target, '--noCheck'], { cwd: source });
     } finally {
       await rm(source, { recursive: true, force: true });
     }

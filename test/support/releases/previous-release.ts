@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 
 import { build, stop } from 'esbuild';
 
-import { bundle, rewriting } from '../../../scripts/bundle-program.mjs';
+import { bundle, rewritePlugin } from '../../../scripts/build/bundle-cli.mjs';
 import * as presentErrors from '../../../src/core/errors.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
@@ -127,7 +127,7 @@ async function bundleRelease(entry: string, outfile: string, hasFormerNames: boo
     mangleProps: new RegExp(`^(${Object.keys(members).join('|')})$`),
     mangleCache: members,
     mangleQuoted: true,
-    plugins: [rewriting(renameKinds)],
+    plugins: [rewritePlugin(renameKinds)],
   });
   await stop();
 }

@@ -1,5 +1,5 @@
 /**
- * The bundled files of the console and the playground (scripts/pages-bundle.mjs). The npm package ships them. In a checkout they
+ * The bundled files of the console and the playground (scripts/build/bundle-pages.mjs). The npm package ships them. In a checkout they
  * are bundled on the first request, in well under a second, and cached.
  */
 
@@ -12,7 +12,7 @@ type Files = ReadonlyMap<string, Uint8Array>;
 
 /** This folder exists only in `dist`, not in a checkout's sources. */
 const distFolder = new URL('../../../static/', import.meta.url);
-const bundler = new URL('../../../../scripts/pages-bundle.mjs', import.meta.url);
+const bundler = new URL('../../../../scripts/build/bundle-pages.mjs', import.meta.url);
 
 const bundleCache = new Map<Page, Promise<Files>>();
 

@@ -13,33 +13,33 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { browsers, findProgram, pinnedRedisFolder } from './test-environment.mjs';
+import { browsers, findProgram, pinnedRedisFolder } from './environment.mjs';
 
 const isForBench = process.argv.includes('--bench');
 const isForNightly = process.argv.includes('--nightly');
-const boundMs = 900_000;
-const copiesGoTo = '/usr/local/bin';
+const timeoutMs = 900_000;
+const binFolder = '/usr/local/bin';
 
 /** The Debian packages that have no service, each with a check that it is there. @type {Record<string, () => boolean>} */
 const packages = {
-  iproute2: () => isProgram('ip'),
-  strace: () => isProgram('strace'),
-  'redis-tools': () => isProgram('redis-cli') && isProgram('redis-benchmark'),
+  iproute2: () => hasProgram('ip'),
+  strace: () => hasProgram('strace'),
+  'redis-tools': () => hasProgram('redis-cli') && hasProgram('redis-benchmark'),
   ...(!isForBench && {
-    nftables: () => isProgram('nft'),
+    nftables: () => hasProgram('nft'),
     libfaketime: isFakeTimeInstalled,
-    'chromium-headless-shell': () => browsers.some(isProgram),
-    'ruby-sidekiq': () => isProgram('sidekiq'),
+    'chromium-headless-shell': () => browsers.some(hasProgram),
+    'ruby-sidekiq': () => hasProgram('sidekiq'),
     'python3-redis': () => existsSync('/usr/lib/python3/dist-packages/redis'),
     'python3-venv': () => spawnSync('python3', ['-c', 'import ensurepip']).status === 0,
-    openssl: () => isProgram('openssl'),
-    curl: () => isProgram('curl'),
-    'util-linux': () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(isProgram),
-    passwd: () => isProgram('useradd'),
-    procps: () => isProgram('ps'),
-    mount: () => isProgram('mount'),
-    bsdutils: () => isProgram('script'),
-    systemd: () => isProgram('systemd-analyze'),
+    openssl: () => hasProgram('openssl'),
+    curl: () => hasProgram('curl'),
+    'util-linux': () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(hasProgram),
+    passwd: () => hasProgram('useradd'),
+    procps: () => hasProgram('ps'),
+    mount: () => hasProgram('mount'),
+    bsdutils: () => hasProgram('script'),
+    systemd: () => hasProgram('systemd-analyze'),
   }),
 };
 /** The programs to copy, each with the packages that may have it. Since Debian 13 and Ubuntu 26.04, promtool is a package of its own. */
@@ -61,18 +61,18 @@ const condaPrograms = {
 const pinnedRedis = 'redis-server=7.4.7';
 
 if (process.platform === 'linux') {
-  const lacking = Object.entries(packages).flatMap(([name, isThere]) => (isThere() ? [] : [name]));
-  install('apt-get', lacking, () => installPackages(lacking));
+  const missing = Object.entries(packages).flatMap(([name, isInstalled]) => (isInstalled() ? [] : [name]));
+  install('apt-get', missing, () => installPackages(missing));
   for (const [program, names] of Object.entries(servers)) {
-    if (!isProgram(program)) install('apt-get', [program], () => copyProgram(program, names));
+    if (!hasProgram(program)) install('apt-get', [program], () => copyProgram(program, names));
   }
-  const ofConda = Object.entries(condaPrograms).filter(([program]) => !isProgram(program));
-  const names = ofConda.map(([, name]) => name);
+  const missingConda = Object.entries(condaPrograms).filter(([program]) => !hasProgram(program));
+  const names = missingConda.map(([, name]) => name);
   install('micromamba', names, () =>
-    inTemporaryFolder((folder) => {
+    withTemporaryFolder((folder) => {
       const prefix = path.join(folder, 'programs');
       createEnvironment(prefix, names);
-      run('cp', [...ofConda.map(([program]) => path.join(prefix, 'bin', program)), copiesGoTo]);
+      run('cp', [...missingConda.map(([program]) => path.join(prefix, 'bin', program)), binFolder]);
     }),
   );
   // Redis needs the libraries of its environment, so the environment stays.
@@ -119,7 +119,7 @@ function installPackages(names) {
  */
 function copyProgram(program, [name = '', ...others]) {
   try {
-    inTemporaryFolder((folder) => {
+    withTemporaryFolder((folder) => {
       aptGet(['download', name], folder);
       const [archive = ''] = readdirSync(folder);
       run('dpkg-deb', ['--extract', archive, '.'], folder);
@@ -131,7 +131,7 @@ function copyProgram(program, [name = '', ...others]) {
       const depends = run('dpkg-deb', ['--field', archive, 'Depends'], folder).trim().split(', ');
       const libraries = depends.filter((each) => /^(?:lib(?!js-)|zlib)/.test(each));
       if (libraries.length > 0) aptGet(['satisfy', '-y', '--no-install-recommends', ...libraries]);
-      run('cp', [file, copiesGoTo], folder);
+      run('cp', [file, binFolder], folder);
     });
   } catch (error) {
     if (others.length === 0) throw error;
@@ -145,7 +145,7 @@ function copyProgram(program, [name = '', ...others]) {
  */
 function createEnvironment(prefix, names) {
   const channel = ['--override-channels', '--channel', 'conda-forge'];
-  retrying(
+  retryOnce(
     () => run('micromamba', ['create', '--yes', '--quiet', '--prefix', prefix, ...channel, ...names]),
     () => rmSync(prefix, { recursive: true, force: true }),
   );
@@ -153,13 +153,13 @@ function createEnvironment(prefix, names) {
 
 /**
  * Runs apt-get. If it fails, as it does on a machine with no package lists, updates the lists and retries.
- * @param {readonly string[]} words
+ * @param {readonly string[]} args
  * @param {string} [folder]
  */
-function aptGet(words, folder) {
+function aptGet(args, folder) {
   const quiet = ['-qq', '-o', 'Acquire::Retries=3', '-o', 'DPkg::Lock::Timeout=120'];
-  retrying(
-    () => run('apt-get', [...quiet, ...words], folder),
+  retryOnce(
+    () => run('apt-get', [...quiet, ...args], folder),
     () => run('apt-get', [...quiet, 'update']),
   );
 }
@@ -168,7 +168,7 @@ function aptGet(words, folder) {
  * @param {() => unknown} attempt
  * @param {() => unknown} prepareRetry
  */
-function retrying(attempt, prepareRetry) {
+function retryOnce(attempt, prepareRetry) {
   try {
     attempt();
   } catch {
@@ -180,14 +180,14 @@ function retrying(attempt, prepareRetry) {
 /**
  * Runs a program and returns its output; throws if it fails.
  * @param {string} program
- * @param {readonly string[]} words
+ * @param {readonly string[]} args
  * @param {string} [folder]
  */
-function run(program, words, folder) {
-  const { status, error, stdout, stderr } = spawnSync(program, words, {
+function run(program, args, folder) {
+  const { status, error, stdout, stderr } = spawnSync(program, args, {
     cwd: folder,
     encoding: 'utf8',
-    timeout: boundMs,
+    timeout: timeoutMs,
     maxBuffer: Infinity,
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive', NEEDRESTART_SUSPEND: '1' },
@@ -199,7 +199,7 @@ function run(program, words, folder) {
 }
 
 /** @param {(folder: string) => void} use */
-function inTemporaryFolder(use) {
+function withTemporaryFolder(use) {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
   try {
     use(folder);
@@ -209,7 +209,7 @@ function inTemporaryFolder(use) {
 }
 
 /** @param {string} name */
-function isProgram(name) {
+function hasProgram(name) {
   return findProgram(name) !== undefined || existsSync(`/usr/sbin/${name}`);
 }
 

@@ -4,7 +4,7 @@
  *
  * The CLI is bundled first, since many tests start it.
  *
- * Failed files are not retried. `--end-to-end` gives each file its own process. Without globs, the files are those of `test-suites.mjs`.
+ * Failed files are not retried. `--end-to-end` gives each file its own process. Without globs, the files are those of `suites.mjs`.
  *
  * With `COSTS=1` in the environment, a table shows how many seconds of CPU time each file took.
  */
@@ -15,30 +15,30 @@ import { globSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
-import { bundleProgram } from './bundle-program.mjs';
-import { testScope } from './test-environment.mjs';
-import { listSuite } from './test-suites.mjs';
+import { bundleCli } from '../build/bundle-cli.mjs';
+import { testScope } from './environment.mjs';
+import { listSuite } from './suites.mjs';
 
 const { values, positionals } = parseArgs({
   options: { 'end-to-end': { type: 'boolean', default: false } },
   allowPositionals: true,
 });
 /** Maximum test files per process. Processes are reused because each spends a second loading the modules that all tests need. */
-const filesOfProcess = values['end-to-end'] ? 1 : 120;
+const filesPerProcessMax = values['end-to-end'] ? 1 : 120;
 const processes = Math.min(availableParallelism(), 4);
 /** The files that no process has taken yet. */
-const left =
+const queue =
   positionals.length > 0
     ? [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))]
     : listSuite(values['end-to-end'] ? 'e2e' : 'unit', testScope());
-if (left.length === 0) throw new Error('no test file matches');
+if (queue.length === 0) throw new Error('no test file matches');
 // Caches the compiled TypeScript sources across processes and runs.
-const compileCache = path.join(import.meta.dirname, '../node_modules/.cache/mini-dynamo');
+const compileCache = path.join(import.meta.dirname, '../../node_modules/.cache/mini-dynamo');
 /** @type {NodeJS.ProcessEnv} */
 const environment = {
   NODE_COMPILE_CACHE: compileCache,
   ...process.env,
-  NODE_OPTIONS: await bundleProgram(),
+  NODE_OPTIONS: await bundleCli(),
   // Only end-to-end files are divided between the scopes. Any other file runs whole.
   MINI_DYNAMO_TESTS: values['end-to-end'] ? testScope() : 'all',
 };
@@ -47,30 +47,33 @@ const environment = {
 const costs = new Map();
 
 await Promise.all(Array.from({ length: processes }, runFiles));
-if (process.env['COSTS'] !== undefined) showCosts();
+if (process.env['COSTS'] !== undefined) printCosts();
 
 /** Starts test processes, one at a time, until no files are left. */
 async function runFiles() {
-  while (left.length > 0) {
-    const { taken, output, end } = await runProcess();
+  while (queue.length > 0) {
+    const { assignedFiles, output, exitReason } = await runProcess();
     process.stdout.write(output);
-    if (end === undefined) continue;
-    console.log(`✘ ${end} of the process that ran ${taken.join(', ')}`);
+    if (exitReason === undefined) continue;
+    console.log(`✘ ${exitReason} of the process that ran ${assignedFiles.join(', ')}`);
     process.exitCode = 1;
   }
 }
 
 /** Runs some of the files in one process. Its output is buffered until it exits, so that lines of two processes do not mix. */
 async function runProcess() {
-  const child = fork(path.join(import.meta.dirname, 'test-process.mjs'), { silent: true, env: environment });
+  const child = fork(path.join(import.meta.dirname, 'worker-process.mjs'), {
+    silent: true,
+    env: environment,
+  });
   /** @type {string[]} */
-  const taken = [];
+  const assignedFiles = [];
   // The child asks for its next file.
   child.on('message', (/** @type {{ seconds: number }} */ { seconds }) => {
-    const last = taken.at(-1);
+    const last = assignedFiles.at(-1);
     if (last !== undefined) costs.set(last, seconds);
-    const file = taken.length < filesOfProcess ? left.shift() : undefined;
-    if (file !== undefined) taken.push(file);
+    const file = assignedFiles.length < filesPerProcessMax ? queue.shift() : undefined;
+    if (file !== undefined) assignedFiles.push(file);
     child.send({ file });
   });
   /** @type {Buffer[]} */
@@ -79,11 +82,11 @@ async function runProcess() {
     stream?.on('data', (/** @type {Buffer} */ chunk) => output.push(chunk));
   }
   await once(child, 'close');
-  const end = child.exitCode === 0 ? undefined : (child.signalCode ?? `exit code ${child.exitCode}`);
-  return { taken, output: Buffer.concat(output).toString(), end };
+  const exitReason = child.exitCode === 0 ? undefined : (child.signalCode ?? `exit code ${child.exitCode}`);
+  return { assignedFiles, output: Buffer.concat(output).toString(), exitReason };
 }
 
-function showCosts() {
+function printCosts() {
   const byCost = [...costs].toSorted(([, one], [, other]) => other - one);
   const total = byCost.reduce((sum, [, seconds]) => sum + seconds, 0);
   console.log(`\n${total.toFixed(1).padStart(7)} seconds of processor time, of which`);

@@ -7,7 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { npmCommand } from '../bin/runtime.mjs';
+import { npmCommand } from '../../bin/runtime.mjs';
 
 const root = process.cwd();
 const [version = ''] = process.argv.slice(2);
@@ -42,8 +42,8 @@ if (problem !== false) {
 /**
  * Runs a program and returns its output; throws if it fails.
  * @param {string} program
- * @param {string[]} words
+ * @param {string[]} args
  */
-function run(program, words) {
-  return execFileSync(program, words, { cwd: root, encoding: 'utf8' }).trim();
+function run(program, args) {
+  return execFileSync(program, args, { cwd: root, encoding: 'utf8' }).trim();
 }

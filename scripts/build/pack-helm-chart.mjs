@@ -1,5 +1,5 @@
 /**
- * `node scripts/package-chart.mjs FOLDER REPOSITORY`: packages the Helm chart of this version as `FOLDER/mini-dynamo-chart-VERSION.tgz`. Its
+ * `node scripts/build/pack-helm-chart.mjs FOLDER REPOSITORY`: packages the Helm chart of this version as `FOLDER/mini-dynamo-chart-VERSION.tgz`. Its
  * default image is `REPOSITORY:VERSION`, which the release workflow publishes.
  */
 
@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import manifest from '../package.json' with { type: 'json' };
+import manifest from '../../package.json' with { type: 'json' };
 
 const [destination, repository] = process.argv.slice(2);
 if (destination === undefined || repository === undefined)
@@ -16,7 +16,7 @@ const { version } = manifest;
 const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-chart-'));
 try {
   const chart = path.join(folder, 'mini-dynamo');
-  cpSync(path.join(import.meta.dirname, '../deploy/helm/mini-dynamo'), chart, { recursive: true });
+  cpSync(path.join(import.meta.dirname, '../../deploy/helm/mini-dynamo'), chart, { recursive: true });
   const values = path.join(chart, 'values.yaml');
   // The names of GitHub's repositories may have capitals, but those of images may not.
   const image = `${repository.toLowerCase()}:${version}`;

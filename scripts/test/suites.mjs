@@ -32,8 +32,9 @@ const systemFiles = {
   'the exhaustive model': ['test/model/model.test.ts'],
 };
 
-const declaredNeed = /\b(?:withoutProgram|withoutRelease|withoutBrowser|systemOnly)\b|\bmissing\b.*skips\.ts/;
-const root = path.join(import.meta.dirname, '..');
+const systemNeedPattern =
+  /\b(?:withoutProgram|withoutRelease|withoutBrowser|systemOnly)\b|\bmissing\b.*skips\.ts/;
+const root = path.join(import.meta.dirname, '../..');
 
 /**
  * The files of a suite that belong to a scope, relative to the repository and with forward slashes.
@@ -41,19 +42,19 @@ const root = path.join(import.meta.dirname, '..');
  * @param {Scope} scope
  */
 export function listSuite(suite, scope) {
-  const files = matching(suites[suite]);
+  const files = expandGlobs(suites[suite]);
   if (scope === 'all') return files;
-  const listed = new Set(matching(Object.values(systemFiles).flat()));
+  const listed = new Set(expandGlobs(Object.values(systemFiles).flat()));
   /** @param {string} file */
-  const needsMore = (file) =>
+  const needsSystem = (file) =>
     listed.has(file) ||
-    (!file.startsWith('src/') && declaredNeed.test(readFileSync(path.join(root, file), 'utf8')));
-  if (scope === 'system') return files.filter(needsMore);
-  return files.filter((file) => (suite === 'e2e' ? !listed.has(file) : !needsMore(file)));
+    (!file.startsWith('src/') && systemNeedPattern.test(readFileSync(path.join(root, file), 'utf8')));
+  if (scope === 'system') return files.filter(needsSystem);
+  return files.filter((file) => (suite === 'e2e' ? !listed.has(file) : !needsSystem(file)));
 }
 
 /** @param {readonly string[]} globs */
-function matching(globs) {
+function expandGlobs(globs) {
   const files = globs.flatMap((glob) =>
     globSync(glob, { cwd: root, exclude: ['**/node_modules'] }).toSorted(),
   );

@@ -8,15 +8,15 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { npmCommand } from '../bin/runtime.mjs';
+import { npmCommand } from '../../bin/runtime.mjs';
 
-const root = path.join(import.meta.dirname, '..');
+const root = path.join(import.meta.dirname, '../..');
 
 // Build only if the sources have changed, because npm runs `prepare` both after installing in a clone and before packing. Check `dist/cli`
 // rather than `dist`, which may contain only the output of `build:site`.
 if (
   process.env['npm_command'] !== 'exec' &&
-  changedMs('dist/cli') < Math.max(changedMs('src'), changedMs('console'))
+  latestMtimeMs('dist/cli') < Math.max(latestMtimeMs('src'), latestMtimeMs('console'))
 ) {
   const { status } = spawnSync(...npmCommand(['run', '--silent', 'build', '--', '--noCheck']), {
     cwd: root,
@@ -29,9 +29,9 @@ if (
  * The latest modification time of any file in a folder; 0 if the folder is empty or missing.
  * @param {string} folder
  */
-function changedMs(folder) {
-  const place = path.join(root, folder);
-  if (!existsSync(place)) return 0;
-  const files = readdirSync(place, { recursive: true, encoding: 'utf8' });
-  return Math.max(0, ...files.map((file) => statSync(path.join(place, file)).mtimeMs));
+function latestMtimeMs(folder) {
+  const directory = path.join(root, folder);
+  if (!existsSync(directory)) return 0;
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  return Math.max(0, ...files.map((file) => statSync(path.join(directory, file)).mtimeMs));
 }

@@ -4,17 +4,17 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 
 /** CI accepts a skipped test only if its skip reason starts with this prefix (`test/support/skips.ts`). */
-export const unsupportedMark = 'unsupported here:';
+export const unsupportedPrefix = 'unsupported here:';
 
 /** The skip reason of a test that `make test` leaves to `make test-system`. */
-export const deferredMark = 'left to make test-system';
+export const deferredReason = 'left to make test-system';
 
-/** The folder with the programs of the Redis version that the store reports, as `fault-tools.mjs` installs it. */
+/** The folder with the programs of the Redis version that the store reports, as `install-test-tools.mjs` installs it. */
 export const pinnedRedisFolder = '/opt/mini-dynamo-tests/redis-7.4/bin';
 
 /**
- * The tests that this run has (`test-suites.mjs`). `checks.mjs` sets the variable; without it, no test is left out.
- * @returns {import('./test-suites.mjs').Scope}
+ * The tests that this run has (`suites.mjs`). `run-checks.mjs` sets the variable; without it, no test is left out.
+ * @returns {import('./suites.mjs').Scope}
  */
 export function testScope() {
   const scope = process.env['MINI_DYNAMO_TESTS'];

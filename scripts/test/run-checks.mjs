@@ -1,6 +1,6 @@
 /**
  * `make test`: runs the checks, and the tests that need only Node, and prints one summary. `--system` runs the other tests instead
- * (`test-suites.mjs`), `--all` runs both kinds, and `--quick` runs the fixed subset of `make test-quick`.
+ * (`suites.mjs`), `--all` runs both kinds, and `--quick` runs the fixed subset of `make test-quick`.
  *
  * Each check is an npm script and can be run alone. All of them run even if one fails, so that a formatting error cannot hide a broken
  * test. A test stage fails if it runs no tests. In CI, a skipped test also counts as a failure, unless the platform cannot support that
@@ -12,11 +12,11 @@
 import { spawn } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { isSupported, npmCommand, tooOldMessage } from '../bin/runtime.mjs';
-import { deferredMark, isInContinuousIntegration, unsupportedMark } from './test-environment.mjs';
+import { isSupported, npmCommand, tooOldMessage } from '../../bin/runtime.mjs';
+import { deferredReason, isInContinuousIntegration, unsupportedPrefix } from './environment.mjs';
 
 const flag = /** @type {const} */ ({ type: 'boolean', default: false });
-const { values, positionals: wanted } = parseArgs({
+const { values, positionals: requestedStages } = parseArgs({
   options: { quick: flag, system: flag, all: flag, verbose: flag },
   allowPositionals: true,
 });
@@ -35,23 +35,23 @@ if (!isSupported(process.versions.node)) {
   process.exit(1);
 }
 
-const unknown = wanted.filter((name) => !stages.includes(name));
+const unknown = requestedStages.filter((name) => !stages.includes(name));
 if (unknown.length > 0) {
   console.error(`no such check: ${unknown.join(', ')}; there are ${stages.join(', ')}`);
   process.exit(1);
 }
 
 process.env['MINI_DYNAMO_TESTS'] = scope;
-const chosen = wanted.length > 0 ? wanted : stages;
+const selectedStages = requestedStages.length > 0 ? requestedStages : stages;
 /** @type {Awaited<ReturnType<typeof run>>[]} */
 const results = [];
 // Build the bundle once up front, so that concurrent stages do not race to write it.
-if (chosen.some((stage) => stage.startsWith('test:'))) {
-  const { bundleProgram } = await import('./bundle-program.mjs');
-  process.env['NODE_OPTIONS'] = await bundleProgram();
+if (selectedStages.some((stage) => stage.startsWith('test:'))) {
+  const { bundleCli } = await import('../build/bundle-cli.mjs');
+  process.env['NODE_OPTIONS'] = await bundleCli();
 }
 for (const row of rows) {
-  const started = row.filter((stage) => chosen.includes(stage));
+  const started = row.filter((stage) => selectedStages.includes(stage));
   if (started.length > 0) console.log(`running ${started.join(', ')}`);
   results.push(...(await Promise.all(started.map(run))));
 }
@@ -62,7 +62,7 @@ console.log('');
 for (const { stage, ok, seconds } of results) {
   console.log(`${ok ? '✔' : '✘'} ${stage.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s`);
 }
-for (const line of results.flatMap(({ remarks }) => remarks)) console.log(line);
+for (const line of results.flatMap(({ notes }) => notes)) console.log(line);
 /** @param {'passed' | 'failed' | 'skipped' | 'deferred'} field */
 const sum = (field) => results.reduce((total, result) => total + result[field], 0);
 if (sum('deferred') > 0) console.log(`make test-system runs the tests that need more than Node`);
@@ -92,15 +92,15 @@ async function run(stage) {
   }
   const code = await new Promise((resolve, reject) => child.on('close', resolve).on('error', reject));
   const seconds = (performance.now() - startedMs) / 1000;
-  const verdict = judge(output, code === 0);
-  if (!values.verbose && (!verdict.ok || process.env['COSTS'] !== undefined)) {
-    console.log(`\n── ${stage} ──\n${withoutPassedTests(output)}`.trimEnd());
+  const summary = summarizeStage(output, code === 0);
+  if (!values.verbose && (!summary.ok || process.env['COSTS'] !== undefined)) {
+    console.log(`\n── ${stage} ──\n${dropPassedTests(output)}`.trimEnd());
   }
-  return { stage, seconds, failures: failuresIn(output), ...verdict };
+  return { stage, seconds, failures: parseFailures(output), ...summary };
 }
 
 /** @param {string} output */
-function withoutPassedTests(output) {
+function dropPassedTests(output) {
   return output
     .split('\n')
     .filter((line) => !/^\s*[✔▶ℹ] /.test(stripVTControlCharacters(line)))
@@ -111,7 +111,7 @@ function withoutPassedTests(output) {
  * The first lines of each failure that Node's test runner lists after its summary: file, title and message.
  * @param {string} output
  */
-function failuresIn(output) {
+function parseFailures(output) {
   const failures = stripVTControlCharacters(output).matchAll(
     /^test at .+\n✖ .+(\n {2}.*|\n(?=\n {2})){0,8}/gm,
   );
@@ -121,9 +121,9 @@ function failuresIn(output) {
 /**
  * Adds up the summaries of Node's test runner (`ℹ pass 12`) in the output of a stage.
  * @param {string} output
- * @param {boolean} exitedWell
+ * @param {boolean} hasExitedCleanly
  */
-function judge(output, exitedWell) {
+function summarizeStage(output, hasExitedCleanly) {
   const text = stripVTControlCharacters(output);
   const summaries = Array.from(text.matchAll(/^[ℹ#] (\w+) (\d+)$/gm), ([, name, number]) => ({
     name,
@@ -135,30 +135,32 @@ function judge(output, exitedWell) {
   const tests = count('tests');
   if (!summaries.some(({ name }) => name === 'tests')) {
     return {
-      ok: exitedWell,
-      passed: exitedWell ? 1 : 0,
-      failed: exitedWell ? 0 : 1,
+      ok: hasExitedCleanly,
+      passed: hasExitedCleanly ? 1 : 0,
+      failed: hasExitedCleanly ? 0 : 1,
       skipped: 0,
       deferred: 0,
-      remarks: [],
+      notes: [],
     };
   }
   if (tests === 0) console.log('this stage ran no test, which counts as a failure');
   const skipLines = Array.from(text.matchAll(/^\s*﹣ (.+)$/gm), ([, line = '']) => line);
   /** @param {string} skip */
-  const isDeferred = (skip) => scope === 'node' && skip.includes(`# ${deferredMark}`);
+  const isDeferred = (skip) => scope === 'node' && skip.includes(`# ${deferredReason}`);
   const deferred = skipLines.filter(isDeferred).length;
   const skips = [...new Set(skipLines.filter((skip) => !isDeferred(skip)))];
   /** @param {string} skip */
-  const isRefused = (skip) => isInContinuousIntegration() && !skip.includes(`# ${unsupportedMark}`);
-  const failed = count('fail') + count('cancelled') + skips.filter(isRefused).length;
-  const ok = exitedWell && failed === 0 && tests > 0;
+  const isForbiddenSkip = (skip) => isInContinuousIntegration() && !skip.includes(`# ${unsupportedPrefix}`);
+  const failed = count('fail') + count('cancelled') + skips.filter(isForbiddenSkip).length;
+  const ok = hasExitedCleanly && failed === 0 && tests > 0;
   return {
     ok,
     passed: count('pass'),
     failed: ok ? 0 : Math.max(failed, 1),
     skipped: Math.max(0, count('skipped') - deferred),
     deferred,
-    remarks: skips.map((skip) => `${isRefused(skip) ? '✘ must not be skipped in CI' : 'skipped'}: ${skip}`),
+    notes: skips.map(
+      (skip) => `${isForbiddenSkip(skip) ? '✘ must not be skipped in CI' : 'skipped'}: ${skip}`,
+    ),
   };
 }

@@ -6,11 +6,11 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { build, stop } from 'esbuild';
-import { repositoryPage } from './repository.mjs';
+import { findRepositoryUrl } from './repository-url.mjs';
 
-const root = path.join(import.meta.dirname, '..');
-const console = path.join(root, 'console');
-const playground = path.join(console, 'playground');
+const root = path.join(import.meta.dirname, '../..');
+const consoleFolder = path.join(root, 'console');
+const playgroundFolder = path.join(consoleFolder, 'playground');
 
 /**
  * Writes the files of a page to a folder that any web server can host.
@@ -30,29 +30,32 @@ export async function writePage(page, folder) {
  */
 export async function bundlePage(page) {
   const files = page === 'console' ? await bundleConsole() : await bundlePlayground();
-  files.set('icon.svg', await readFile(path.join(console, 'icon.svg')));
+  files.set('icon.svg', await readFile(path.join(consoleFolder, 'icon.svg')));
   return files;
 }
 
 async function bundleConsole() {
-  const files = await bundled([
-    { in: path.join(console, 'console.tsx'), out: 'console' },
-    { in: path.join(console, 'console.css'), out: 'console' },
+  const files = await bundleEntries([
+    { in: path.join(consoleFolder, 'console.tsx'), out: 'console' },
+    { in: path.join(consoleFolder, 'console.css'), out: 'console' },
   ]);
-  return files.set('index.html', await readFile(path.join(console, 'index.html')));
+  return files.set('index.html', await readFile(path.join(consoleFolder, 'index.html')));
 }
 
 async function bundlePlayground() {
-  const files = await bundled([
-    { in: path.join(playground, 'playground.js'), out: 'playground' },
-    { in: path.join(playground, 'playground.css'), out: 'playground' },
+  const files = await bundleEntries([
+    { in: path.join(playgroundFolder, 'playground.js'), out: 'playground' },
+    { in: path.join(playgroundFolder, 'playground.css'), out: 'playground' },
     { in: path.join(root, 'src/playground/worker.ts'), out: 'worker' },
   ]);
   // Link to the README in the public repository if there is one, and otherwise to the copy included below.
-  const home = repositoryPage();
-  const html = await readFile(path.join(playground, 'index.html'), 'utf8');
-  const linked = home === undefined ? html : html.replace('href="README.txt"', () => `href="${home}#readme"`);
-  files.set('index.html', Buffer.from(linked));
+  const repositoryUrl = findRepositoryUrl();
+  const html = await readFile(path.join(playgroundFolder, 'index.html'), 'utf8');
+  const linkedHtml =
+    repositoryUrl === undefined
+      ? html
+      : html.replace('href="README.txt"', () => `href="${repositoryUrl}#readme"`);
+  files.set('index.html', Buffer.from(linkedHtml));
   // The byte-order mark makes browsers decode the file as UTF-8, regardless of the server's Content-Type.
   files.set('README.txt', Buffer.from(`\uFEFF${await readFile(path.join(root, 'README.md'), 'utf8')}`));
   return files;
@@ -62,7 +65,7 @@ async function bundlePlayground() {
  * @param {{ in: string, out: string }[]} entryPoints
  * @returns {Promise<Map<string, Uint8Array>>}
  */
-async function bundled(entryPoints) {
+async function bundleEntries(entryPoints) {
   const { outputFiles } = await build({
     entryPoints,
     bundle: true,

@@ -1,5 +1,5 @@
 /**
- * When loaded with `node --import`, this module redirects the CLI's entry points to the bundles written by `bundle-program.mjs`. This
+ * When loaded with `node --import`, this module redirects the CLI's entry points to the bundles written by `bundle-cli.mjs`. This
  * applies to both the main process (`src/cli/main.ts`) and worker threads.
  */
 
@@ -10,18 +10,18 @@ export const entries = ['main', 'simulate/seed-worker'];
 
 const bundles = new Map(
   entries.map((entry) => [
-    new URL(`../src/cli/${entry}.ts`, import.meta.url).href,
-    new URL(`../node_modules/.cache/program/${entry}.mjs`, import.meta.url).href,
+    new URL(`../../src/cli/${entry}.ts`, import.meta.url).href,
+    new URL(`../../node_modules/.cache/program/${entry}.mjs`, import.meta.url).href,
   ]),
 );
 
 // Some tests start an older Node that lacks `registerHooks`. Such a Node cannot run the sources anyway, so it needs no redirect.
 const hooks = nodeModule.registerHooks?.({
   resolve: (name, context, next) => {
-    const found = next(name, context);
-    const url = bundles.get(found.url);
-    if (url === undefined) return found;
+    const resolved = next(name, context);
+    const url = bundles.get(resolved.url);
+    if (url === undefined) return resolved;
     hooks?.deregister();
-    return { ...found, url, format: 'module' };
+    return { ...resolved, url, format: 'module' };
   },
 });

@@ -5,12 +5,12 @@
 
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import { compile } from './compile.mjs';
+import { compile } from './compile-package.mjs';
 
-const root = path.join(import.meta.dirname, '..');
-const beside = path.join(root, '.tmp');
-mkdirSync(beside, { recursive: true });
-const folder = mkdtempSync(path.join(beside, 'build-'));
+const root = path.join(import.meta.dirname, '../..');
+const tempRoot = path.join(root, '.tmp');
+mkdirSync(tempRoot, { recursive: true });
+const folder = mkdtempSync(path.join(tempRoot, 'build-'));
 try {
   await compile(path.join(folder, 'dist'), process.argv.slice(2));
   rmSync(path.join(root, 'dist'), { recursive: true, force: true });

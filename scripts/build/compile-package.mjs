@@ -12,19 +12,19 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build, stop } from 'esbuild';
-import manifest from '../package.json' with { type: 'json' };
-import { rewriting } from './bundle-program.mjs';
-import { writePage } from './pages-bundle.mjs';
+import manifest from '../../package.json' with { type: 'json' };
+import { rewritePlugin } from './bundle-cli.mjs';
+import { writePage } from './bundle-pages.mjs';
 
-const root = path.join(import.meta.dirname, '..');
+const root = path.join(import.meta.dirname, '../..');
 const source = path.join(root, 'src');
 const commonJs = '{ "type": "commonjs" }\n';
 /** The entry points of processes and threads. */
 const programs = ['cli/main', 'cli/simulate/seed-worker', 'testing/keeper'];
 /** The modules behind the package's exports. */
-const exported = ['client/client', 'testing/test-cluster', 'server/start-node', 'sim/simulation-api'];
+const exportEntries = ['client/client', 'testing/test-cluster', 'server/start-node', 'sim/simulation-api'];
 /** All entry points, relative to `src`. */
-export const entries = [...programs, ...exported];
+export const entries = [...programs, ...exportEntries];
 const luaFile = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
 
 /** @type {import('esbuild').BuildOptions} */
@@ -53,11 +53,11 @@ export async function compile(folder, compilerOptions) {
     chunkNames: 'shared/[name]-[hash]',
     splitting: true,
     format: 'esm',
-    plugins: [builtinsWithoutRequire, rewriting(withPlaceInPackage)],
+    plugins: [builtinsPlugin, rewritePlugin(rewriteImportMeta)],
   });
-  const required = path.join(folder, 'require');
-  for (const name of exported) await bundleForRequire(name, required);
-  writeFileSync(path.join(required, 'package.json'), commonJs);
+  const commonJsFolder = path.join(folder, 'require');
+  for (const name of exportEntries) await bundleForRequire(name, commonJsFolder);
+  writeFileSync(path.join(commonJsFolder, 'package.json'), commonJs);
   // Stop esbuild's child process, which would otherwise stay alive for later builds.
   await stop();
   for (const page of /** @type {const} */ (['console', 'playground']))
@@ -69,12 +69,12 @@ export async function compile(folder, compilerOptions) {
   cpSync(path.join(root, 'node_modules', luaFile), path.join(folder, 'lua', path.basename(luaFile)));
   writeFileSync(
     path.join(folder, 'licenses.txt'),
-    licensesOf('commander', 'zod', 'wasmoon-lua5.1', 'preact'),
+    collectLicenses('commander', 'zod', 'wasmoon-lua5.1', 'preact'),
   );
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   // Some files are legitimately empty: esbuild emits an empty file for a module that is entirely unused.
-  const meant = Object.keys(metafile.outputs).filter((file) => metafile.outputs[file]?.bytes === 0);
-  const mayBeEmpty = new Set(meant.map((file) => path.resolve(file)));
+  const expectedEmpty = Object.keys(metafile.outputs).filter((file) => metafile.outputs[file]?.bytes === 0);
+  const mayBeEmpty = new Set(expectedEmpty.map((file) => path.resolve(file)));
   const empty = names.filter(
     (name) => statSync(path.join(folder, name)).size === 0 && !mayBeEmpty.has(path.resolve(folder, name)),
   );
@@ -85,7 +85,7 @@ export async function compile(folder, compilerOptions) {
  * Lets a bundled CommonJS package load Node's built-in modules in an ES module, which has no `require`.
  * @type {import('esbuild').Plugin}
  */
-const builtinsWithoutRequire = {
+const builtinsPlugin = {
   name: 'builtins without require',
   setup: (bundler) => {
     bundler.onResolve({ filter: /^node:/ }, ({ kind, path: name }) =>
@@ -101,7 +101,7 @@ const builtinsWithoutRequire = {
  * Makes every bundle import the client instead of inlining it, so that all exports throw the same `StoreError` class.
  * @type {import('esbuild').Plugin}
  */
-const oneClient = {
+const sharedClientPlugin = {
   name: 'one client',
   setup: (bundler) =>
     bundler.onResolve({ filter: /[\\/]client[\\/]client\.ts$/ }, ({ kind }) =>
@@ -121,7 +121,7 @@ async function bundleForRequire(name, folder) {
     format: 'cjs',
     define: { 'import.meta.url': 'bundleUrl' },
     banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
-    plugins: [oneClient, rewriting(withPlaceInPackage)],
+    plugins: [sharedClientPlugin, rewritePlugin(rewriteImportMeta)],
   });
 }
 
@@ -132,9 +132,9 @@ async function bundleForRequire(name, folder) {
  */
 function writeTypes(folder, compilerOptions) {
   const compiler = path.join(root, 'node_modules/typescript/bin/tsc');
-  const words = [compiler, '--project', path.join(root, 'tsconfig.build.json'), '--outDir', folder];
-  execFileSync(process.execPath, [...words, ...compilerOptions], { stdio: 'inherit' });
-  const needed = new Set(exported.map((name) => path.join(folder, `${name}.d.ts`)));
+  const args = [compiler, '--project', path.join(root, 'tsconfig.build.json'), '--outDir', folder];
+  execFileSync(process.execPath, [...args, ...compilerOptions], { stdio: 'inherit' });
+  const needed = new Set(exportEntries.map((name) => path.join(folder, `${name}.d.ts`)));
   // Iterating a `Set` also visits elements added during the iteration, so this follows imports transitively.
   for (const file of needed) {
     for (const [, name = ''] of readFileSync(file, 'utf8').matchAll(/(?:from |import\()'(\..*?)\.[jt]s'/g)) {
@@ -153,7 +153,7 @@ function writeTypes(folder, compilerOptions) {
  * @param {string} text
  * @param {string} file
  */
-function withPlaceInPackage(text, file) {
+function rewriteImportMeta(text, file) {
   const name = path.relative(source, file).replaceAll(path.sep, '/').replace(/\.ts$/, '.js');
   const rewritten = text
     .replaceAll(/\bimport\.meta\.dirname\b/g, `fileInPackage('${path.posix.dirname(name)}')`)
@@ -161,12 +161,12 @@ function withPlaceInPackage(text, file) {
     .replaceAll(/\bimport\.meta\.url\b/g, `urlInPackage('${name}')`)
     .replaceAll(`import.meta.resolve('${luaFile}')`, `urlInPackage('lua/${path.basename(luaFile)}')`);
   if (rewritten === text) return text;
-  const tools = JSON.stringify(path.join(import.meta.dirname, 'package-place.mjs'));
-  return `import { fileInPackage, urlInPackage } from ${tools};\n${rewritten}`;
+  const helperPath = JSON.stringify(path.join(import.meta.dirname, 'package-paths.mjs'));
+  return `import { fileInPackage, urlInPackage } from ${helperPath};\n${rewritten}`;
 }
 
 /** @param {string[]} names the packages whose code is in the bundles */
-function licensesOf(...names) {
+function collectLicenses(...names) {
   const texts = names.map((name) => readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8'));
   // The Lua VM is compiled from Lua's own sources, whose notice its npm package lacks.
   const lua = readFileSync(path.join(import.meta.dirname, 'lua-license.txt'), 'utf8');

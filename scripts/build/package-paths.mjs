@@ -1,5 +1,5 @@
 /**
- * Resolves paths in an installed package. `compile.mjs` replaces each module's `import.meta` paths with calls to these functions, because
+ * Resolves paths in an installed package. `compile-package.mjs` replaces each module's `import.meta` paths with calls to these functions, because
  * bundling moves the module's code to another folder.
  */
 

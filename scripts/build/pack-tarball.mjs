@@ -10,42 +10,45 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { npmCommand } from '../bin/runtime.mjs';
-import manifest from '../package.json' with { type: 'json' };
-import { compile } from './compile.mjs';
-import { repositoryPage } from './repository.mjs';
+import { npmCommand } from '../../bin/runtime.mjs';
+import manifest from '../../package.json' with { type: 'json' };
+import { compile } from './compile-package.mjs';
+import { findRepositoryUrl } from './repository-url.mjs';
 
-const root = path.join(import.meta.dirname, '..');
-const [place = '.', ...compilerOptions] = process.argv.slice(2);
-const page = repositoryPage();
+const root = path.join(import.meta.dirname, '../..');
+const [destination = '.', ...compilerOptions] = process.argv.slice(2);
+const repositoryUrl = findRepositoryUrl();
 const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-package-'));
 try {
   // Build in a temporary folder, because another process may be writing to the checkout's `dist`.
   await compile(path.join(folder, 'dist'), compilerOptions);
   for (const name of ['LICENSE', 'README.md', ...manifest.files]) {
     if (name === 'dist') continue;
-    // Remove the files that npm excludes now, so that `mendLinks` treats them as missing.
+    // Remove the files that npm excludes now, so that `rewriteLinks` treats them as missing.
     if (name.startsWith('!')) rmSync(path.join(folder, name.slice(1)), { recursive: true, force: true });
     else cpSync(path.join(root, name), path.join(folder, name), { recursive: true });
   }
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    if (name.endsWith('.md')) mendLinks(name);
+    if (name.endsWith('.md')) rewriteLinks(name);
   }
   const { scripts: _, devDependencies: __, workspaces: ___, allowScripts: ____, ...rest } = manifest;
-  writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ ...rest, ...home() }, undefined, 2));
-  const words = ['pack', '--silent', '--pack-destination', path.resolve(place), folder];
-  console.log(execFileSync(...npmCommand(words), { cwd: root, encoding: 'utf8' }).trim());
+  writeFileSync(
+    path.join(folder, 'package.json'),
+    JSON.stringify({ ...rest, ...buildRepositoryFields() }, undefined, 2),
+  );
+  const args = ['pack', '--silent', '--pack-destination', path.resolve(destination), folder];
+  console.log(execFileSync(...npmCommand(args), { cwd: root, encoding: 'utf8' }).trim());
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }
 
 /** The `package.json` fields that link to the repository; empty if the git remote is not a public address. */
-function home() {
-  if (page === undefined) return {};
+function buildRepositoryFields() {
+  if (repositoryUrl === undefined) return {};
   return {
-    repository: { type: 'git', url: `git+${page}.git` },
-    bugs: `${page}/issues`,
-    homepage: `${page}#readme`,
+    repository: { type: 'git', url: `git+${repositoryUrl}.git` },
+    bugs: `${repositoryUrl}/issues`,
+    homepage: `${repositoryUrl}#readme`,
   };
 }
 
@@ -54,15 +57,15 @@ function home() {
  * text.
  * @param {string} name the path of a Markdown file in the package
  */
-function mendLinks(name) {
+function rewriteLinks(name) {
   const file = path.join(folder, name);
   const text = readFileSync(file, 'utf8').replaceAll(
     /(?<!!)\[([^\]]*)\]\(((?![a-z]+:|#)[^)\s]+)\)/g,
-    (/** @type {string} */ link, /** @type {string} */ words, /** @type {string} */ target) => {
-      const [wanted = ''] = target.split('#');
-      const inCheckout = path.posix.join(path.dirname(name).replaceAll(path.sep, '/'), wanted);
-      if (existsSync(path.join(folder, inCheckout))) return link;
-      return page === undefined ? words : `[${words}](${page}/blob/main/${inCheckout})`;
+    (/** @type {string} */ link, /** @type {string} */ label, /** @type {string} */ target) => {
+      const [targetPath = ''] = target.split('#');
+      const checkoutPath = path.posix.join(path.dirname(name).replaceAll(path.sep, '/'), targetPath);
+      if (existsSync(path.join(folder, checkoutPath))) return link;
+      return repositoryUrl === undefined ? label : `[${label}](${repositoryUrl}/blob/main/${checkoutPath})`;
     },
   );
   writeFileSync(file, text);

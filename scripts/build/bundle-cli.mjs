@@ -8,19 +8,19 @@ import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, stop } from 'esbuild';
-import { entries } from './load-bundle.mjs';
+import { entries } from './load-cli-bundle.mjs';
 
-const root = path.join(import.meta.dirname, '..');
+const root = path.join(import.meta.dirname, '../..');
 
-const option = `--import=${new URL('load-bundle.mjs', import.meta.url).href}`;
+const importOption = `--import=${new URL('load-cli-bundle.mjs', import.meta.url).href}`;
 
 /**
  * Writes the bundle, unless `NODE_OPTIONS` already loads it. Returns the `NODE_OPTIONS` value that makes a process run the bundle instead
  * of the sources.
  */
-export async function bundleProgram() {
-  const given = process.env['NODE_OPTIONS'] ?? '';
-  if (given.includes(option)) return given;
+export async function bundleCli() {
+  const nodeOptions = process.env['NODE_OPTIONS'] ?? '';
+  if (nodeOptions.includes(importOption)) return nodeOptions;
   const files = await bundle({
     entryPoints: entries.map((entry) => path.join(root, 'src/cli', `${entry}.ts`)),
     outbase: path.join(root, 'src/cli'),
@@ -34,25 +34,25 @@ export async function bundleProgram() {
   const hasHash = (/** @type {import('esbuild').OutputFile} */ file) => /-[0-9A-Z]{8}\.mjs$/.test(file.path);
   for (const file of files.filter(hasHash)) publish(file);
   for (const file of files.filter((each) => !hasHash(each))) publish(file);
-  return `${given} ${option}`;
+  return `${nodeOptions} ${importOption}`;
 }
 
 /** @param {import('esbuild').OutputFile} file */
 function publish({ path: file, contents }) {
   if (existsSync(file) && readFileSync(file).equals(contents)) return;
   mkdirSync(path.dirname(file), { recursive: true });
-  const beside = `${file}.${process.pid}`;
-  writeFileSync(beside, contents);
-  renameSync(beside, file);
+  const tempFile = `${file}.${process.pid}`;
+  writeFileSync(tempFile, contents);
+  renameSync(tempFile, file);
 }
 
 /**
  * Bundles modules of this checkout or of another release. With `write: false`, resolves to the output files instead of writing them.
- * @param {import('esbuild').BuildOptions} files
+ * @param {import('esbuild').BuildOptions} options
  */
-export async function bundle(files) {
+export async function bundle(options) {
   const { outputFiles = [] } = await build({
-    ...files,
+    ...options,
     bundle: true,
     minifyWhitespace: true,
     legalComments: 'none',
@@ -66,7 +66,7 @@ export async function bundle(files) {
     banner: {
       js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
     },
-    plugins: [rewriting(withItsPlace)],
+    plugins: [rewritePlugin(inlineImportMeta)],
   });
   // Stop esbuild's child process, which would otherwise stay alive for later builds.
   await stop();
@@ -78,7 +78,7 @@ export async function bundle(files) {
  * @param {(text: string, file: string) => string} rewrite
  * @returns {import('esbuild').Plugin}
  */
-export function rewriting(rewrite) {
+export function rewritePlugin(rewrite) {
   return {
     name: 'rewriting',
     setup: (bundler) =>
@@ -93,9 +93,9 @@ export function rewriting(rewrite) {
  * @param {string} text
  * @param {string} file
  */
-function withItsPlace(text, file) {
-  const places = { dirname: path.dirname(file), filename: file, url: pathToFileURL(file).href };
+function inlineImportMeta(text, file) {
+  const values = { dirname: path.dirname(file), filename: file, url: pathToFileURL(file).href };
   return text.replaceAll(/\bimport\.meta\.(dirname|filename|url)\b/g, (_, name) =>
-    JSON.stringify(places[/** @type {keyof typeof places} */ (name)]),
+    JSON.stringify(values[/** @type {keyof typeof values} */ (name)]),
   );
 }

@@ -19,20 +19,20 @@ fc.configureGlobal({ seed: 1 });
 // simulation test's time, so the hook is disabled once a file has declared its tests. To capture the hook, `createHook` is intercepted
 // while node:test loads.
 /** @type {hooks.AsyncHook | undefined} */
-let tracking;
+let asyncHook;
 const { createHook } = hooks;
-hooks.createHook = (callbacks) => (tracking ??= createHook(callbacks));
+hooks.createHook = (callbacks) => (asyncHook ??= createHook(callbacks));
 const { after, suite, test } = await import('node:test');
 hooks.createHook = createHook;
 
 /** A test file that runs for this long is considered hung, however busy the machine is. */
-const fileMsMax = 900_000;
+const fileTimeoutMs = 900_000;
 /** The grace period for handles that a test has left open. */
-const openMsMax = 60_000;
+const openHandlesGraceMs = 60_000;
 
 /** @type {string | undefined} */
 let current;
-let secondsBefore = 0;
+let previousSeconds = 0;
 
 // node:test reports uncaught exceptions and fails the run, but cannot name the test while its async hook is disabled. So log the file.
 process.on('uncaughtException', (error) => console.error(`✘ while ${current} ran:`, error));
@@ -45,7 +45,7 @@ process.on('exit', () => {
 
 for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
   current = file;
-  const watch = setTimeout(() => process.exit(1), fileMsMax);
+  const watchdog = setTimeout(() => process.exit(1), fileTimeoutMs);
   await new Promise((resolve) => {
     void suite(file, async () => {
       after(resolve);
@@ -56,11 +56,11 @@ for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
           throw error;
         });
       }
-      tracking?.disable();
+      asyncHook?.disable();
     });
   });
-  clearTimeout(watch);
-  tracking?.enable();
+  clearTimeout(watchdog);
+  asyncHook?.enable();
   current = undefined;
 }
 process.disconnect?.();
@@ -68,27 +68,27 @@ process.disconnect?.();
 setTimeout(() => {
   console.error('✘ a test has left something open:', process.getActiveResourcesInfo().join(', '));
   process.exit(1);
-}, openMsMax).unref();
+}, openHandlesGraceMs).unref();
 
 /**
  * Reports the previous file's CPU time to the parent, and requests the next file. Resolves to undefined when no files are left.
  * @returns {Promise<string | undefined>}
  */
 async function nextFile() {
-  const seconds = processorSeconds();
-  process.send?.({ seconds: seconds - secondsBefore });
-  secondsBefore = seconds;
+  const seconds = cpuSeconds();
+  process.send?.({ seconds: seconds - previousSeconds });
+  previousSeconds = seconds;
   /** @type {{ file?: string }[]} */
   const [message] = await once(process, 'message');
   return message?.file;
 }
 
 /** The CPU time of this process and, on Linux, of all its child processes that have exited. */
-function processorSeconds() {
+function cpuSeconds() {
   const { user, system } = process.cpuUsage();
-  const own = (user + system) / 1e6;
-  if (!existsSync('/proc/self/stat')) return own;
+  const selfSeconds = (user + system) / 1e6;
+  if (!existsSync('/proc/self/stat')) return selfSeconds;
   // Skip the program name, which is in parentheses and may contain spaces. The times are in hundredths of a second.
   const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ') ?? [];
-  return own + (Number(fields[13]) + Number(fields[14])) / 100;
+  return selfSeconds + (Number(fields[13]) + Number(fields[14])) / 100;
 }

@@ -1,7 +1,7 @@
 /** `npm run build:site`: writes the playground as a static site to the given folder, by default `dist/site`. */
 
 import path from 'node:path';
-import { writePage } from './pages-bundle.mjs';
+import { writePage } from './bundle-pages.mjs';
 
 const folder = path.resolve(process.argv[2] ?? 'dist/site');
 try {
