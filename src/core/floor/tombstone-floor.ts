@@ -1,7 +1,7 @@
 /**
  * Tombstone garbage collection: decides which versions the replicas of a partition may drop.
  *
- * The tombstone floor is a timestamp (docs/decisions/0012-deletes-need-no-timer.md). Up to the floor, all replicas durably hold the same
+ * The tombstone floor is a timestamp (docs/decisions/0012-tombstones-are-purged-without-a-grace-period.md). Up to the floor, all replicas durably hold the same
  * versions, and no node has any other version left to deliver. So a tombstone below the floor is no longer needed, and each replica may
  * drop it at any time. From then on, the replica refuses versions older than the floor.
  *

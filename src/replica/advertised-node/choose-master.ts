@@ -1,5 +1,5 @@
 /**
- * Chooses the "named" node: the node that is advertised to clients that need a single address (docs/decisions/0050-one-node-is-named.md).
+ * Chooses the "named" node: the node that is advertised to clients that need a single address (docs/decisions/0050-nodes-choose-the-master-for-sentinel-clients-by-gossip.md).
  *
  * This is not a leader election: every node accepts writes, so a brief disagreement loses no data. Each node gossips its choice, and the
  * highest term wins. The choice stays the same while any reachable node sees the named node as healthy. So clients are not redirected when

@@ -216,7 +216,7 @@ export class CorruptionRecovery {
  * By the same argument, their newest version is at least as new as every earlier acknowledged version.
  *
  * A replica that also has corruption at this token is not counted: its unreadable version may be the same as this node's, or a version that
- * this node's superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-damaged-and-alone.md.
+ * this node's superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-a-corrupt-version-that-no-other-replica-has.md.
  *
  * `others` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
  * configured quorum.

@@ -3,7 +3,7 @@
  *
  * An fsync of a file that has grown also commits the file system's journal, to record the new length and blocks. An fsync after an
  * overwrite flushes only the data. PostgreSQL and RocksDB recycle their log files for the same reason
- * (docs/decisions/0035-syncs-without-growth.md).
+ * (docs/decisions/0035-log-files-are-preallocated-and-recycled.md).
  *
  * In a recycled file, the new batches are followed by old content. After a power loss, there may also be old content between them. So the
  * file is renamed to a segment name only once its new header is durable. The header contains a new random number (the batch mark) that
