@@ -284,7 +284,6 @@ export class Failover {
     }
   }
 
-  /** A random, unique id. */
   randomId(): string {
     const { random } = this.#environment;
     return Array.from({ length: 3 }, () => random().toString(36).slice(2, 10)).join('');

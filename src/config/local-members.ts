@@ -2,7 +2,7 @@
  * Finds the nodes of a cluster that are on this machine: the nodes in the nodes file, plus nodes that have joined since the file was
  * written, minus nodes that have left.
  *
- * Each data folder holds its node's latest cluster record (the agreed membership, in `cluster.json`). The newest record therefore defines
+ * Each data folder holds its node's latest cluster record. The newest record therefore defines
  * the members, even if no node is running. Two clusters may share a parent folder, so records with a different cluster id or `initialFingerprint`
  * (the fingerprint of the initial configuration) are ignored.
  */

@@ -1,5 +1,5 @@
 /**
- * Converts the members of a cluster record (the membership and settings that the cluster has agreed on) to nodes with addresses.
+ * Converts the members of a cluster record to nodes with addresses.
  *
  * For a node that is listed in the nodes file, the address in the file takes precedence. An operator can edit the file at any time, but
  * updating the record needs a majority, so the record may still have the old address.

@@ -62,7 +62,7 @@ export interface Timing {
   readonly hintRetryMsMax: number;
   /** Minimum pause between two anti-entropy sessions with the same peer. */
   readonly antiEntropyMs: number;
-  /** How often the leader of a partition tries to raise its tombstone floor (the timestamp up to which tombstones may be purged). */
+  /** How often the leader of a partition tries to raise its tombstone floor. */
   readonly floorMs: number;
   /** How far the tombstone floor stays behind the wall clock. A write or hint that is older than this when it arrives may be refused. */
   readonly floorLagMs: number;

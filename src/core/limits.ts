@@ -44,11 +44,11 @@ export const limits = {
    * wait for it.
    */
   batchBytesMax: 1 * mebibyte,
-  /** Maximum tombstone GC watermarks (floors) in one message: 10 KiB in total. */
+  /** Maximum floors in one message: 10 KiB in total. */
   floorsPerMessage: 1_024,
   /** Maximum index slots read per time slice when computing the Merkle hash of a range. Reading them takes about a millisecond. */
   merkleSlotsPerSlice: 16_384,
-  /** Maximum versions in one page of `listVersions`. A page may exceed this limit to include all versions of its last token (key hash). */
+  /** Maximum versions in one page of `listVersions`. A page may exceed this limit to include all versions of its last token. */
   merkleVersionsMax: 4_096,
   /** Maximum bytes of hints stored per unreachable replica, and in total. Beyond these limits, anti-entropy repairs the missed writes. */
   hintBytesPerTargetMax: 256 * mebibyte,

@@ -208,7 +208,7 @@ export const clientLimits = {
   /** Maximum pages of keys that one `SCAN` reads while it searches for a live key. */
   redisScanPagesMax: 16,
   /**
-   * Maximum number and length of the key prefixes that keep siblings (concurrent versions). The number is limited because each request's
+   * Maximum number and length of the key prefixes that keep siblings. The number is limited because each request's
    * key is compared with every prefix.
    */
   siblingPrefixesMax: 32,

@@ -1,4 +1,4 @@
-/** Explains each step of a story (a scripted failure scenario), and the step's output, in one plain sentence each. */
+/** Explains each step of a story, and the step's output, in one plain sentence each. */
 
 import { formatCommand, validateArgs, splitArgs } from '../sim/stories/story-script.ts';
 

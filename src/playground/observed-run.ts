@@ -1,5 +1,5 @@
 /**
- * A simulator run for the playground: plays the steps of a story (a scripted failure scenario) one by one, and reports the cluster's state
+ * A simulator run for the playground: plays the steps of a story one by one, and reports the cluster's state
  * after each step.
  *
  * Observing must not change the run, so this code never reads a simulated disk. It takes the versions from the nodes' in-memory indexes,

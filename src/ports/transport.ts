@@ -6,9 +6,6 @@
  *
  * The transport keeps one connection per peer and reconnects automatically, with jittered backoff. It reports a peer as connected after the
  * handshake, which compares the cluster's name, id and initial placement table, and checks the incarnations of both ends.
- *
- * An incarnation (`life` in identifiers) is one run of a node's process, identified by a number and a random nonce. The cluster record is
- * the cluster's configuration (members, partition owners and settings), chosen by consensus.
  */
 
 import type { NodeId } from '../core/config.ts';

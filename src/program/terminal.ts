@@ -6,7 +6,6 @@
 /** Whether a progress line is on screen. It is erased before the next line is written. */
 let isProgressVisible = false;
 
-/** Writes a line to standard output. */
 export function printLine(line: string): void {
   clearProgress();
   process.stdout.write(`${line}\n`);

@@ -1,7 +1,7 @@
 /**
  * The anti-entropy RPCs, which replicas use to find and fetch versions that differ.
  *
- * The node being repaired sends all the requests. It compares Merkle hashes of token ranges (called sums), lists the versions in ranges
+ * The node being repaired sends all the requests. It compares Merkle hashes of token ranges, lists the versions in ranges
  * that differ, and fetches the missing versions. The only request that changes the peer's data is `compare-now`, which asks the peer to
  * repair itself. The codecs below enforce the `limits.tree…` size limits on requests and replies.
  */
@@ -29,14 +29,14 @@ import {
 } from '../core/bytes/field-codecs.ts';
 
 /**
- * Whether a replica is authoritative for ("vouches for") a partition.
+ * Whether a replica is authoritative for a partition.
  * - `yes`: it still has every write that it acknowledged.
  * - `fresh`: it is a new node: it started on an empty disk, and its peers had never seen it before.
  * - `no`: it is still fetching missing data.
  */
 export type AuthorityState = 'yes' | 'fresh' | 'no';
 
-/** A partition and the sender's tombstone GC watermark (floor) for it; 0 if there is no watermark. */
+/** A partition and the sender's floor for it; 0 if there is no floor. */
 export interface PartitionFloor {
   readonly partition: number;
   readonly floorMs: number;

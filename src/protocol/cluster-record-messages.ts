@@ -1,5 +1,5 @@
 /**
- * Messages that distribute and vote on the cluster record (the cluster's configuration). They are accepted in any epoch. They are rare, so
+ * Messages that distribute and vote on the cluster record. They are accepted in any epoch. They are rare, so
  * their body is JSON.
  *
  *   26 record   u32 timeout ms · {"step":"ask"} or "tell", "prepare", "accept", with its other fields

@@ -1,8 +1,7 @@
 /**
- * The RPCs that advance tombstone floors. A floor is a partition's garbage collection watermark: tombstones with timestamps up to it may be
- * purged.
+ * The RPCs that advance tombstone floors.
  *
- * For the partitions that it leads, a node first asks every member for its closed timestamp (see `closedTimestampMs`). It then checks that the
+ * For the partitions that it leads, a node first asks every member for its closed timestamp. It then checks that the
  * replicas hold the same versions up to the lowest closed timestamp (`partition-sums` in anti-entropy-messages.ts). Finally it sends the
  * new floors to all members.
  */

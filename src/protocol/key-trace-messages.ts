@@ -34,7 +34,7 @@ export interface TracedCopy {
   /** How the version arrived. Undefined if it was already on disk when the node started, or if the node no longer remembers its arrival. */
   readonly arrival: Arrival | undefined;
   /**
-   * The siblings (concurrent versions) in this copy; empty if the key does not keep siblings. Each sibling's checksum is computed over its
+   * The siblings in this copy; empty if the key does not keep siblings. Each sibling's checksum is computed over its
    * value.
    */
   readonly siblings: readonly Omit<TracedCopy, 'siblings'>[];

@@ -12,7 +12,7 @@
  *  24       body, which depends on the kind
  *
  *   ping (1)      u48 number of entries in the sender's log · optional sum · then, optionally, at compatibility level 5 or higher:
- *                 u8 1 if the sender has no sum, and sent an empty one as padding · for each node to probe (rumour): u8 length · node id
+ *                 u8 1 if the sender has no sum, and sent an empty one as padding · for each node to probe: u8 length · node id
  *   pong (129)    optional sum · optional condition (only after a sum)
  *   sum           Merkle hash of the partitions that both nodes own: u32 high · u32 low · u32 count
  *   condition     the sender's status: u48 system time in ms · u8 flags: 1 `isAuthoritative`, 2 `isWritable`, 4 the sum is only

@@ -5,8 +5,6 @@
  *   133  claimed    for each prepare: u48 floor of its partition · u8 flags (1 a record follows, 2 fetch the
  *                   record separately, 4 a refusal follows, 8 a cutoff follows) · u48 eviction cutoff ·
  *                   its record or refusal (request-codec.ts)
- *
- * A run is a batch of records. The floor is the tombstone GC watermark.
  */
 
 import { decodeRun } from '../core/record/entry-run.ts';

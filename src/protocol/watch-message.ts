@@ -1,6 +1,6 @@
 /**
  * The watch RPC, a long poll. A node sends it to a replica while clients wait for a key to change. The replica replies with the fingerprint
- * (timestamp and checksum) of its version as soon as the fingerprint differs from `known`. Like the pub/sub RPCs, a watch is independent of
+ * of its version as soon as the fingerprint differs from `known`. Like the pub/sub RPCs, a watch is independent of
  * the placement epoch.
  */
 

@@ -1,15 +1,15 @@
 /**
- * A tenure is the set of a node's components that depend on partition ownership: the replica, the tracking of complete partitions
- * (`PartitionAuthority`), repair, tombstone GC and RPCs to peers. A tenure lasts for one version of the cluster record (the agreed membership and
- * settings). When the members agree on a new version, these components are re-created, as after a restart, while clients stay connected.
+ * An epoch's state is the set of a node's components that depend on partition ownership: the replica, the tracking of complete partitions
+ * (`PartitionAuthority`), repair, tombstone GC and RPCs to peers. It lasts for one version of the cluster record.
+ * When the members agree on a new version, these components are re-created, as after a restart, while clients stay connected.
  *
  * The switch runs in this order, so that no acknowledged write is lost:
- * 1. `stopServing`: further replies are ignored, both from peers and from the local replica. Requests in flight restart in the next tenure.
- * 2. `drain`: waits until all accepted writes are in the store, so that anti-entropy in the next tenure sees them. After that, no write
+ * 1. `stopServing`: further replies are ignored, both from peers and from the local replica. Requests in flight restart in the next epoch.
+ * 2. `drain`: waits until all accepted writes are in the store, so that anti-entropy in the next epoch sees them. After that, no write
  *    from the old placement epoch is accepted.
- * 3. The new version is saved, and the next tenure starts.
+ * 3. The new version is saved, and the next epoch starts.
  *
- * Clocks, peer health, counters and the admission queue outlive a tenure (`NodeServices`).
+ * Clocks, peer health, counters and the admission queue outlive an epoch (`NodeServices`).
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -56,7 +56,7 @@ import { PartitionAuthority } from './partition-authority.ts';
 import type { WorkerRequests } from './workers/worker-requests.ts';
 import type { NodeContext } from './node-context.ts';
 
-/** The parts of a node that outlive its tenures. */
+/** The parts of a node that outlive its epochs. */
 export interface NodeServices extends Omit<
   NodeContext,
   'config' | 'placement' | 'replica' | 'calls' | 'pages'

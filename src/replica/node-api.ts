@@ -1,9 +1,6 @@
 /**
  * The interface that a node offers to its frontends (HTTP, Redis) and to operators: client operations, inspection of the local disk, and
  * status. Client operations return their outcomes as values (`requests/api/request-outcomes.ts`).
- *
- * The stability floor is a partition's tombstone GC watermark. The cluster record is the versioned membership and settings. A key group is
- * a set of keys that are stored together in one record.
  */
 
 import type { BranchList } from '../core/keys/key-branch.ts';

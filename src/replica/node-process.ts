@@ -5,12 +5,9 @@
  * The server (`server/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with this module, so simulated crashes
  * exercise the same sequence as in production.
  *
- * One process may run several incarnations of its node, called "lives" in the code. When a peer reveals that the disk was lost or rolled
+ * One process may run several incarnations of its node. When a peer reveals that the disk was lost or rolled
  * back, the store stays open, but the node and its connections are re-created. So no message of the old incarnation can be mistaken for a
  * message of the new incarnation.
- *
- * The cluster record is the versioned membership and settings on which the members agree. A node "vouches" for a partition if it has lost
- * no acknowledged write there, so that its "not found" is authoritative.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';

@@ -1,5 +1,5 @@
 /**
- * Tracks the partitions for which this node "vouches": it is authoritative for them, so its "not found" counts toward a read quorum.
+ * Tracks the partitions for which this node is authoritative ("vouches"), so its "not found" counts toward a read quorum.
  *
  * A node vouches for a partition as long as it holds every write that it may have acknowledged there. Otherwise the partition is "in
  * doubt". There are two causes, and both persist across restarts:

@@ -5,12 +5,12 @@ const mebibyte = 1024 * kibibyte;
 
 export const replicaLimits = {
   /**
-   * The number of slots in the hash table that tracks this node's last write to each key with siblings (concurrent versions). It must be a
+   * The number of slots in the hash table that tracks this node's last write to each key with siblings. It must be a
    * power of two. The table takes 2 MiB. A hash collision makes a causal context larger until tombstone GC trims it. Doubling the table
    * halves that overhead.
    */
   siblingWriteSlots: 1 << 18,
-  /** How long a node keeps retrying an update of the cluster record (membership and settings). This is enough for several Paxos rounds. */
+  /** How long a node keeps retrying an update of the cluster record. This is enough for several Paxos rounds. */
   recordRoundsMsMax: 10_000,
   /** How long a node waits for the other members to receive a newly chosen cluster record, before switching to that record itself. */
   recordBroadcastWaitMs: 200,
@@ -92,7 +92,7 @@ export const replicaLimits = {
   /** How often the admission queue is checked for disconnected clients. A request may wait this much longer than its limit. */
   admissionSweepMs: 50,
   /**
-   * A key group stores several keys in one record. `migrationPauseMs` is the delay between scans for keys to migrate into their groups.
+   * `migrationPauseMs` is the delay between scans for keys to migrate into their groups.
    * `migrationIdleMs` is the delay when there is nothing to migrate.
    */
   migrationPauseMs: 500,

@@ -1,10 +1,10 @@
 /**
- * The replica side of reads. A coordinator requests either full records, to answer its client, or fingerprints (digests), to compare
+ * The replica side of reads. A coordinator requests either full records, to answer its client, or fingerprints, to compare
  * versions.
  *
- * This node "vouches" for a result if the result is authoritative. That is the case if the node owns the key's partition and has lost no
- * acknowledged write in it, or if the node stores a hint for the key. If the node does not vouch for a record, it still returns the record,
- * but marks it as unsure. If it does not vouch for a fingerprint, it withholds the fingerprint, and the coordinator then requests the
+ * A result is authoritative if the node owns the key's partition and has lost no
+ * acknowledged write in it, or if the node stores a hint for the key. If a record is not authoritative, the node still returns the record, but marks it so. If a fingerprint is not, it withholds
+ * the fingerprint, and the coordinator then requests the
  * record.
  */
 

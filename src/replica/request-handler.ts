@@ -42,7 +42,7 @@ export interface CrossEpochHandler {
   onNewerEpoch(peer: NodeId): void;
   /** Queues a request from a later epoch until this node enters that epoch. */
   defer(from: PeerIdentity, frame: Uint8Array): void;
-  /** Serves a request about the cluster record (membership and settings), regardless of its epoch. */
+  /** Serves a request about the cluster record, regardless of its epoch. */
   handleRecordRequest(request: ClusterRecordRequest): Promise<Reply>;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Joins a node to a running cluster. The node asks a member for the cluster record (the agreed membership) and the settings that all nodes
+ * Joins a node to a running cluster. The node asks a member for the cluster record and the settings that all nodes
  * share, and stores both in its data directory. So the node needs no nodes file, and can restart even while that member is down.
  *
  *   <data-dir>/joined.json    {"settings":{"clusterName":"shop","n":3,…},"needs_nodes_file":false,"record":{…}}

@@ -97,7 +97,7 @@ export class NodePorts {
   /** The address for clients. Once the first incarnation is listening, this holds the port that was actually bound. */
   #listen: Address;
   #drainRequests: () => Promise<unknown> = () => Promise.resolve();
-  /** Returns the current cluster record (the agreed membership), or undefined before the first incarnation starts. */
+  /** Returns the current cluster record, or undefined before the first incarnation starts. */
   #record: () => ClusterRecord | undefined = () => undefined;
   /** Returns the current members. Before the first incarnation starts, returns the nodes listed in the nodes file. */
   #nodes: () => readonly ClusterNode[];

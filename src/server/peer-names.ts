@@ -9,7 +9,7 @@ import { toClusterNodes, type FileNodes } from '../config/record-nodes.ts';
 /**
  * Returns a function that lists the accepted certificate names for a peer id. Former members are included: a removed member may reconnect
  * to hand over its records, and a node that is still in the nodes file may have to be notified of its removal. If there is no cluster
- * record (the agreed membership), the nodes file defines the members.
+ * record, the nodes file defines the members.
  */
 export function peerNames(
   record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,

@@ -76,7 +76,7 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   readonly node: ClusterNode;
   /** The nodes listed in the nodes file; undefined if this node has no nodes file. */
   readonly listedNodes: readonly ClusterNode[] | undefined;
-  /** The cluster record (membership and settings) that this node received when it joined; undefined for founding members. */
+  /** The cluster record that this node received when it joined; undefined for founding members. */
   readonly joined: ClusterRecord | undefined;
   readonly listen: Address;
   /** A separate address for peer connections; undefined if peers connect to `listen`. */

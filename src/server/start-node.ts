@@ -10,7 +10,7 @@
  * application does. If the node exits first, it is restarted.
  *
  * All instances pass the same `join` list, which replaces the nodes file: its first address is n1, its second n2 and so on. These initial
- * members (founders) may start in any order, since all derive the same cluster configuration from the list. An instance that is not in the
+ * members may start in any order, since all derive the same cluster configuration from the list. An instance that is not in the
  * list joins the cluster as a new member.
  */
 

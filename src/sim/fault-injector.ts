@@ -116,8 +116,8 @@ export class FaultInjector {
   }
 
   /**
-   * Upgrades nodes that are locked out of the cluster, as an operator would. A new cluster raises its compatibility level (the feature
-   * version that all members must support) without waiting for an initial member that has not responded yet. If that member runs an earlier
+   * Upgrades nodes that are locked out of the cluster, as an operator would. A new cluster raises its compatibility level
+   * without waiting for an initial member that has not responded yet. If that member runs an earlier
    * release, it cannot connect until it is upgraded.
    */
   async #upgradeLockedOut(): Promise<void> {

@@ -12,7 +12,7 @@ import { openLogStore } from '../storage/log-store.ts';
 
 /** The entry points of a release that a simulated machine calls. */
 export interface OtherRelease {
-  /** The latest compatibility level (version of formats and protocols) that the release supports. */
+  /** The latest compatibility level that the release supports. */
   readonly level: number;
   readonly NodeProcess: Pick<typeof NodeProcess, 'start'>;
   readonly openLogStore: typeof openLogStore;

@@ -13,10 +13,7 @@ import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { OtherRelease } from './other-release.ts';
 
-/**
- * The configuration that all nodes share. By default the cluster starts at the latest compatibility level (the version of its formats and
- * protocols).
- */
+/** The configuration that all nodes share. By default the cluster starts at the latest compatibility level. */
 export type SharedConfig = Omit<NodeConfig, 'id' | 'members'>;
 
 export interface ClusterOptions {

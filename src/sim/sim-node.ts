@@ -1,5 +1,5 @@
 /**
- * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (`Incarnation`: one run of the process).
+ * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (one run of the process).
  *
  * An incarnation is the real node process (`replica/node-process.ts`) over a simulated disk, clock and network. A crash kills it between
  * two events, or in the middle of a disk operation or a send. The kind of crash determines which data the disk loses.
@@ -43,7 +43,7 @@ interface StoreDependencies {
   readonly onFailed: () => void;
   /** The release that the node runs; the current release by default. */
   readonly otherRelease?: OtherRelease | undefined;
-  /** The state of the node's caches (key prefixes with a size limit and eviction); undefined if the cluster has none. */
+  /** The state of the node's caches; undefined if the cluster has none. */
   readonly caches?: StoreCaches | undefined;
 }
 

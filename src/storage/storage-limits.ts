@@ -7,7 +7,7 @@ export const storageLimits = {
   /** Default maximum size of a value. The setting `valueBytesMax` may raise it up to `valueBytesCeiling`. */
   valueBytesDefault: 8 * mebibyte,
   /**
-   * During a network partition, several replicas may each accept siblings (concurrent versions) of one key. The size limit of a record is
+   * During a network partition, several replicas may each accept siblings of one key. The size limit of a record is
    * divided among this many replicas, so that the merged record still fits.
    */
   siblingWritersMax: 4,
@@ -143,7 +143,7 @@ export const storageLimits = {
   quarantinedMax: 100,
   /** The maximum number of entries in one page of a scan. Each entry's key has to be read from the log. */
   scanPageMax: 1_000,
-  /** When a range of tokens (key hashes) is read, this many records are processed per event-loop tick. That takes half a millisecond. */
+  /** When a range of tokens is read, this many records are processed per event-loop tick. That takes half a millisecond. */
   rangeRecordsPerTick: 64,
   /**
    * The maximum number of records in one page of a token range. A page may exceed it to include all records of one token. The receiver

@@ -45,7 +45,7 @@ export interface ExportResult {
   /** Whether keys may be missing because the user lacks permission to read them. */
   readonly isPartial: boolean;
   /**
-   * Whether keys were migrating into key groups (sets of keys stored together in one record) during the export. If so, some keys may be
+   * Whether keys were migrating into key groups during the export. If so, some keys may be
    * missing.
    */
   readonly wasMigrating: boolean;

@@ -35,7 +35,7 @@ async function demo(): Promise<void> {
   printLine(`\nAll ${steps.passed} steps passed.`);
 }
 
-/** Runs scenarios (`DemoScenario`) on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
+/** Runs scenarios on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
 async function runOnCluster(
   cluster: TemporaryCluster,
   selected: readonly DemoScenario[],

@@ -277,7 +277,7 @@ interface PlannedChange {
   readonly zone?: string;
 }
 
-/** Adds the requested changes (`wishes`) to the plan, and shows the plan. */
+/** Adds the requested changes to the plan, and shows the plan. */
 async function planChanges(wishes: readonly PlannedChange[], options: InspectOptions): Promise<void> {
   const member = await createAdminClient(options);
   await member.request('POST /cluster/wishes', { wishes });

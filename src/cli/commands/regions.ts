@@ -1,4 +1,4 @@
-/** `mini-dynamo regions`: shows, adds and removes regions, which are remote clusters that replicate the same keys. */
+/** `mini-dynamo regions`: shows, adds and removes regions. */
 
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { Address } from '../../program/address.ts';

@@ -1,5 +1,5 @@
 /**
- * The failure scenarios ("stories") of `mini-dynamo demo`. They kill and restart real node processes.
+ * The failure scenarios of `mini-dynamo demo`. They kill and restart real node processes.
  *
  * Each story is a list of steps. A step checks the statement that it prints, and marks it with ✔ only if it holds. Steps poll for a
  * condition with a timeout; they never sleep for a fixed time.

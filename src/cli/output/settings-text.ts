@@ -31,7 +31,7 @@ export function formatRemovedPrefixes(before: ClusterSettingsPage, after: Cluste
   );
 }
 
-/** Formats one line per cache (a key prefix with a size limit); empty if there are no caches. */
+/** Formats one line per cache; empty if there are no caches. */
 export function formatCaches({ caches }: Pick<RouteReply<'GET /debug/persist'>, 'caches'>): string {
   return caches
     .map(({ prefix, bytes, used_bytes: used, gone_before_ms: cutoffMs }) => {

@@ -1,5 +1,5 @@
 /**
- * The name (id) of a B+tree page: the version id of the write that created the page, followed by a sequence number.
+ * The id of a B+tree page: the version id of the write that created the page, followed by a sequence number.
  *
  *   0  u48  wall milliseconds
  *   6  u16  counter

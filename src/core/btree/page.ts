@@ -9,7 +9,7 @@
  *              u48 earliest and u48 latest expiry if flagged, key length, key
  *   trees      header length, opaque header, then for each tree: root page length, root page
  *
- * A branch is an inner page's pointer to a child. A page's name is its id (page-id.ts). Lengths and counts are varints: 7 bits per byte,
+ * A branch is an inner page's pointer to a child. Lengths and counts are varints: 7 bits per byte,
  * least significant first, with the top bit set if another byte follows. The key of a branch is the shortest byte string that is greater
  * than all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */

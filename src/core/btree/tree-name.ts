@@ -1,5 +1,5 @@
 /**
- * The name of the B+tree that stores a large collection. It consists of the key's token (hash) and the id of the version that created the
+ * The name of the B+tree that stores a large collection. It consists of the key's token and the id of the version that created the
  * tree, so a later tree under the same key gets a different name.
  *
  *   .tree <16 hexadecimal digits of the token> <24 hexadecimal digits of the version id>

@@ -1,9 +1,9 @@
 /**
  * A histogram of a cache's bytes by age (time since last use), used to choose the age at which keys are evicted.
  *
- * Buckets (`bucketsPerDoubling`) are logarithmic, with 256 per doubling of age, so they get wider as ages grow. Suppose that a cache is filled in a few
+ * Buckets are logarithmic, with 256 per doubling of age, so they get wider as ages grow. Suppose that a cache is filled in a few
  * minutes. A day later, nearly all its bytes are in one bucket and would be evicted together. To prevent this, a second pass splits each
- * overfull bucket into 256 sub-buckets (`parts`).
+ * overfull bucket into 256 sub-buckets.
  */
 
 /** One bar of the histogram: the bytes whose age is at least `ageMs` and below the `ageMs` of the next piece. */

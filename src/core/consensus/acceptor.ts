@@ -5,10 +5,7 @@
  * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain (non-consensus) writes share the register: a replica
  * merges them by last-write-wins until it has promised or accepted a ballot. Every rule orders versions by ballot alone.
  *
- * All functions are pure. Each `judge…` function returns a nack, or undefined if the replica may proceed.
- *
- * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. Ballots are dots. An
- * intent is the provisional version that a multi-key transaction writes before it commits.
+ * All functions are pure. Each `check…` function returns a nack, or undefined if the replica may proceed.
  */
 
 import { hlcCounterMax } from '../clock/hybrid-logical-clock.ts';
@@ -36,7 +33,7 @@ export interface AcceptorState {
   readonly promised: Dot | undefined;
   /** Upper bound on the timestamps of ballots that were promised only in memory and lost in the last crash; 0 if there were none. */
   readonly lostPromisesMs: number;
-  /** The tombstone floor (GC watermark). Promises at or below it have expired, and tombstones at or below it may have been purged. */
+  /** The tombstone floor. Promises at or below it have expired, and tombstones at or below it may have been purged. */
   readonly floorMs: number;
   /** The eviction cutoff of the key's cache: versions at or below it are evicted. 0 if the key is not in a cache. */
   readonly cutoffMs: number;

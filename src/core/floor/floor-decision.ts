@@ -1,8 +1,8 @@
 /**
- * Decides how far a tombstone floor may rise, and reports what holds it back. The tombstone floor is the garbage collection watermark:
- * tombstones with timestamps up to it may be purged. All functions here are pure.
+ * Decides how far a tombstone floor may rise, and reports what holds it back.
+ * All functions here are pure.
  *
- * Each member reports its closed timestamp (`closedTimestampMs`): it will issue no new version at or before that time. The floor may rise to the
+ * Each member reports its closed timestamp: it will issue no new version at or before that time. The floor may rise to the
  * lowest closed timestamp, but must stay below the oldest hint. No new version can then arrive below the floor. If all replicas also hold
  * the same versions up to the floor, and none has lost data, a purged key can never reappear.
  */

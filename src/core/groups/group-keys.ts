@@ -1,6 +1,6 @@
 /**
- * Maps keys to key groups (named-groups.ts). A key group is a set of keys that are stored in one record, so they can be updated in one
- * atomic operation. A key that is configured to keep siblings (concurrent versions) never belongs to a group.
+ * Maps keys to key groups (named-groups.ts).
+ * A key that is configured to keep siblings never belongs to a group.
  */
 
 import { equalBytes } from '../bytes/bytes.ts';

@@ -17,7 +17,7 @@ export interface KeyFilter {
   readonly prefixes: readonly Uint8Array[];
   /** Also selects every key that is a bare hash tag, such as `{shop}`. The record of such a key stores all keys that have that tag. */
   readonly hasTags: boolean;
-  /** Also selects the keys with these tokens (key hashes). */
+  /** Also selects the keys with these tokens. */
   readonly tokens: readonly Token[];
   /**
    * If set, the filter also selects versions that have an expiry. It selects tombstones too, since a tombstone may have replaced such a

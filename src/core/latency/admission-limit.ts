@@ -64,7 +64,7 @@ export class AdmissionLimit {
     return Math.floor(this.#value);
   }
 
-  /** The baseline: latency with few requests in flight. Undefined until it is measured. */
+  /** Latency with few requests in flight. Undefined until it is measured. */
   get baselineMs(): number | undefined {
     return this.#baselineMs;
   }

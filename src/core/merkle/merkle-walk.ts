@@ -2,7 +2,7 @@
  * The Merkle tree walk of anti-entropy: finds the records that a peer holds and this node lacks (DeCandia et al. 2007, §4.7).
  *
  * The walk is a pure state machine, without I/O or timers. It starts at the tree roots of the given partitions and descends where the
- * Merkle hashes (`sums`) differ. In a token range with few record versions, it compares the two replicas' lists of versions. In a range
+ * Merkle hashes differ. In a token range with few record versions, it compares the two replicas' lists of versions. In a range
  * where this node holds almost nothing, it fetches everything. One request is in flight at a time: `next` returns it, and one of the `on…`
  * methods handles the reply.
  *

@@ -1,5 +1,5 @@
 /**
- * A version sum is an order-independent hash of a set of record versions. It consists of the sum of their hashes modulo 2^64, and their
+ * A range hash is an order-independent hash of a set of record versions. It consists of the sum of their hashes modulo 2^64, and their
  * count.
  *
  * Two replicas with equal sums hold the same versions, barring a collision (probability 2^-64). Because order does not matter, a write
@@ -17,7 +17,7 @@
 import { outOfRange } from '../errors.ts';
 import type { Token } from '../ring/token.ts';
 
-/** A version sum: the hash as two unsigned 32-bit halves, and the number of versions. */
+/** The hash as two unsigned 32-bit halves, and the number of versions. */
 export interface RangeHash {
   readonly high: number;
   readonly low: number;

@@ -12,7 +12,7 @@ export function recordExpiryOffset(keyLength: number): number {
 }
 
 /**
- * Computes the token (key hash) of the encoded record from `start` to `end`. The record must already have been verified. Throws
+ * Computes the token of the encoded record from `start` to `end`. The record must already have been verified. Throws
  * `RECORD_INVALID` if the key extends past `end`.
  */
 export function encodedToken(bytes: Uint8Array, partitioner: Partitioner, start: number, end: number): Token {

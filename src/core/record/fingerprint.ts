@@ -1,6 +1,6 @@
 /**
  * A fingerprint consists of a version's timestamp and checksum. Replicas compare fingerprints to find out whether they hold the same
- * version for a token (key hash).
+ * version for a token.
  *
  * The fingerprints of many tokens are packed into one array of numbers, with three 32-bit words per fingerprint:
  *

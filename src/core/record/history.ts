@@ -5,7 +5,7 @@
  * derived from the newest version in a prepare quorum, so the versions that took effect form a single chain. If the chain has a later
  * version but lacks the attempted write, that write can never take effect.
  *
- * A dot is a version id: a hybrid logical clock timestamp plus the actor (node and disk generation) that issued the timestamp. A rewrite is
+ * A rewrite is
  * a version that stores an unchanged value under a later ballot.
  */
 

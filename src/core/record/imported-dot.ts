@@ -1,5 +1,5 @@
 /**
- * Chooses the dot (version id: timestamp and writer) of an imported version, for example one from a backup or an export.
+ * Chooses the dot of an imported version, for example one from a backup or an export.
  *
  * The version cannot keep its original dot, since replicas refuse new versions with old timestamps. Instead it gets a timestamp from a few
  * seconds ago. The low 26 bits of that timestamp encode the age of the value. A later import uses this age to decide which value is newer.

@@ -10,7 +10,7 @@ export interface KeyBytes {
   readonly keyLength: number;
 }
 
-/** A key and its token (key hash). */
+/** A key and its token. */
 export interface TokenKey extends KeyBytes {
   readonly token: Token;
 }

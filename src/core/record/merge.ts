@@ -4,7 +4,7 @@
  * `mergeRecords` is commutative, associative and idempotent. Client writes, read repair, hinted handoff, anti-entropy, snapshot loading and
  * log replay therefore all reduce to one operation: send a record to a replica and merge it there.
  *
- * The last write wins: versions are ordered by their `dot` (timestamp, then writer id). If a fault gives two versions the same `dot`, the
+ * The last write wins: versions are ordered by their `dot`. If a fault gives two versions the same `dot`, the
  * tie is broken by tombstone flag, checksum, expiry and finally the raw bytes, so that all replicas still converge.
  */
 

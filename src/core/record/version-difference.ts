@@ -1,5 +1,5 @@
 /**
- * Compares two replicas' lists of record versions for the same tokens (key hashes), and finds the tokens to fetch from the peer.
+ * Compares two replicas' lists of record versions for the same tokens, and finds the tokens to fetch from the peer.
  *
  * The lists contain neither keys nor writer ids, so they cannot always show which version wins. The peer's version is therefore fetched
  * unless it is identical to the local version or provably older. The merge then decides the winner.
@@ -51,8 +51,7 @@ function endOfToken(versions: readonly HashedVersion[], index: number, token: To
 
 function lacksAny(local: readonly HashedVersion[], remote: readonly HashedVersion[]): boolean {
   const [only] = local;
-  // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings (concurrent
-  // versions).
+  // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings.
   if (only !== undefined && local.length === 1 && remote.length === 1) {
     return remote.some(
       (version) => !isSameVersion(only, version) && (only.hasSiblings === true || !isOlder(version, only)),

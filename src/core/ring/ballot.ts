@@ -1,5 +1,5 @@
 /**
- * Ballots for choosing the next version of the cluster record (the cluster's configuration). Each version is chosen by one instance of
+ * Ballots for choosing the next version of the cluster record. Each version is chosen by one instance of
  * single-decree Paxos (Lamport, "Paxos Made Simple", 2001). The nodes that own partitions in one version are the acceptors for the next
  * version.
  */

@@ -1,7 +1,7 @@
 /**
  * The cluster id: 128 random bits that distinguish clusters created from the same nodes file.
  *
- * The id is stored in the cluster record (the cluster's configuration) as soon as all members are connected and support
+ * The id is stored in the cluster record as soon as all members are connected and support
  * `levelFor.clusterIds`. Waiting for only a majority would be unsafe: nodes with empty disks could choose a second id, and lock out the
  * members that have the data.
  */

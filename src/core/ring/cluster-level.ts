@@ -2,7 +2,7 @@
  * The compatibility level of a cluster: which messages its nodes may send, and which formats they may store.
  *
  * During a rolling upgrade, nodes run different releases side by side. So a new message or storage format must not be used until every
- * member can read it. The level is stored in the cluster record (the cluster's configuration). A node uses exactly one version of that
+ * member can read it. The level is stored in the cluster record. A node uses exactly one version of that
  * record in each epoch, so all members enable the features of a new level in the same epoch.
  *
  *   if (placement.level >= levelFor.removedMembers) …

@@ -1,5 +1,5 @@
 /**
- * The JSON form of the cluster record (the cluster's configuration), as stored on disk, sent to other nodes and shown to operators. The
+ * The JSON form of the cluster record, as stored on disk, sent to other nodes and shown to operators. The
  * owners of a partition are written as space-separated indexes into the member list.
  *
  *   {"version":7,"founding":2771390862,"members":[{"id":"n1",…},…],"owners":["0 1 2","1 2 0",…],

@@ -9,7 +9,7 @@
  * (`next`). While the future owners fetch their data, every request needs a quorum in both sets (`Holders`). The second version keeps only
  * the future owners.
  *
- * Membership changes are first staged without taking effect (`StagedChange`). `planRebalance` previews the partition moves that they require, and
+ * Membership changes are first staged without taking effect. `planRebalance` previews the partition moves that they require, and
  * the function `applied` starts exactly those moves.
  *
  * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record lists it under `removed` for

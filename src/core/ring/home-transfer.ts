@@ -1,5 +1,5 @@
 /**
- * The state machine that moves a key prefix to another home region. A key's home region executes the key's atomic updates (home-regions.ts).
+ * The state machine that moves a key prefix to another home region.
  *
  * The former home region stops before the new home region starts. The prefix's entry (`PrefixHome`) goes through these states:
  *
@@ -229,7 +229,7 @@ export function isHomeOfAnyKey({ home, homes = [] }: Regions, region: string): b
 }
 
 /**
- * Whether a key group (a set of keys stored in one record) overlaps `prefix`. It does if any of its keys, or the key of its record, may
+ * Whether a key group overlaps `prefix`. It does if any of its keys, or the key of its record, may
  * start with `prefix`.
  */
 function overlaps(group: string, prefix: string): boolean {

@@ -11,7 +11,7 @@
  * - if there are at most N members, every member owns every partition.
  *
  * Shares are rounded down or up. The owners after the first are ordered by a hash of partition and node (rendezvous hashing, Thaler &
- * Ravishankar 1998). The fallbacks (non-owners that stand in for failed owners) are ordered in the same way. As a result, the load of a
+ * Ravishankar 1998). The fallbacks are ordered in the same way. As a result, the load of a
  * failed node spreads evenly over the other nodes.
  */
 

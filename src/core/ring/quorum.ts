@@ -1,7 +1,7 @@
 /**
  * Quorum arithmetic: decides when enough replicas of a key have replied.
  *
- * A key has two sets of owners (replicas). `before` holds the owners before the key's partition moves, and `after` holds the owners after
+ * A key has two sets of replicas. `before` holds the owners before the key's partition moves, and `after` holds the owners after
  * the move. Every quorum must be met in both sets (joint consensus: Ongaro and Ousterhout 2014, §6). If the partition is not moving, the
  * two sets are equal, so callers need no special case.
  *
@@ -124,9 +124,7 @@ export class AckTallies {
   }
 }
 
-/**
- * One node's reply to a read. `isAuthoritative` is true if the reply is authoritative. `fingerprint` is undefined if the node has no version of the key.
- */
+/** One node's reply to a read. `fingerprint` is undefined if the node has no version of the key. */
 export interface ReadReply {
   readonly from: NodeId;
   readonly isAuthoritative: boolean;

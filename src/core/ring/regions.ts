@@ -1,6 +1,6 @@
 /**
  * Multi-region configuration. Regions are distant clusters that hold the same keys. Each has its own membership, replica placement,
- * consensus and clocks. Its cluster record (the cluster's configuration) lists the nodes of the other regions.
+ * consensus and clocks. Its cluster record lists the nodes of the other regions.
  *
  * Each key has a home region, which orders the key's updates; the other regions replicate those updates. Initially, all keys have the same
  * home region. A key prefix may move to another home region, or become active-active, so that every region accepts writes to it

@@ -1,5 +1,5 @@
 /**
- * The binary format of the value of a key that keeps siblings (concurrent versions). Such values have a dedicated content type.
+ * The binary format of the value of a key that keeps siblings. Such values have a dedicated content type.
  *
  *   value    0  u8   format, 1
  *            1  u8   1 for a new write that has not been merged yet: its sibling, if any, takes the record's dot
@@ -17,7 +17,7 @@
  *           16  u32  length of the value
  *           20       actor, content type, value
  *
- * A dot is a version id: a time and an actor (the writer's id). The `causalContext` entries are the causal context (causal-context.ts). A time (u64) is u48
+ * The `causalContext` entries are the causal context (causal-context.ts). A time (u64) is u48
  * wall milliseconds and u16 counter. The encoding is canonical: equal states give identical bytes.
  */
 

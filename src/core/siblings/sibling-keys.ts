@@ -14,7 +14,7 @@ export interface SiblingPrefix {
    */
   readonly sinceMs?: number;
   /**
-   * The key groups (sets of keys stored in one record) that existed before siblings were enabled for this prefix. Their keys stay in the
+   * The key groups that existed before siblings were enabled for this prefix. Their keys stay in the
    * groups, and keep no siblings.
    */
   readonly groups?: readonly string[];

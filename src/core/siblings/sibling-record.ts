@@ -1,5 +1,5 @@
 /**
- * Records of keys that keep siblings (concurrent versions). They are sent and stored like other records, but two such records are merged by
+ * Records of keys that keep siblings. They are sent and stored like other records, but two such records are merged by
  * joining their sets of siblings.
  *
  * Each record has a dot (version id): a timestamp and a writer id. A joined record gets a later dot than both of its inputs, unless it
@@ -21,7 +21,7 @@ import type { SiblingKeys } from './sibling-keys.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 
 /**
- * The actor (writer id) in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, whose
+ * The actor in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, whose
  * actor is the node that coordinated the write.
  */
 export const joinedActor = '~siblings';

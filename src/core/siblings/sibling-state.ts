@@ -31,7 +31,7 @@ export interface Sibling {
 }
 
 export interface SiblingState {
-  /** The siblings, sorted by dot (version id). */
+  /** The siblings, sorted by dot. */
   readonly siblings: readonly Sibling[];
   readonly causalContext: CausalContext;
 }

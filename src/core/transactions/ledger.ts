@@ -23,7 +23,7 @@ import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 export interface LedgerEntry {
   readonly dot: Dot;
   readonly isCommitted: boolean;
-  /** The keys that still hold unresolved intents (provisional writes) of the transaction. */
+  /** The keys that still hold unresolved intents of the transaction. */
   readonly keys: readonly Uint8Array[];
 }
 

@@ -39,7 +39,6 @@ export interface AuditedAction {
 
 export class Access {
   #users: Users | undefined;
-  /** True if authentication is disabled, so that every client has full access. */
   isAuthDisabled: boolean;
   readonly #listeners = new Set<() => void>();
   readonly #observer: Observer;

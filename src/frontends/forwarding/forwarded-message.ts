@@ -42,7 +42,7 @@ export function decodeForwarded<Header extends object>(content: Uint8Array): For
 }
 
 /**
- * Returns the home region of these keys: the region that executes their writes. Returns undefined if that is the local region. `keys` must
+ * Returns the home region of these keys. Returns undefined if that is the local region. `keys` must
  * be in their stored form. Throws `BAD_REQUEST` if the keys have different home regions.
  */
 export function findRemoteHome(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {

@@ -16,7 +16,7 @@ export interface ChangedKey {
   /** The key in its stored form. */
   readonly key: Uint8Array;
   /**
-   * The id of the written version. It is undefined if the key was deleted from a key group (keys stored in one record), since such a delete
+   * The id of the written version. It is undefined if the key was deleted from a key group, since such a delete
    * leaves no tombstone.
    */
   readonly dot: Dot | undefined;

@@ -46,7 +46,6 @@ export function computeReplyLimits({ heapBytes, totalBytes }: ProcessMemory): Re
 
 let sharedBudget: ReplyBudget | undefined;
 
-/** The budget of this process. */
 export function getProcessReplyBudget(): ReplyBudget {
   return (sharedBudget ??= new ReplyBudget(computeReplyLimits(readProcessMemory())));
 }

@@ -3,7 +3,7 @@
  * reach the store through this file. The only exception is simple quorum reads and writes, which a frontend passes straight from its parser
  * to `RequestBatcher`.
  *
- * An operation (`Operation`) has one function that computes a result from the values. The operation's mode (`AccessMode`) selects how the values are
+ * An operation has one function that computes a result from the values. The operation's mode selects how the values are
  * read and how the result is written.
  */
 
@@ -64,7 +64,7 @@ export type AccessMode =
    */
   | 'plain delete'
   /**
-   * Reads a value and rewrites it with a new expiry. Used for active-active keys, which every region may write (core/ring/home-regions.ts). The
+   * Reads a value and rewrites it with a new expiry. Used for active-active keys. The
    * write is backdated by a few seconds, so that it does not overwrite a concurrent write.
    */
   | 'touch'

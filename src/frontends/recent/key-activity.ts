@@ -1,7 +1,7 @@
 /**
  * Tracks the last writer of each key. For a key that is open in the web console, also tracks its recent changes and its viewers.
  *
- * Every write stores its client's name in a fixed-size table indexed by the key's token (its hash), at negligible cost. If two keys share a
+ * Every write stores its client's name in a fixed-size table indexed by the key's token, at negligible cost. If two keys share a
  * slot, only the later write is remembered. Full commands are stored only for keys that are open in the console.
  */
 
@@ -61,7 +61,7 @@ export class KeyActivity {
     return this.#watched.size > 0;
   }
 
-  /** Records that a client wrote the key with this token (the key's hash). */
+  /** Records that a client wrote the key with this token. */
   recordWriter({ high, low }: Token, client: string): void {
     const slot = low & (slotCount - 1);
     this.#high[slot] = high;

@@ -2,9 +2,6 @@
  * A session: the per-connection state that commands can access, such as the node and the client's settings.
  *
  * A command modifies only the store and its own session.
- *
- * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit. Siblings are concurrent
- * versions of a key that are kept side by side, as in Dynamo. Plain reads and writes use quorums, without Paxos.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
@@ -118,7 +115,6 @@ export interface WatchedKey {
 export interface SessionWaiter {
   /** Unblocks the client with this reply. If a pop for the client is in flight, the reply is used only if that pop finds nothing. */
   unblock(reply: Reply): void;
-  /** Called when the client has disconnected. */
   onDisconnect(): void;
   /** Unblocks the client by closing its connection, so that the client retries at another node. */
   hangUp(): void;
@@ -186,7 +182,7 @@ export class Session implements WaitingClient {
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
   isDisconnected = false;
   /**
-   * The number of process stalls (freezes) known to have ended before the client's latest input was sent. The connection updates this
+   * The number of process stalls known to have ended before the client's latest input was sent. The connection updates this
    * count.
    */
   stallCountAtSend: number | undefined = undefined;
@@ -194,7 +190,7 @@ export class Session implements WaitingClient {
   /** For a client in another region, the version id that the client wrote to each stored key. Undefined for a local client. */
   readonly writtenVersions: Map<string, Dot> | undefined;
   /**
-   * Whether reads are forwarded to their keys' home region, as writes are. The home region is the one that executes a key's writes.
+   * Whether reads are forwarded to their keys' home region, as writes are.
    * `READWRITE` sets this flag.
    */
   readsFromHome = false;

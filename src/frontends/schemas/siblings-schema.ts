@@ -1,5 +1,5 @@
 /**
- * The schema for the key prefixes that keep siblings (concurrent versions), in a nodes file and in a request that changes them:
+ * The schema for the key prefixes that keep siblings, in a nodes file and in a request that changes them:
  *
  *   "siblings": ["cart/", { "prefix": "profile/", "redis": "newest" }]
  */

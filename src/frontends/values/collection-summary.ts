@@ -15,7 +15,7 @@ export interface CollectionSummary {
 
 /**
  * Returns the type and size of a collection, or undefined for any other value. Pass `pages` if the value is a large collection in a key
- * group (keys that are stored together in one record). The size of a small hash excludes fields that have expired by `nowMs`.
+ * group. The size of a small hash excludes fields that have expired by `nowMs`.
  */
 export function summarizeCollection(
   { value, contentType, isTree }: Pick<Version, 'value' | 'contentType' | 'isTree'>,

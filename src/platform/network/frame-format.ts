@@ -2,7 +2,7 @@
  * The frame format on a peer connection: `u32 length, bytes`.
  *
  * Large frames are sent in a second stream, multiplexed on the same connection, so that they don't delay small frames. The second stream is
- * split into fragments ("pieces"), each prefixed by its length with `fragmentFlag` set. Concatenating the pieces yields frames in the format
+ * split into fragments, each prefixed by its length with `fragmentFlag` set. Concatenating the fragments yields frames in the format
  * above.
  */
 

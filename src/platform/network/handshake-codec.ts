@@ -1,10 +1,6 @@
 /**
  * The wire format of the handshake that two nodes run before they exchange frames. Integers are big-endian.
  *
- * An incarnation is one run of a node's process, identified by a counter and a random nonce (`life` in the code). A disk generation
- * identifies a node's disk, and changes if the disk is lost or rolled back. The cluster record is the cluster's configuration (members,
- * partition owners and settings), agreed by consensus.
- *
  *   preface  0  u32  00 'M' 'D' 'N' (no HTTP request or Redis command starts with a zero byte)
  *            4  u8   the highest protocol version that the sender supports
  *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known life, 5 record version, 6 cluster offer

@@ -5,8 +5,6 @@
  * running on an older copy of its disk would serve reads without knowing that it has lost writes. Both ends run these checks, so a refusal
  * is logged on both. The cluster id is compared before membership and incarnations, so a node of another cluster cannot change this node's
  * state.
- *
- * The "cluster record" is the cluster's configuration, agreed by consensus. An incarnation ("life") is one run of a node's process.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -145,7 +145,7 @@ export class Handshake {
     this.#peer = hello;
     const refusal = checkHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    // Do not persist the incarnation of a node that is missing from the cluster record (the cluster's configuration). Such a connection is
+    // Do not persist the incarnation of a node that is missing from the cluster record. Such a connection is
     // used only to fetch the cluster record of the node's region, and the node reconnects afterwards.
     const done = this.#context.isMember(hello.id)
       ? this.#context.persistIncarnation(toPeerInfo(hello))

@@ -74,7 +74,7 @@ export interface TcpTransportOptions {
   readonly partitioner?: PartitionerName | undefined;
   /** Returns the protocol versions that this node supports at a given cluster compatibility level; `protocolRangeAt` by default. */
   readonly protocolRange?: (level: number) => ProtocolRange;
-  /** The other nodes. `record` is the cluster record (the cluster's agreed configuration) that lists them. */
+  /** The other nodes. `record` is the cluster record that lists them. */
   readonly peers: readonly PeerAddress[];
   readonly record: TransportConfig;
   /** Encrypts connections and checks the certificates of peers; undefined for plain connections. */
@@ -205,7 +205,7 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Periodically probes ("knocks at") each disconnected peer that should be dialling this node. The peer always refuses such a connection,
+   * Periodically probes each disconnected peer that should be dialling this node. The peer always refuses such a connection,
    * but the refusal shows whether this node is still a member. Members stop dialling a removed node, so it has no other way to find out.
    */
   #scheduleProbes(): void {

@@ -1,6 +1,6 @@
 /**
  * Reads the records of a backup. For each key, the result is the newest version among the records and hints of all nodes, so no
- * acknowledged write is missed. Siblings (concurrent versions) are merged. A version that any node's cache has evicted counts as absent,
+ * acknowledged write is missed. Siblings are merged. A version that any node's cache has evicted counts as absent,
  * because the delete that superseded it may have been evicted too.
  */
 

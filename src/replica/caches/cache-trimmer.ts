@@ -1,6 +1,6 @@
 /**
  * Evicts keys to keep caches within their size limits. A cache is the set of keys under a configured prefix. Each cache has a cluster-wide
- * eviction cutoff (a "cut" in the code). Every member drops the keys that were last used before the cutoff
+ * eviction cutoff. Every member drops the keys that were last used before the cutoff
  * (docs/decisions/0044-a-cache-evicts-by-a-single-cutoff-timestamp.md).
  *
  * Every few seconds, each node sends a report to the first live member in the member list. The report has the sender's cutoffs, and a
@@ -60,7 +60,7 @@ interface Report {
   readonly settings: CacheSettings;
   readonly cuts: readonly CacheCutoff[];
   readonly measured?: Omit<CacheMeasurement, 'atMs' | 'ages'> & {
-    /** Version of the cluster record (the membership) that determined which partitions the node counted. */
+    /** Version of the cluster record that determined which partitions the node counted. */
     readonly version: number;
     readonly agoMs: number;
     /** Each cache's histogram of bytes by age; null while the node is still identifying the existing keys of that cache. */

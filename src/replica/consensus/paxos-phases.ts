@@ -87,7 +87,7 @@ export class PaxosPhases {
 
   /**
    * Runs the prepare phase. Resolves to the combined promises once a quorum has promised. Resolves to undefined if there is no quorum, or
-   * if the key is configured to keep siblings (concurrent values). If siblings remain from an earlier configuration, the newest sibling is
+   * if the key is configured to keep siblings. If siblings remain from an earlier configuration, the newest sibling is
    * used as the value.
    */
   prepare(prepare: StoredRecord, replicaSet: ReplicaSet, span?: Span): Promise<PrepareResult | undefined> {

@@ -8,7 +8,7 @@
  * A promise is deleted without a round if this node is not a replica of the key, if the key stores concurrent versions as siblings, or if
  * another region runs consensus for the key.
  *
- * When keys move to another home region (the region that runs their consensus), their replicas clear the promises immediately. Each replica
+ * When keys move to another home region, their replicas clear the promises immediately. Each replica
  * reports when it has no promises left for those keys.
  */
 

@@ -1,7 +1,6 @@
 /**
  * One Paxos round for a batch of updates, on one record or several. Each record is a CASPaxos register (Rystsov, "CASPaxos: Replicated
- * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md. A dot is a version id. A plain write is a
- * last-write-wins write that bypasses Paxos.
+ * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md.
  *
  * 1. Get the base: the version to which the updates are applied. The fast path uses this node's own copies (accept-batch.ts). If the fast
  *    path is unavailable or has failed, the round runs a prepare phase for each record, and uses the newest version in the quorum (P1).
@@ -261,7 +260,7 @@ export class Round {
 
   /**
    * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
-   * siblings (concurrent values), or is an intent that can't be resolved locally.
+   * siblings, or is an intent that can't be resolved locally.
    */
   #loadLocalCopies(records: Records, stored: ReplicaRecords): readonly RoundRecord[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;

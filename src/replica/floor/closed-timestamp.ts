@@ -1,6 +1,6 @@
 /**
- * This node's closed timestamp, also called its floor promise. The node no longer coordinates writes at or below that timestamp, and it
- * refuses incoming writes and hints at or below it. The stability floor (the tombstone GC watermark) can't rise above the closed timestamp.
+ * This node's closed timestamp. The node no longer coordinates writes at or below that timestamp, and it
+ * refuses incoming writes and hints at or below it. The stability floor can't rise above the closed timestamp.
  *
  * The closed timestamp trails the wall clock by more than the duration of an ordinary write, and stays below the timestamp of every write
  * in flight on this node.

@@ -1,6 +1,6 @@
 /**
- * Lists the top-level key prefixes (branches), such as `user:`, of the keys in key groups. A key group stores several keys in one record.
- * Those keys are not in the storage index, so the group records must be read. Every group that is configured by prefix is read, but at most
+ * Lists the top-level key prefixes (branches), such as `user:`, of the keys in key groups.
+ * Keys in groups are not in the storage index, so the group records must be read. Every group that is configured by prefix is read, but at most
  * `tagsMax` hash-tag groups are. A group is sorted by key, so each branch takes one lookup, regardless of its size.
  */
 

@@ -1,6 +1,4 @@
-/**
- * Reads the keys and values of a key group (a set of keys stored in one record). It needs no running node, so it also works on a backup.
- */
+/** Reads the keys and values of a key group. It needs no running node, so it also works on a backup. */
 
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';

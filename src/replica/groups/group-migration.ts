@@ -1,9 +1,9 @@
 /**
- * Enables key groups, and migrates existing keys into them. A key group stores several keys in one record. The first live member runs these
+ * Enables key groups, and migrates existing keys into them. The first live member runs these
  * steps for the whole cluster:
  *
- * 1. Once the cluster's compatibility level supports groups, it copies the configured groups from the nodes file to the cluster record (the
- *    agreed membership and settings). In a new cluster, the groups are set in the same update as the level (members/level-upgrade.ts).
+ * 1. Once the cluster's compatibility level supports groups, it copies the configured groups from the nodes file to the cluster record.
+ * In a new cluster, the groups are set in the same update as the level (members/level-upgrade.ts).
  * 2. It scans for keys that are still stored outside their groups, and migrates them (key-migration.ts). Clients are served meanwhile.
  * 3. It waits until all writes from before the groups were enabled have reached their replicas. If a further scan then finds no key to
  *    migrate, it marks the groups as complete in the cluster record. From then on, no node looks for keys outside their groups.

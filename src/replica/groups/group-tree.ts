@@ -1,7 +1,7 @@
 /**
  * A key group: a set of keys and their values, stored in one Paxos-replicated record as a B+tree ordered by key.
  *
- * Each tree entry stores its key's expiry. The entry's value has this layout (a dot is a version id; its actor identifies the writer):
+ * Each tree entry stores its key's expiry. The entry's value has this layout:
  *
  *   0  u48  dot of the last change: wall milliseconds
  *   6  u16  counter

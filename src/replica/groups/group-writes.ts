@@ -1,5 +1,5 @@
 /**
- * Blind writes to keys in key groups (sets of keys that are stored as one record). Each write runs as an atomic update of the group, and
+ * Blind writes to keys in key groups. Each write runs as an atomic update of the group, and
  * several writes from one client can share an update.
  *
  * If a client pipelines writes to a key, the last write must win. So each client's writes to a group run in order, independently of other
@@ -41,7 +41,7 @@ export interface GroupWritesOptions {
 
 type QueuedWrite = WriteRequest & { readonly queuedAtMs: number };
 
-/** One dot (version id) per write. It identifies the version that the write created, or the newer version that superseded the write. */
+/** One dot per write. It identifies the version that the write created, or the newer version that superseded the write. */
 type Dots = readonly Dot[];
 
 export class GroupWrites {

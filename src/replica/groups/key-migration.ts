@@ -1,5 +1,5 @@
 /**
- * Migrates keys into their key group (a set of keys stored in one record). A key that was written before its group was configured is still
+ * Migrates keys into their key group. A key that was written before its group was configured is still
  * stored "outside", in a record of its own. A key is migrated when a client uses it, or by `group-migration.ts`.
  *
  * A key may be outside if its group has no entry for it, or if that entry has the `mayHaveUngroupedCopy` flag. The migration has these steps:
@@ -314,7 +314,7 @@ export class UnmigratedKeys {
   }
 }
 
-/** The value that a read found. If the key still has siblings (concurrent versions) from an earlier configuration, returns the newest. */
+/** The value that a read found. If the key still has siblings from an earlier configuration, returns the newest. */
 export function extractValue(
   read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
   nowMs: number,

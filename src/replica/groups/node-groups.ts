@@ -1,5 +1,5 @@
 /**
- * Wires up a node's key groups (sets of keys that are stored in one record): their configuration, request handling, and the background task
+ * Wires up a node's key groups: their configuration, request handling, and the background task
  * that migrates existing keys into their groups.
  */
 

@@ -234,7 +234,7 @@ export class MembersService implements MembersApi {
 }
 
 /**
- * Returns the settings with new sibling prefixes (key prefixes under which concurrent versions are kept). Also resets `wholeGroups`, the
+ * Returns the settings with new sibling prefixes. Also resets `wholeGroups`, the
  * list of key groups whose keys have all been moved into the group's record. The reset is needed because a key that stops keeping siblings
  * may still be stored outside its group.
  */

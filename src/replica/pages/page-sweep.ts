@@ -40,7 +40,7 @@ const treesPerTick = 64;
  *
  * - `next-sweep`: in the next sweep.
  * - `changed`: after the tree has changed.
- * - `floor-raised`: after the tree has changed, or its partition's floor (the tombstone GC watermark) has advanced.
+ * - `floor-raised`: after the tree has changed, or its partition's floor has advanced.
  * - an expiry time: after the tree has changed, or the expiry horizon has passed that time. 0 means `changed`.
  */
 type NextVisit = 'next-sweep' | 'changed' | 'floor-raised' | { readonly expiresAtMs: number };

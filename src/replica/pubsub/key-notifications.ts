@@ -1,5 +1,5 @@
 /**
- * Notifies nodes of key changes ("news"), whichever node coordinated the write. The notifications are used for client-side caching, and for
+ * Notifies nodes of key changes, whichever node coordinated the write. The notifications are used for client-side caching, and for
  * clients that wait for a key to expire.
  *
  * A node with listeners announces its interest to all nodes every second. The other nodes then notify it of each write that may have taken

@@ -86,7 +86,7 @@ interface OutboundStream {
 /** The internal channel on which a node sends its filter. Earlier releases ignore this channel, and send no filter. */
 const filterChannel = new TextEncoder().encode('channel-filter');
 
-/** The state that restores the order of the messages from one incarnation (process lifetime) of a peer. */
+/** The state that restores the order of the messages from one incarnation of a peer. */
 interface InboundStream {
   readonly incarnation: number;
   readonly order: ReorderBuffer<() => void>;

@@ -1,5 +1,5 @@
 /**
- * Forwards client requests to the home region of their keys (the region that executes their writes), and serves the requests that other
+ * Forwards client requests to the home region of their keys, and serves the requests that other
  * regions forward here.
  *
  * A request is forwarded whole, in its frontend's own encoding, and the same frontend runs it in the home region. So a request needs only

@@ -1,6 +1,6 @@
 /**
- * Moves keys to another home region (core/ring/home-transfer.ts). A key's home region is the region that runs its consensus and executes its
- * writes. A region starts each stage of a move by writing a new version of its cluster record, and the other region then copies the change.
+ * Moves keys to another home region (core/ring/home-transfer.ts).
+ * A region starts each stage of a move by writing a new version of its cluster record, and the other region then copies the change.
  * Until the change is copied, the regions' settings differ, so replication between them pauses.
  *
  * 1. The former home region finishes its updates in flight, so that no write intent is left.

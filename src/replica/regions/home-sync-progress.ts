@@ -1,5 +1,5 @@
 /**
- * Tracks this node's progress while keys move to this region from their former home region (the region that executed their writes).
+ * Tracks this node's progress while keys move to this region from their former home region.
  *
  * For each partition, it records which of that region's replicas this node has synced with. Only syncs after the region stopped accepting
  * updates count. One replica is not enough: the last versions chosen by Paxos are only guaranteed to be on a majority of the replicas.

@@ -13,7 +13,7 @@ import { RegionPeers } from './region-peers.ts';
 
 /**
  * Components that are created after `RegionPeers`, and so are looked up on each use. A `EpochState` holds the components of one configuration
- * epoch, and is replaced whenever the cluster record (membership and settings) changes.
+ * epoch, and is replaced whenever the cluster record changes.
  */
 export interface CurrentComponents {
   readonly membership: Pick<Membership, 'handle' | 'onRegionRemoved'>;

@@ -3,12 +3,12 @@
  *
  * For each partition, one replica fetches the records and forwards them to the other local replicas, so that only one copy crosses between
  * regions. The first eligible replica in the partition's replica list does the fetching. To be eligible, a replica must be up, able to
- * reach the other region, able to store records, and authoritative. A replica is authoritative ("vouches") for a partition if it has lost
- * no acknowledged write there. A replica that is being rebuilt also fetches from the other region, but only after it has synced with the
+ * reach the other region, able to store records, and authoritative.
+ * A replica that is being rebuilt also fetches from the other region, but only after it has synced with the
  * local replicas that come before it in this order. By then it has little left to fetch.
  *
- * Before keys move to this region, each local replica syncs with a prepare quorum of their former home region (the region that ran their
- * consensus). This gives each replica the last versions that Paxos chose there. The same happens after a forced failover, once
+ * Before keys move to this region, each local replica syncs with a prepare quorum of their former home region.
+ * This gives each replica the last versions that Paxos chose there. The same happens after a forced failover, once
  * the former home region is back.
  */
 

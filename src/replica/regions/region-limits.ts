@@ -1,4 +1,4 @@
-/** Limits for replication and request forwarding between regions. A key's home region is the region that executes its writes. */
+/** Limits for replication and request forwarding between regions. */
 
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';

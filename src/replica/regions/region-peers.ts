@@ -2,8 +2,8 @@
  * Tracks and communicates with the nodes of other regions. They are peers but not members: they take no part in placement, quorums, hints,
  * consensus or clock checks.
  *
- * This node fetches each region's cluster record (its membership and settings), which lists the region's replicas. Requests to those
- * replicas carry a fingerprint ("mark") of that record in their epoch field (core/ring/regions.ts). The receiver refuses a request unless
+ * This node fetches each region's cluster record, which lists the region's replicas. Requests to those
+ * replicas carry a fingerprint of that record in their epoch field (core/ring/regions.ts). The receiver refuses a request unless
  * the fingerprint matches its own record. Heartbeats and requests for the cluster record have no epoch.
  *
  * Nodes of other regions are probed round-robin, separately from members (peers/liveness/probe-schedule.ts). If a remote node misses a probe, the
@@ -192,7 +192,7 @@ export class RegionPeers {
     return this.#health.unansweredMs(peer, this.#options.clock.monotonicNow());
   }
 
-  /** Handles rumours (gossiped requests to probe a node) by probing the named nodes of other regions. */
+  /** Handles rumours by probing the named nodes of other regions. */
   onSuspectGossip(from: NodeId, suspects: readonly NodeId[]): void {
     this.#heartbeat.onSuspectGossip(from, suspects);
   }

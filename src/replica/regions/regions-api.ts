@@ -40,7 +40,7 @@ export interface ConnectRegionRequest {
 
 export interface RegionsApi {
   readonly regions: Regions | undefined;
-  /** Forwards requests for keys whose writes are executed in another region (their home region). */
+  /** Forwards requests for keys whose writes are executed in another region. */
   readonly home: HomeApi;
   /** Returns the description of this cluster that another cluster needs in order to connect to it as a region. */
   offer(): RegionOffer;

@@ -1,7 +1,7 @@
 /**
  * Serves operators' requests about regions: status, connecting and removing regions, and moving keys between them.
  *
- * When two clusters are connected as regions, each changes its cluster record (its agreed membership) once. One of the two must be empty.
+ * When two clusters are connected as regions, each changes its cluster record once. One of the two must be empty.
  * That cluster changes its record first, and then waits for the other cluster's data. Replication starts once both cluster records have
  * changed.
  */

@@ -1,6 +1,6 @@
 /**
  * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also sends and
- * receives the anti-entropy fields of heartbeats: the Merkle hash ("sum") and the number of log entries.
+ * receives the anti-entropy fields of heartbeats: the Merkle hash and the number of log entries.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -6,8 +6,8 @@
  * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself. An interrupted
  * session starts over, and skips the subtrees that are already equal. Fetched records are validated and merged like any other records.
  *
- * A node "vouches" for a partition if the node has lost no acknowledged write there, so that its copy is authoritative. If this node
- * vouches for a partition, the session ignores versions younger than `settleMs`, since they are most likely still in flight. Otherwise the
+ * If this node is authoritative for a partition, the session ignores
+ * versions younger than `settleMs`, since they are most likely still in flight. Otherwise the
  * session compares all versions, because the lost writes may be recent.
  */
 
@@ -363,8 +363,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Detects a conflict between the fetched record and the local version. They conflict if one is a key group (a set of keys stored in one
-   * record), and the other is a later blind write to a key with the same name.
+   * Detects a conflict between the fetched record and the local version. They conflict if one is a key group,
+   * and the other is a later blind write to a key with the same name.
    *
    * A replica that missed the creation of the group may hold such a write. If this node kept the write and then vouched for the partition,
    * a Paxos quorum could miss the group and lose all its keys.
@@ -392,7 +392,6 @@ export class AntiEntropySession {
   }
 }
 
-/** Yields to the event loop. */
 type YieldTick = () => Promise<void>;
 
 /**

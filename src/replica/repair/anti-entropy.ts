@@ -1,14 +1,14 @@
 /**
  * Anti-entropy (DeCandia et al. 2007, §4.7): keeps replicas in sync even for keys that are never read.
  *
- * Every heartbeat carries a Merkle hash (a "sum") of the versions in the partitions that both nodes own. While the sums are equal, nothing
+ * Every heartbeat carries a Merkle hash of the versions in the partitions that both nodes own. While the hashes are equal, nothing
  * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts), which compares the replicas and fetches
  * missing versions. A session is due when either node has just come up, and otherwise every `antiEntropyMs`. The interval grows while
  * sessions find nothing to fetch (comparison-schedule.ts). One task runs the sessions sequentially, so a node with an empty disk does not fetch
  * everything twice.
  *
- * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there (partition-authority.ts). Until this
- * node vouches for all its partitions, it runs sessions even if the sums are equal.
+ * Until this node is authoritative for all its partitions, it runs
+ * sessions even if the sums are equal.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -211,7 +211,7 @@ export class CorruptionRecovery {
  * Returns true if it is safe to drop a corrupt version, because it was provably never acknowledged.
  *
  * An acknowledged version, or a version that supersedes it, is on W replicas. Any N - W + 1 replicas include at least one of these W. So
- * the proof needs N - W + 1 other replicas that are authoritative ("vouch"): they have lost no acknowledged write, and can read all their
+ * the proof needs N - W + 1 other replicas that are authoritative: they have lost no acknowledged write, and can read all their
  * versions for the token. If none of them holds a version as new as the corrupt version, then the corrupt version was never acknowledged.
  * By the same argument, their newest version is at least as new as every earlier acknowledged version.
  *

@@ -3,7 +3,7 @@
  * up.
  *
  * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
- * GC watermark (the time up to which all replicas have converged). In addition, the hint for a plain (non-Paxos) write is kept until a
+ * GC watermark. In addition, the hint for a plain (non-Paxos) write is kept until a
  * quorum has stored or superseded the write (see W3 in replay-writes.ts). The exception is the hint of a consensus version that
  * the target keeps refusing, for example because the version's pages no longer exist. Such hints never count towards a quorum, so the hint is
  * dropped and left to anti-entropy.

@@ -1,5 +1,5 @@
 /**
- * The server side of anti-entropy: returns Merkle hashes ("sums"), version lists and records of the partitions that this node owns.
+ * The server side of anti-entropy: returns Merkle hashes, version lists and records of the partitions that this node owns.
  *
  * These requests change no records. Every reply is limited in size and says where to resume, so a peer can fetch all data page by page, at
  * its own pace.

@@ -95,7 +95,7 @@ export async function replayWrites(
       refusals.every(canDeleteCopy) ||
       countJointly(replicaSet, (replicaId) => refusalOf(replicaId) === undefined) >=
         plainWriteQuorum(config.quorum);
-    // If the key has joined a key group (a set of keys stored in one record), clients read the key from the group's record. The write must
+    // If the key has joined a key group, clients read the key from the group's record. The write must
     // then always go through `consensus.replay`.
     if (!groupKeys.has(write) && targetRefusal !== 'AGREED') {
       if (isDurable || !canDeleteCopy(targetRefusal)) return targetRefusal;

@@ -1,5 +1,5 @@
 /**
- * Remembers when this node last wrote each key that keeps siblings (concurrent values). The node's next write to the key can then declare
+ * Remembers when this node last wrote each key that keeps siblings. The node's next write to the key can then declare
  * that the node did not write the key in between, which keeps causal contexts small (core/siblings/causal-context.ts).
  *
  * Keys are hashed into shared slots, and a slot holds the time of the latest write to any of its keys. A slot's time is never earlier than

@@ -35,7 +35,7 @@ import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblin
 
 type WriteRequest = Parameters<SiblingsApi['write']>[0];
 
-/** A placeholder for the version id ("dot") of a sibling that is being written. The real id is in the enclosing record. */
+/** A placeholder for the version id of a sibling that is being written. The real id is in the enclosing record. */
 const placeholderDot = { wallMs: 0, counter: 0, actor: '' };
 
 export class SiblingRequests implements SiblingsApi {

@@ -2,8 +2,8 @@
  * compat(0.1.0): merges the data of a `classic-level` (LevelDB) database into the log-structured store. Release 0.1.0 offered LevelDB as an
  * alternative storage engine.
  *
- * If the `engine` setting was ever changed, the directory contains two independent stores. Each store has a stability floor (tombstone GC
- * watermark) per partition. A version that one store purged below its floor may survive in the other store, so each partition gets the
+ * If the `engine` setting was ever changed, the directory contains two independent stores. Each store has a stability floor
+ * per partition. A version that one store purged below its floor may survive in the other store, so each partition gets the
  * lower of the two floors. Each store has the writes that the other missed. The merged store therefore counts as incomplete only if both
  * stores were incomplete, or if any data is corrupt.
  *
@@ -108,7 +108,7 @@ class Conversion {
     return true;
   }
 
-  /** Reads the floors, and the reason (`lossReason`) why the database may be missing data. These rows sort before all others. */
+  /** Reads the floors, and the reason why the database may be missing data. These rows sort before all others. */
   async #readSettings(): Promise<{
     readonly floors: TombstoneFloors;
     readonly lossReason: false | LossReason;

@@ -69,7 +69,7 @@ export async function bringUp(
 }
 
 /**
- * If a member has lost its disk, gives it a copy of the cluster record (current membership) from the other nodes on this machine. The nodes
+ * If a member has lost its disk, gives it a copy of the cluster record from the other nodes on this machine. The nodes
  * file lists only the initial members. With that file alone, the member might try to contact members that have left, or bootstrap a new
  * cluster.
  */
@@ -147,8 +147,8 @@ export async function waitUntilConnected(
 }
 
 /**
- * Waits until the key groups in the nodes file are active, so that clients can use them immediately. A key group is a set of keys that are
- * stored in one record and change atomically. Groups become active a few seconds after a cluster first starts. The timeout is short,
+ * Waits until the key groups in the nodes file are active, so that clients can use them immediately.
+ * Groups become active a few seconds after a cluster first starts. The timeout is short,
  * because groups may stay inactive until all members are upgraded.
  */
 export async function waitForKeyGroups(

@@ -32,7 +32,7 @@ export interface LocalCluster {
   /** The settings of the nodes file alone, without later membership changes. */
   readonly file: ClusterSettings;
   /**
-   * The newest cluster record (agreed membership and settings) on this machine; undefined while the nodes file alone defines the
+   * The newest cluster record on this machine; undefined while the nodes file alone defines the
    * members.
    */
   readonly record: ClusterRecord | undefined;

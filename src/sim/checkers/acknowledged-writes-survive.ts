@@ -1,7 +1,7 @@
 /**
  * Checks that an acknowledged write is readable again once its replicas are available, despite all faults in between.
  *
- * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot (version id),
+ * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot,
  * or a later version. So a deleted key must also stay deleted. A write is exempt if the configured durability level allows it to be lost in
  * a power loss (`durability-bounds.ts`).
  */

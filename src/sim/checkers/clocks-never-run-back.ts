@@ -1,5 +1,5 @@
 /**
- * Checks that an actor (a node's identity as a writer) issues increasing timestamps and never reuses a dot (version id). This must hold
+ * Checks that an actor issues increasing timestamps and never reuses a dot. This must hold
  * across restarts and jumps of the wall clock. A node whose disk was lost or rolled back is a new actor.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Checks that no read returns a value that was never written. It reports torn or mixed values, values of other keys, values of writes that
- * were refused or had not started, and values returned with the wrong dot (version id).
+ * were refused or had not started, and values returned with the wrong dot.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';

@@ -1,5 +1,5 @@
 /**
- * Checks these guarantees for plain writes (blind writes without Paxos) and atomic updates on the same keys (`clients/mixed-history.ts`):
+ * Checks these guarantees for plain writes and atomic updates on the same keys (`clients/mixed-history.ts`):
  *
  * - A write takes effect at most once.
  * - An acknowledged plain write or delete is overwritten only by a client write that may have a later timestamp. That excludes any write

@@ -1,7 +1,7 @@
 /**
  * Checks convergence: some time after the last fault all replicas of a key hold the same bytes, even without reads.
  *
- * The checker compares both the bytes and the Merkle hashes (`hashes`) that anti-entropy uses. Comparing only hashes could miss a bug in the
+ * The checker compares both the bytes and the Merkle hashes that anti-entropy uses. Comparing only hashes could miss a bug in the
  * hashing. Comparing only bytes could miss hashes that differ for equal data, which would keep anti-entropy busy forever.
  */
 

@@ -3,7 +3,7 @@
  * the previous update. So no update is lost or applied twice.
  *
  * Every update appends its id to the list under its key, or starts a new list, so each list shows its own history. The checker verifies two
- * rules. First, when versions are sorted by dot (version id), each list extends the previous list. Second, once a version has been
+ * rules. First, when versions are sorted by dot, each list extends the previous list. Second, once a version has been
  * returned, no later request returns an older version. Both rules take linear time to check, and together they give an order that explains
  * every reply.
  *

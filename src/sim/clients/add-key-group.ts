@@ -1,5 +1,5 @@
 /**
- * A simulated operator who runs `mini-dynamo settings --groups` to add a key group (a set of keys that are stored in one record).
+ * A simulated operator who runs `mini-dynamo settings --groups` to add a key group.
  * Meanwhile, clients are writing the group's keys.
  */
 

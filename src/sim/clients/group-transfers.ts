@@ -1,7 +1,7 @@
 /**
  * Clients that transfer amounts between the accounts of a bank, through any node. Each transfer is one transaction that updates two
  * accounts and appends to the bank's transfer log. The log's key is sometimes renamed, and unrelated keys are created, deleted and left to
- * expire. The keys of a bank are in one key group (keys that share a `{hash tag}`), in several groups, or in no group.
+ * expire. The keys of a bank are in one key group, in several groups, or in no group.
  *
  * A read-only transaction on the log and the accounts checks the invariant: every balance follows from the transfers in the log. If the
  * invariant holds, each transfer took effect exactly once, and no client saw a partial transaction.

@@ -1,5 +1,5 @@
 /**
- * Sends the requests of the mixed workload, as Redis commands or as plain writes (blind writes without Paxos, as over HTTP). Records them
+ * Sends the requests of the mixed workload, as Redis commands or as plain writes. Records them
  * in a history (`mixed-history.ts`). It reaches nodes through `MixedCluster`, which may be simulated or real.
  */
 

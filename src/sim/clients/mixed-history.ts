@@ -1,5 +1,5 @@
 /**
- * The history of clients that mix plain writes (blind writes without Paxos) and atomic updates on the same keys. It contains only what
+ * The history of clients that mix plain writes and atomic updates on the same keys. It contains only what
  * clients sent and received, so the same checkers work for simulated and real nodes.
  *
  * A value is a list of operation ids. `set` and `replace` start a new list with their own id. `append` adds its id to the list, or starts a

@@ -1,5 +1,5 @@
 /**
- * Clients that write one key with siblings enabled (concurrent values are all kept), through any node. They perform read-modify-writes,
+ * Clients that write one key with siblings enabled, through any node. They perform read-modify-writes,
  * blind writes and deletes.
  *
  * At the end, every acknowledged write must be present, unless a later writer had read it. Values that an acknowledged write replaced must

@@ -8,7 +8,7 @@
  *       "output": { "kind": "stored", "dot": "1893456000001-0-n1.k3f9xa" } }, … ] }
  *
  * Inputs are `get`, `put` and `delete`. Outputs are `stored`, `unknown`, `refused`, `found` (with value and dot), `missing` (with the
- * tombstone's dot, or null), `unavailable`, `lost` and `not-sent`. A dot is a version id. A value is represented by the id of the put that
+ * tombstone's dot, or null), `unavailable`, `lost` and `not-sent`. A value is represented by the id of the put that
  * wrote it.
  *
  * A write with the output `unknown` or `lost` may have taken effect, or may do so later. A write with the output `refused` or `not-sent`

@@ -1,5 +1,5 @@
 /**
- * Converts the operations on one key to the history of a register whose values are dots (version ids: a timestamp and its writer).
+ * Converts the operations on one key to the history of a register whose values are dots.
  *
  * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned the write's dot, the dot is taken
  * from a read that returned the written version. A put is matched to such a read by its value. A tombstone has no value, so an unmatched

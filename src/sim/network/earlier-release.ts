@@ -1,7 +1,6 @@
 /**
- * Determines which cluster records (the cluster's membership and settings) an earlier release can read. The simulator runs the current code
- * in place of that release, so without this filter a simulated old node would accept records that the real release cannot read. A
- * compatibility level is the version of the formats and protocols that a cluster uses (`core/ring/cluster-level.ts`).
+ * Determines which cluster records an earlier release can read. The simulator runs the current code
+ * in place of that release, so without this filter a simulated old node would accept records that the real release cannot read.
  */
 
 import { StoreError } from '../../core/errors.ts';

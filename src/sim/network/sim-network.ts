@@ -67,9 +67,9 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     readonly admission?: PeerAdmission;
     /** The nodes to connect to; by default all other members. */
     readonly peers?: readonly NodeId[];
-    /** The version of the cluster record (membership and settings) that lists the peers; by default the initial version. */
+    /** The version of the cluster record that lists the peers; by default the initial version. */
     readonly record?: SimTransport['record'];
-    /** The highest compatibility level (protocol and format version) that this process supports; by default the latest. */
+    /** The highest compatibility level that this process supports; by default the latest. */
     readonly maxLevel?: number | undefined;
   }): SimTransport {
     const { id } = options.self;

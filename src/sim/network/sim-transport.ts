@@ -1,5 +1,5 @@
 /**
- * The `Transport` of one incarnation (process run) of a simulated node. It keeps at most one connection to each peer, and redials
+ * The `Transport` of one incarnation of a simulated node. It keeps at most one connection to each peer, and redials
  * automatically.
  */
 
@@ -58,9 +58,9 @@ export class SimTransport implements Transport, Endpoint {
   readonly #network: TransportNetwork;
   readonly #admission: PeerAdmission;
   #peerIds: readonly NodeId[];
-  /** The version of the cluster record (membership and settings) that lists the current peers. */
+  /** The version of the cluster record that lists the current peers. */
   record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
-  /** The highest compatibility level (protocol and format version) that this node supports. */
+  /** The highest compatibility level that this node supports. */
   readonly maxLevel: number;
   readonly #open = new Map<NodeId, OpenPeer>();
   readonly #backoffMicros = new Map<NodeId, number>();

@@ -82,7 +82,7 @@ export function createStoreOpener(plan: SwarmPlan): OpenStore {
       partitions: config.partitions,
       partitioner: config.partitioner,
       durability: plan.durability,
-      // Set here, because a node that runs another release does not tell its store which key prefixes keep siblings (concurrent versions).
+      // Set here, because a node that runs another release does not tell its store which key prefixes keep siblings.
       siblings: new SiblingKeys(config.siblings),
       valueBytesMax: config.valueBytesMax,
       segmentBytesMax: plan.segmentBytesMax,

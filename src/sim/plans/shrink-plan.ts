@@ -102,7 +102,7 @@ function addSizes(plan: SwarmPlan, add: AddReduction): void {
     const clamp = (count: number): number => Math.min(count, machines);
     const { n, r, w } = quorum;
     const less = { n: clamp(n), r: clamp(r), w: clamp(w) };
-    // Fewer replicas tolerate fewer frail nodes (nodes that may lose durable data). Skip this cluster size if the plan has too many frail
+    // Fewer replicas tolerate fewer frail nodes. Skip this cluster size if the plan has too many frail
     // nodes for it.
     if (plan.frailNodes > frailNodesMax(less)) continue;
     add(`nodes ${machines * workers}`, { nodes: machines * workers, quorum: less });

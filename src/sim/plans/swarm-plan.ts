@@ -86,7 +86,7 @@ export interface SwarmPlan {
 }
 
 /**
- * The maximum number of frail nodes (whose disks may lose durable data) that a cluster tolerates without losing any guarantee. There must
+ * The maximum number of frail nodes that a cluster tolerates without losing any guarantee. There must
  * be fewer than W of them, they must be a minority of the N replicas, and at least R replicas must not be frail.
  */
 export function frailNodesMax({ n, r, w }: QuorumSettings): number {

@@ -3,7 +3,7 @@
  * crashes nodes, wipes disks, and disturbs clocks and the network.
  *
  * If the plan uses a sloppy quorum, even an acknowledged blind write is recorded as having an unknown outcome. Reads always use a strict
- * quorum. In half of the runs, the keys are moved into a key group (keys stored as one record) during the run.
+ * quorum. In half of the runs, the keys are moved into a key group during the run.
  *
  * After an unknown outcome, a client retries and passes the ids of its earlier attempts, so that the update is applied at most once. At the
  * end all faults are healed, and no Paxos promise may remain outstanding.

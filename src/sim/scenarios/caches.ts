@@ -1,6 +1,6 @@
 /**
  * Scenario: a cache is filled repeatedly while clients constantly read a few hot keys. Nodes crash, are partitioned and are upgraded, and
- * their networks and disks fail. One node is unreachable while the eviction cutoff (the timestamp up to which versions count as evicted)
+ * their networks and disks fail. One node is unreachable while the eviction cutoff
  * advances.
  *
  * After the last fault, the cache is filled several more times. At the end, all replicas must hold the same versions, and the cache must be
@@ -146,7 +146,7 @@ async function isolateOneNode(world: World, cluster: SimCluster, history: Histor
   }
 }
 
-/** A cache client that reads the hot keys (`hotKeys`) in a loop. */
+/** A cache client that reads the hot keys in a loop. */
 class HotKeyReader {
   isStopped = false;
   readonly #world: World;

@@ -1,6 +1,6 @@
 /**
  * Scenario: transactions transfer amounts between keys (`clients/group-transfers.ts`), under the same faults as the `agreed-changes`
- * scenario. The keys of a transaction may be in one key group (keys stored as one record), in different groups, or in no group. The
+ * scenario. The keys of a transaction may be in one key group, in different groups, or in no group. The
  * `owners-move` scenario runs the same transfers during membership changes.
  *
  * At the end, all replicas must hold the same versions. No B+tree may be missing a page, and only a few unreferenced pages may remain.

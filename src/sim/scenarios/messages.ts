@@ -1,5 +1,5 @@
 /**
- * Scenario: clients publish pub/sub messages through any node, in large pipelined batches (`run` in identifiers). Meanwhile nodes crash,
+ * Scenario: clients publish pub/sub messages through any node, in large pipelined batches. Meanwhile nodes crash,
  * stall and are partitioned, and links lose, duplicate and reorder frames. Every running node has a subscriber.
  *
  * No subscriber may receive a message twice, or receive the messages of one batch out of order. Once all nodes have reconnected, every

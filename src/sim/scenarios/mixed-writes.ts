@@ -1,6 +1,6 @@
 /**
- * Scenario: the mixed workload (`mixed-load.ts`) on many keys, while other clients contend for locks. Some of the keys are in key groups
- * (sets of keys stored in one record). The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. A network
+ * Scenario: the mixed workload (`mixed-load.ts`) on many keys, while other clients contend for locks. Some of the keys are in key groups.
+ * The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. A network
  * partition isolates up to half of the nodes for several seconds. In half of the runs, a new key group is defined during that network
  * partition, so that older hints must be replayed into the new group.
  *
@@ -112,7 +112,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
 }
 
 /**
- * Completes the rolling upgrade, because the guarantee under test needs the latest compatibility level (protocol and format version). Half
+ * Completes the rolling upgrade, because the guarantee under test needs the latest compatibility level. Half
  * of the keys are written before the upgrade, so that they are stored in older formats.
  */
 async function upgrade({ world, cluster }: ScenarioContext, { client, keys }: MixedLoad): Promise<string[]> {

@@ -1,6 +1,6 @@
 /**
- * Waits until a cluster is quiescent ("at rest") after fault injection. Every node must be running, see all other nodes as up, and be
- * authoritative for its partitions (known to have lost no acknowledged write). Replicas must hold the same versions, and no hint, Paxos
+ * Waits until a cluster is quiescent after fault injection. Every node must be running, see all other nodes as up, and be
+ * authoritative for its partitions. Replicas must hold the same versions, and no hint, Paxos
  * promise or unused B+tree page may be left. If the tombstone GC watermarks ("floors") advance fast in this run, they must also have passed
  * the last write.
  */

@@ -10,7 +10,7 @@
  * migrated into a new key group.
  *
  * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone GC watermark
- * must have passed the last write. Each version of the cluster record (membership and settings) must have had the same content on all
+ * must have passed the last write. Each version of the cluster record must have had the same content on all
  * nodes.
  */
 
@@ -263,7 +263,7 @@ class MembershipOperator {
   async run(): Promise<void> {
     const watcherDone = this.#watch();
     // Wait for the first anti-entropy round on all nodes. Until then, a node that dies permanently may be the only replica that is
-    // authoritative for a partition (known to have lost no acknowledged write).
+    // authoritative for a partition.
     const authoritativeNodes = new Set<NodeId>();
     const areAllAuthoritative = (): boolean => {
       for (const { id, store } of this.#cluster.nodes)

@@ -28,7 +28,7 @@ export class TwoRegions {
   readonly eu: SimCluster;
   readonly us: SimCluster;
   readonly random: SimRandom;
-  /** The mixed workload (blind writes, atomic updates and reads on shared keys), which runs in `eu`. */
+  /** The mixed workload, which runs in `eu`. */
   readonly mixed: MixedLoad;
   readonly #world: World;
   readonly #plan: SwarmPlan;

@@ -20,7 +20,7 @@ export interface ScenarioContext {
 }
 
 /**
- * A `ScenarioContext` (the world, cluster and plan of a run) with clients. The clients record their operations in `history`, and use `random` for
+ * A `ScenarioContext` with clients. The clients record their operations in `history`, and use `random` for
  * their random choices.
  */
 export interface ClientScenarioContext extends ScenarioContext {

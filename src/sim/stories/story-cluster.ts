@@ -1,5 +1,5 @@
 /**
- * The cluster of a story (a scripted failure scenario). The first command creates it, and later commands refer to its nodes by name. A
+ * The cluster of a story. The first command creates it, and later commands refer to its nodes by name. A
  * second region may be added as its follower (core/ring/regions.ts).
  */
 

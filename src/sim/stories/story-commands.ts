@@ -1,5 +1,5 @@
 /**
- * The commands of stories (scripted failure scenarios, tested against their recorded output). Each command takes its arguments and returns
+ * The commands of stories. Each command takes its arguments and returns
  * its output lines.
  *
  * The output shows facts that a client or an operator could observe, but neither durations nor the order of messages. So a story's output

@@ -1,5 +1,5 @@
 /**
- * The eviction cutoff ("cut") of each cache that a store knows. A cache is a key prefix whose keys may be evicted. A version is evicted if
+ * The eviction cutoff of each cache that a store knows. A cache is a key prefix whose keys may be evicted. A version is evicted if
  * its timestamp is at or before the cutoff (docs/decisions/0044-a-cache-evicts-by-a-single-cutoff-timestamp.md).
  *
  * A cutoff never decreases. It is kept even after its cache is removed from the settings, since another node may return with an old disk
@@ -44,7 +44,7 @@ export class CacheCutoffs {
     return this.#latestMs;
   }
 
-  /** The names (index labels) of all known prefixes. */
+  /** The labels of all known prefixes. */
   get labels(): readonly string[] {
     return this.#known.map(({ label }) => label);
   }
@@ -81,7 +81,7 @@ export class CacheCutoffs {
   }
 
   /**
-   * Whether a version is evicted. Write intents (a transaction's provisional writes) are evicted too. Otherwise an intent could outlive the
+   * Whether a version is evicted. Write intents are evicted too. Otherwise an intent could outlive the
    * versions that replaced it, and resurrect the value from before its transaction.
    */
   isEvicted(version: TimestampedVersion): boolean {

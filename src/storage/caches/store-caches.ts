@@ -104,7 +104,7 @@ export class StoreCaches {
   #labelling: Promise<void> | undefined;
   /** The names of the prefixes whose keys have all been labelled in the index. */
   #labelled: ReadonlySet<string> = new Set();
-  /** The tokens (hashes) of keys that could not be labelled because they were unreadable. */
+  /** The tokens of keys that could not be labelled because they were unreadable. */
   #unlabelled: Token[] = [];
   #lastMeasurement: { readonly stateKey: string; readonly measure: CacheMeasurement } | undefined;
   #evictedKeys = 0;

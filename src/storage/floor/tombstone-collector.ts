@@ -1,8 +1,8 @@
 /**
  * Raises the tombstone floors of partitions, and purges the versions below them.
  *
- * A partition's tombstone floor is its GC watermark: all replicas were in sync up to that timestamp. A version is collectable if it is a
- * tombstone below the floor, or a value whose expiry time the floor has passed. To purge ("forget") a version is to remove it from the
+ * A version is collectable if it is a
+ * tombstone below the floor, or a value whose expiry time the floor has passed. To purge a version is to remove it from the
  * index.
  *
  * The order of these steps makes a raise crash-safe:
@@ -187,7 +187,7 @@ class FloorSweep {
 
   /**
    * Removes Paxos promises at or below the floor, since versions that old are refused anyway. A promise is kept if its key has a write
-   * intent (a transaction's provisional write), because the promise prompts the replicas to resolve that transaction.
+   * intent, because the promise prompts the replicas to resolve that transaction.
    */
   #sweepPromises(): void {
     const { storedPromises, ownSpace } = this.#index;

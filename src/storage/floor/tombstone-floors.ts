@@ -1,10 +1,6 @@
 /**
  * Stores the tombstone floor of each partition, and checks incoming records against that floor.
  *
- * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
- * Purged versions are called "forgotten". A node "vouches" for a partition if the node has lost no acknowledged write there. Its "not
- * found" replies are then authoritative.
- *
  * A floor never decreases, because another node could restart from an old disk at any time and bring back purged versions. The exception is
  * an empty region that starts to replicate from another region: its floors are reset. All floors are in one small file, which is replaced
  * as a whole. If the file is corrupt, the store starts without floors, and cannot tell which versions were purged. The store is then not
@@ -46,7 +42,7 @@ const headerBytes = 12;
 
 export class TombstoneFloors {
   readonly #floors: Float64Array;
-  /** One flag per partition: 1 if the node does not vouch for that partition. */
+  /** One flag per partition: 1 if the node is not authoritative for that partition. */
   readonly #nonAuthoritative: Uint8Array;
   /** The result of `extremes`, cached because every heartbeat reads it. Undefined after a floor has changed. */
   #extremes: FloorExtremes | undefined;

@@ -1,6 +1,6 @@
 /**
- * A zone map for an index table. For each block of 64 slots, it stores two bounds: the latest timestamp, and the lowest tombstone GC
- * watermark ("floor") at which any version in the block can be purged.
+ * A zone map for an index table. For each block of 64 slots, it stores two bounds: the latest timestamp, and the lowest floor
+ * at which any version in the block can be purged.
  *
  * The first bound speeds up Merkle hashes that exclude versions after a given time: only the blocks with such versions are visited. The
  * second bound lets tombstone GC visit only the blocks with purgeable tombstones or expired values.

@@ -11,7 +11,7 @@
  * `isConsensus` marks a version written through consensus. A write intent (a transaction's provisional write, core/record/write-intent.ts) is
  * always `isConsensus` and never expires. It is encoded by setting bits 30, 29 and 27 together, a combination that no other version uses.
  *
- * Positions (`at`) are word offsets, not slot numbers. `partition-index.ts` describes how slots are ordered by token (key hash) and
+ * Positions (`at`) are word offsets, not slot numbers. `partition-index.ts` describes how slots are ordered by token and
  * searched.
  */
 

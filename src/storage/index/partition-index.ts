@@ -1,5 +1,5 @@
 /**
- * The index of one partition, or of the hints for one target node. It maps a token (key hash) to the newest version of the key. Each slot
+ * The index of one partition, or of the hints for one target node. It maps a token to the newest version of the key. Each slot
  * stores the version's location in the log, and the fields needed for merges, digests and the Merkle tree.
  *
  * The table uses ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. A
@@ -10,10 +10,10 @@
  * - No entry is before its home slot.
  * - There is no empty slot between an entry and its home slot.
  *
- * So a lookup is a short probe, and a scan in token order walks the array. Probing never wraps around. Instead, a few overflow ("slack")
+ * So a lookup is a short probe, and a scan in token order walks the array. Probing never wraps around. Instead, a few overflow
  * slots follow the last home slot.
  *
- * The table also maintains the Merkle hash ("sum") of its intact versions, for comparing replicas (`core/merkle/range-hash.ts`).
+ * The table also maintains the Merkle hash of its intact versions, for comparing replicas (`core/merkle/range-hash.ts`).
  *
  * Distinct keys may have equal tokens, so several slots may share a token, and the caller must compare keys. If a client chooses colliding
  * keys, lookups take linear time but stay correct.

@@ -1,6 +1,6 @@
 /**
  * Iterates over the slots of the index, and yields to the event loop at intervals. Slots may be added, removed and moved during a pause, so
- * the walk resumes from the token (key hash) that it had reached, rather than from a slot number.
+ * the walk resumes from the token that it had reached, rather than from a slot number.
  */
 
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';

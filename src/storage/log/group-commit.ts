@@ -75,7 +75,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends an entry to a queued batch. If `ordering` is `staged`, the entry goes to the end of the queue, so that it overtakes no other
+   * Appends an entry to a queued batch. If `ordering` is `in-order`, the entry goes to the end of the queue, so that it overtakes no other
    * entry. Throws `OVERLOADED` if the queue would exceed `storageLimits.logQueueBytesMax`.
    */
   append(

@@ -2,9 +2,6 @@
  * An open log segment file with its counters, and the table that assigns each segment an ordinal. An ordinal is a small number by which the
  * index refers to a segment.
  *
- * A "drop" is a log entry that removes a record locally, without being replicated. For example, a hint is dropped after delivery. A
- * "sequence" is a log sequence number: the count of entries appended before a given point.
- *
  * Reads use explicit file offsets, so one open file serves all readers. When compaction replaces a segment, the segment is retired: the
  * file stays readable until its last reader is done, and is then closed.
  */

@@ -1,9 +1,7 @@
 /**
  * Decides which log segments to compact next. Performs no I/O.
  *
- * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
- * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
- * a given point.
+ * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index.
  *
  * Compaction rewrites a "run" of adjacent segments into one file, which preserves the log order. A rewrite is worthwhile if it keeps less
  * than half of the run, because it then frees more bytes than it writes. It is also worthwhile if it merges many small segments, such as
@@ -31,7 +29,7 @@ export interface CompactionCandidate {
   readonly cleanSequence: number;
   /** Sequence at the start of the next segment. */
   readonly endSequence: number;
-  /** Whether the segment may hold hints (writes stored for hinted handoff). */
+  /** Whether the segment may hold hints. */
   readonly mayHoldHints: boolean;
   /** Whether the segment is a compaction output whose input files are still on disk, awaiting the next checkpoint. */
   readonly isPending: boolean;

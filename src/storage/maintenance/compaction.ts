@@ -1,10 +1,6 @@
 /**
  * Compacts a "run" of adjacent log segments into one output file, which holds only the entries that are still needed.
  *
- * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
- * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
- * a given point.
- *
  * Compaction copies the live entries (those that the index points to) byte for byte, except that it replaces long-expired versions
  * with stubs (core/record/expired-stub.ts). It also keeps drops and forgotten entries for as long as an
  * older segment may hold the versions that those entries removed. Otherwise a replay would resurrect those versions.

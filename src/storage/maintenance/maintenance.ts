@@ -2,9 +2,6 @@
  * Schedules the store's background work: checkpoints, compaction and backups. These tasks run one at a time, so that a checkpoint never
  * sees a partial compaction, and a backup can hard-link every file.
  *
- * The reserve is a file that sets disk space aside for deletes and compaction. A "sequence" is a log sequence number: the count of entries
- * appended before a given point. A "run" is a range of adjacent segments that are compacted together.
- *
  * Several compactions may share one checkpoint (checkpoint-schedule.ts). Until that checkpoint is written, a crash may undo any of them. So
  * a compaction plan must be valid whether or not the earlier compactions are undone.
  *

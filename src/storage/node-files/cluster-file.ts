@@ -1,8 +1,7 @@
 /**
  * `cluster.json`: the cluster state that a node must remember across restarts.
  *
- * The cluster record holds the membership and the settings. It is versioned, and the members agree on each version by Paxos. A node
- * "vouches" for a partition if it has lost no acknowledged write there, so that its "not found" replies are authoritative. The file holds:
+ * The file holds:
  *
  * - The latest agreed cluster record. As long as the nodes file defines the membership, the record is stored without its members (`head`).
  * - The node's Paxos vote on the next record. If a vote were lost, two different records could be chosen for the same version.

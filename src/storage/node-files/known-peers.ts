@@ -1,5 +1,5 @@
 /**
- * `known-peers.json`: the latest known incarnation (`life`) and log length of every other member. A node's incarnation increases each time
+ * `known-peers.json`: the latest known incarnation and log length of every other member. A node's incarnation increases each time
  * it starts. This file lets a node detect a peer that restarts on an empty disk or on an old copy of its disk.
  *
  * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `persist` before the first frame. A

@@ -1,7 +1,7 @@
 /**
  * Reads many records in disk order, and coalesces nearby records into a single read.
  *
- * Records with adjacent tokens (key hashes) may be anywhere in the log, so each would need its own system call. Sorting the records by
+ * Records with adjacent tokens may be anywhere in the log, so each would need its own system call. Sorting the records by
  * position makes the reads sequential. If the records were written by a bulk load or a transfer in token order, they are contiguous, and a
  * few large reads fetch them all.
  */

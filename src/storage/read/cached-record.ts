@@ -1,7 +1,7 @@
 /**
  * Validates a log entry that was copied from the in-memory cache of the log's tail.
  *
- * The entry must have the requested key, since two keys may share a token (key hash). Its length, timestamp, counter and checksum must
+ * The entry must have the requested key, since two keys may share a token. Its length, timestamp, counter and checksum must
  * match the index slot, and the record must pass checksum verification. If any check fails, the caller reads the entry from disk.
  */
 

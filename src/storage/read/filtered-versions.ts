@@ -1,7 +1,7 @@
 /**
  * Lists the versions that match a key filter (core/keys/key-branch.ts). It walks the index, and reads nothing from the disk.
  *
- * Writes can move index slots, so after yielding to the event loop the walk resumes from a token (key hash) rather than a slot number.
+ * Writes can move index slots, so after yielding to the event loop the walk resumes from a token rather than a slot number.
  */
 
 import type { KeyFilter } from '../../core/keys/key-branch.ts';

@@ -51,7 +51,7 @@ export class LogReader {
   }
 
   /**
-   * Reads the record of a key. Rejects if the key is not found but an entry with the same token (key hash) is unreadable, since that entry
+   * Reads the record of a key. Rejects if the key is not found but an entry with the same token is unreadable, since that entry
    * might belong to the key.
    */
   get(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<StoredRecord | undefined> {

@@ -1,5 +1,5 @@
 /**
- * Serves anti-entropy's Merkle tree queries: the hashes ("sums"), versions and records of ranges of tokens (key hashes).
+ * Serves anti-entropy's Merkle tree queries: the hashes, versions and records of ranges of tokens.
  *
  * The index is in token order, and its slots contain all the fields that replicas compare. So hashes and version lists need no disk reads.
  * Writes can move slots, so after yielding to the event loop a walk resumes from a token rather than a slot number.

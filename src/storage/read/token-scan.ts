@@ -1,5 +1,5 @@
 /**
- * Scans the records that this node stores as a replica, in token (key hash) order, one page of results at a time.
+ * Scans the records that this node stores as a replica, in token order, one page of results at a time.
  *
  * The index is sorted by token, so a scan iterates over the index and reads only the keys from disk. A cursor holds the last token that the
  * scan reached, and how many keys with that token it has already visited. This works because keys that share a token keep their order while

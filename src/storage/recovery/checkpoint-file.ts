@@ -12,7 +12,7 @@
  * last, so that they include every ordinal that an index slot refers to. A checkpoint only saves time: if it is inconsistent, the index is
  * rebuilt from the log.
  *
- * A "branch" is a top-level key prefix, which prefix scans use as a filter. An "actor" is the writer id in a version id.
+ * A "branch" is a top-level key prefix, which prefix scans use as a filter.
  */
 
 import { freeBytes } from '../../core/bytes/byte-pool.ts';

@@ -1,9 +1,7 @@
 /**
  * Encodes and decodes the records of a checkpoint (big-endian, no I/O). For their order in the file, see checkpoint-file.ts.
  *
- * A "branch" is a top-level key prefix, which prefix scans use as a filter. An "actor" is the writer id in a version id. The batch mark is
- * a random number that identifies a segment and starts each of its batches. A "sequence" is a log sequence number: the count of entries
- * appended before a given point. A "drop" is a log entry that removes a record locally. log/segment.ts explains `dropBytes`,
+ * log/segment.ts explains `dropBytes`,
  * `collectedBytes` and `cleanSequence`.
  *
  *   head     0  u32  number              4  u32  partitions

@@ -32,7 +32,7 @@ export function planWithoutCheckpoint(found: readonly SegmentName[]): RecoveryPl
 }
 
 /**
- * Chooses the files to keep and to remove, given the segments that a checkpoint lists (`listed`). Returns undefined if a listed segment is
+ * Chooses the files to keep and to remove, given the segments that a checkpoint lists. Returns undefined if a listed segment is
  * missing.
  */
 export function planWithCheckpoint(

@@ -2,8 +2,6 @@
  * Recovers the log after a shutdown or a crash. It decides which files belong to the log, which bytes are valid, and where the next batch
  * is appended.
  *
- * A "sequence" is a log sequence number: the count of entries appended before a given point.
- *
  * Corruption never prevents the store from starting. All acknowledged records before a corrupt batch are kept, and corrupt bytes are
  * reported and quarantined. Recovery refuses to run only if a newer release wrote the log. The disk must stay unchanged in that case, so
  * nothing is written until the whole log has been read.

@@ -1,9 +1,6 @@
 /**
  * Applies the Paxos acceptor rules (core/consensus/acceptor.ts) to the store. A promise is either stored on disk (`prepare`) or, for the
  * fast path, kept in memory. All methods are synchronous, so that no other write can run between a check and the append that follows it.
- *
- * The fast path is a Paxos accept without a prepare phase. An entry is "staged" while it is in a batch that is not durable yet. A "dot" is
- * a version id, which also serves as the ballot.
  */
 
 import {

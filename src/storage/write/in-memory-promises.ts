@@ -1,5 +1,5 @@
 /**
- * The Paxos ballots that this node has promised in memory only. They are used for fast-path updates (accepts without a prepare phase) when
+ * The Paxos ballots that this node has promised in memory only. They are used for fast-path updates when
  * this node is both the coordinator and a replica of the key (replica/consensus/round.ts).
  *
  * An in-memory promise works like a stored promise: this node rejects versions of the key with a lower ballot. The promise is released once

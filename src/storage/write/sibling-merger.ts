@@ -1,8 +1,6 @@
 /**
- * Merges records of keys that keep siblings (concurrent versions). The siblings of an incoming record are joined with those of the stored
- * record. The result is stored as an ordinary record with a later version id ("dot").
- *
- * The "floor" of a partition is its tombstone GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
+ * Merges records of keys that keep siblings. The siblings of an incoming record are joined with those of the stored
+ * record. The result is stored as an ordinary record with a later version id.
  *
  * If a key is no longer configured to keep siblings, incoming siblings are still joined with stored siblings, since the replicas may not
  * have seen each other's writes. But if either record of such a key is a plain version (one without siblings), the later dot wins.

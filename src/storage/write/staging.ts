@@ -1,9 +1,6 @@
 /**
  * Staged entries: entries that were appended to a batch and are not durable yet.
  *
- * A "drop" is a log entry that removes a key from this store only, such as a delivered hint. A "run" is a list of records that are already
- * encoded as consecutive log entries.
- *
  * A new write is compared with the newest staged entry of its key. Otherwise two writes to one key in the same batch could both win. Reads
  * skip staged entries, because a crash could still lose those entries.
  */

@@ -46,7 +46,7 @@ const manifestSchema = z.object({
   replicas: z.int().positive(),
   /** Whether the backup includes enough nodes to contain every acknowledged write. Absent in backups from earlier releases. */
   isComplete: z.boolean().optional(),
-  /** The newest version of the cluster record (members and partition owners) that any of the nodes had. */
+  /** The newest version of the cluster record that any of the nodes had. */
   record: z.looseObject({}).transform((value) => parseClusterRecord(JSON.stringify(value))),
   nodes: z.array(nodeSchema).min(1).readonly(),
 });

@@ -70,10 +70,10 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     if (tombstone && overwrite) return;
     const version = overwrite ? undefined : formatDot(dot);
     try {
-      // If a key keeps siblings (concurrent versions), its tombstone is written as a value, because the tombstone contains the causal
+      // If a key keeps siblings, its tombstone is written as a value, because the tombstone contains the causal
       // context.
       const isDelete = tombstone && contentType !== siblingsContentType;
-      // When a key migrates into a key group (keys stored in one record), its former record becomes a tombstone. Restoring that tombstone
+      // When a key migrates into a key group, its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
       const parts = isDelete ? undefined : readCollectionParts(content);

@@ -3,7 +3,7 @@
  *
  * All files are copied and checked before any is moved into place. So if the backup is corrupt or the disk is full, the existing data is
  * unchanged. The files are copied, not linked: the node will append to some of them. `node-state.json` is never backed up, so each node
- * continues with a new actor id (the writer's identity in version ids).
+ * continues with a new actor id.
  */
 
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -127,7 +127,7 @@ async function stageFiles(
 }
 
 /**
- * Writes the cluster record (membership and settings) if all members are restored together. A member that is restored alone learns the
+ * Writes the cluster record if all members are restored together. A member that is restored alone learns the
  * record from its peers.
  *
  * A member that starts empty is recorded as not authoritative for any partition (`vouched` is empty). Otherwise it would look like a new

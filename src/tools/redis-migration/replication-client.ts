@@ -1,7 +1,7 @@
 /**
  * A client of the replication stream of a Redis or Valkey server. The server replies to `PSYNC` in one of two ways. In a full resync, it
  * sends a snapshot and then every later command. In a partial resync, it sends only the commands after the replica's last position. A
- * position (`ReplicationPosition`) is a byte offset in the replication stream.
+ * position is a byte offset in the replication stream.
  *
  * See https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
  */

@@ -1,6 +1,6 @@
 /**
- * The earlier releases used in mixed-version cluster tests, both on real nodes and in the simulator. When you add a compatibility level
- * (protocol and format version), list the last release of the previous level here, or `release-list.test.ts` fails.
+ * The earlier releases used in mixed-version cluster tests, both on real nodes and in the simulator. When you add a compatibility level,
+ * list the last release of the previous level here, or `release-list.test.ts` fails.
  */
 
 import { supportedEarlierLevels } from '../../../src/sim/other-release.ts';

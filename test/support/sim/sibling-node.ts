@@ -1,5 +1,5 @@
 /**
- * A fake `fetch` that imitates a node serving one key with siblings (concurrent versions). It merges writes as replicas do.
+ * A fake `fetch` that imitates a node serving one key with siblings. It merges writes as replicas do.
  *
  * It injects failures at a configurable rate: a connection error before or after the request is executed, or a 503 response after it is
  * executed.

@@ -1,5 +1,5 @@
 /**
- * Store contract tests for fingerprints (short identifiers of stored versions). They are looked up by token (key hash), without comparing
+ * Store contract tests for fingerprints. They are looked up by token (key hash), without comparing
  * keys, so the store must report "unsure" if the token does not identify exactly one intact version.
  */
 

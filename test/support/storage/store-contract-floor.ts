@@ -1,6 +1,5 @@
 /**
- * Store contract tests for floors. A floor is a partition's tombstone GC watermark: the store may purge tombstones and expired values below
- * it, and refuses new records below it.
+ * Store contract tests for floors.
  *
  * Most tests raise the floors of all partitions together, so it does not matter which partition a key belongs to.
  */

@@ -2,8 +2,8 @@
  * `/cluster`: membership and partition ownership, and online changes to both.
  *
  * An operator first stages membership changes, which the API calls "wishes". `GET /cluster/plan` shows which partitions they would move,
- * and `POST /cluster/apply` starts exactly that plan. The reply to a change is 202, with the new version number of the cluster record. That
- * record holds the agreed membership and settings. The change completes automatically, however long the data takes to move; `GET /cluster`
+ * and `POST /cluster/apply` starts exactly that plan. The reply to a change is 202, with the new version number of the cluster record.
+ * The change completes automatically, however long the data takes to move; `GET /cluster`
  * reports its progress.
  *
  * A node may run several worker processes, each of which is a member. A staged change for the node applies to all its workers.

@@ -1,4 +1,4 @@
-/** A wrapper for a `KeyExchange` (an HTTP request and its reply) that overrides some members and delegates the rest. */
+/** A wrapper for a `KeyExchange` that overrides some members and delegates the rest. */
 
 import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Forwards HTTP requests to the key's home region (the region that executes the key's writes), and relays the reply unchanged. The home
+ * Forwards HTTP requests to the key's home region, and relays the reply unchanged. The home
  * region serves a forwarded request like one from its own clients.
  */
 

@@ -1,4 +1,4 @@
-/** Builds the replies to `/kv` requests, both for last-write-wins keys and for keys with siblings (concurrent values). */
+/** Builds the replies to `/kv` requests, both for last-write-wins keys and for keys with siblings. */
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { Dot } from '../../../core/record/dot.ts';

@@ -11,7 +11,7 @@
  * revalidate it before each use. If a write sends an `ETag` back as `X-Causal-Context`, the write wins over that version.
  *
  * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some replicas may have it; only `outcome:
- * "not-applied"` guarantees that no replica does. Conditional writes are in `atomic-writes.ts`, and keys with siblings (concurrent values)
+ * "not-applied"` guarantees that no replica does. Conditional writes are in `atomic-writes.ts`, and keys with siblings
  * are in `sibling-exchange.ts`.
  */
 

@@ -1,5 +1,5 @@
 /**
- * `/kv/<key>` for keys with siblings: the values of concurrent writes are all kept until a client merges them.
+ * `/kv/<key>` for keys with siblings.
  *
  *   GET     200 if there is one value; otherwise 300 with all values, as JSON or `multipart/mixed`
  *   PUT     204; replaces the siblings that `X-Causal-Context` covers, and keeps the rest

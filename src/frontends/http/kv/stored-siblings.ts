@@ -1,5 +1,5 @@
 /**
- * Reads and writes a key's siblings (concurrent values) in their stored form, for exports, backups and restores. The stored form is a
+ * Reads and writes a key's siblings in their stored form, for exports, backups and restores. The stored form is a
  * single value that holds all siblings and the key's causal context. Restoring it is an idempotent merge, and never resurrects a sibling
  * that has been replaced.
  */

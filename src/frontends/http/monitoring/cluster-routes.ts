@@ -2,7 +2,7 @@
  * `GET /debug/cluster`: a summary of all members, for the console and for scripts.
  *
  * Each member reports its own statistics at `GET /debug/figures`. The node that serves `/debug/cluster` fetches them from the other
- * members. The status values and warnings (`remarks`) have the same wording as in `mini-dynamo status`.
+ * members. The status values and warnings have the same wording as in `mini-dynamo status`.
  */
 
 import type * as z from 'zod';
@@ -97,7 +97,7 @@ function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
     remarks: [
       ...(health.ok ? [] : [`${id}: ${health.message}`]),
       ...loadWarnings(id, load),
-      // A stalled tombstone GC watermark (`floor`) is not urgent, so only `mini-dynamo status` warns about it.
+      // A stalled tombstone floor is not urgent, so only `mini-dynamo status` warns about it.
       ...repairWarnings(id, persistentState, undefined),
       ...hintWarnings(id, { count: hints.count, last_error: hints.lastError }),
     ],

@@ -194,7 +194,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
   };
 }
 
-/** The tombstone GC watermark ("floor") of each partition. A blocking key is named only if `user` may read it. */
+/** The tombstone floor of each partition. A blocking key is named only if `user` may read it. */
 export function floorJson(status: FloorStatus, user?: User): Record<string, unknown> {
   return {
     promise_ms: status.closedTimestampMs,

@@ -1,6 +1,6 @@
 /**
- * Builds the table cells and warnings (`remarks`) of `mini-dynamo status` from a node's debug routes. The topics are anti-entropy, the
- * tombstone floor (the GC watermark for tombstones), peers and load.
+ * Builds the table cells and warnings of `mini-dynamo status` from a node's debug routes. The topics are anti-entropy, the
+ * tombstone floor, peers and load.
  */
 
 import * as z from 'zod';

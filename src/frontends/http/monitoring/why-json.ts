@@ -10,7 +10,7 @@ import { versionMetadataJson } from '../admin/inspection-json.ts';
 import { toKeyFields, toPropertyName } from '../../values/json-key.ts';
 import { describeArrival, summarizeWhy, type WhyFields } from './why-summary.ts';
 
-/** Builds the response. The keys of a key group share one record, so if `key` is in a group, the trace describes that shared record. */
+/** Builds the response. If `key` is in a key group, the trace describes the group's record. */
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,

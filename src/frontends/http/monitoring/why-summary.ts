@@ -26,7 +26,7 @@ export interface WhyFields {
   readonly hints: readonly {
     readonly target: string;
     readonly newest: boolean;
-    /** Present if the key has siblings (concurrent values). In that case, the hint always holds a sibling that the target node lacks. */
+    /** Present if the key has siblings. In that case, the hint always holds a sibling that the target node lacks. */
     readonly siblings?: readonly object[] | undefined;
   }[];
 }

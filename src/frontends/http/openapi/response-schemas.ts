@@ -61,7 +61,7 @@ const settingsFields = {
   /** Key prefixes that have their own home region. */
   homes: z.array(z.object({ prefix: z.string(), home: z.string(), is_open: z.boolean() })).default([]),
   /**
-   * Key groups whose migration is unfinished. A key group stores all its keys in one record. Keys written before the group was created may
+   * Key groups whose migration is unfinished. Keys written before the group was created may
    * still be stored separately.
    */
   groups_taking_in: z.array(z.string()).default([]),

@@ -19,7 +19,7 @@ const sampleSize = 64;
  */
 const sampleTtlMs = 1_000;
 /**
- * A key group stores several keys in one record. At most this many keys of a sampled group are extrapolated to the whole store. A larger
+ * At most this many keys of a sampled group are extrapolated to the whole store. A larger
  * group is an outlier, so its excess keys are added to the estimate without scaling.
  */
 const typicalGroupKeysMax = 100;

@@ -1,7 +1,7 @@
 /**
  * Blocking commands, such as `BLPOP`: clients that wait until a key has data for them.
  *
- * Clients wait on the node to which they are connected, in one queue per key (`WaiterQueue`). A queue watches its key on the replicas, and reads
+ * Clients wait on the node to which they are connected, in one queue per key. A queue watches its key on the replicas, and reads
  * the key whenever the key's version changes. If the key has data, one atomic update serves as many clients as possible, in order of
  * arrival. So an empty key causes no writes, however many clients wait. If queues on different nodes compete for an element, consensus
  * decides which one gets it.
@@ -79,7 +79,6 @@ export class Waiter implements SessionWaiter {
     this.#unblockWith(() => this.sendReply(reply));
   }
 
-  /** Called when the client has disconnected. */
   onDisconnect(): void {
     this.unblock(disconnectedReply);
   }

@@ -2,7 +2,7 @@
  * Describes commands for `COMMAND` and `ACL CAT`, as Redis does. Cluster-mode clients use the description to route a command and to
  * merge the replies of several nodes.
  *
- * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations (`extraFlags`): extra
+ * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations: extra
  * flags, command tips and ACL `@category` names. A command's default category comes from its command group. Any listed category other than
  * `@dangerous` and `@admin` replaces that default.
  */

@@ -4,9 +4,7 @@
  * `COMMAND`, the arity check, the ordering of pipelined commands and docs/reference/redis-commands.md are all derived from this
  * description.
  *
- * A call is one invocation of a command. Its `args` are the command name, at index 0, and the arguments. A cell (`KeyCell`) is the
- * in-memory working copy of one key. A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as
- * one unit. Plain reads and writes use quorums, without Paxos.
+ * A call is one invocation of a command. Its `args` are the command name, at index 0, and the arguments.
  */
 
 import type { Sliced } from '../../../core/async/time-slicing.ts';
@@ -153,7 +151,7 @@ export interface Command extends CommandSpec, Partial<Handlers> {
   /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
   readonly isBlind?: (args: readonly Buffer[]) => boolean;
   /**
-   * Set for commands that delete their keys. With `plainly`, the delete needs no consensus, so the returned count may be wrong under
+   * Set for commands that delete their keys. With `quorum`, the delete needs no consensus, so the returned count may be wrong under
    * concurrent writes.
    */
   readonly deleteMode?: 'atomic' | 'quorum';

@@ -4,7 +4,7 @@
  *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (cell) => …)
  *
  * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second lists the command
- * group, the flags, and the Redis version that the command follows. Remarks (further flags, command tips and ACL categories for `COMMAND`)
+ * group, the flags, and the Redis version that the command follows. Further flags, command tips and ACL categories for `COMMAND`
  * may follow the version: `'hash write fast 2.0.0 denyoom'`.
  *
  * A command with keys requires read or write access to them. Any other command must declare the permission that it needs; otherwise no user

@@ -18,7 +18,7 @@ const displayLimits = { argsMax: 32, bytesMax: 128 } as const;
 interface FinishedCall {
   readonly reply: Reply;
   readonly tookMs: number;
-  /** The token (hash) of the written key; set only for a single-key write. */
+  /** The token of the written key; set only for a single-key write. */
   readonly token?: Token | undefined;
   readonly isWrite: boolean;
   /** Builds the `Call` lazily, since most commands are not recorded. */

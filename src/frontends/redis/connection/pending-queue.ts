@@ -6,7 +6,7 @@
  * - Blind writes (`SET` without Paxos) of one key run concurrently and share an fsync. The node timestamps them in order, so the last write
  *   wins.
  * - Atomic updates of one key, such as `INCR`, run concurrently, since they are batched in order. The same applies to scripts on one key
- *   group (keys stored as one unit, such as those with the same {hash tag}).
+ *   group.
  * - Requests that are forwarded to another region run concurrently, since that region preserves their order.
  * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
  * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results. Such writes
@@ -27,17 +27,17 @@ export class PendingQueue {
   /** The total size of the running requests. */
   runningBytes = 0;
   /**
-   * The number of running requests that need exclusive access (`alone`). The number exceeds 1 only if the requests are batched on the same
+   * The number of running requests that need exclusive access. The number exceeds 1 only if the requests are batched on the same
    * key group.
    */
   #runningExclusive = 0;
   #exclusiveGroup: Token | undefined;
-  /** The number of running requests that don't block later requests (`ahead`). */
+  /** The number of running requests that don't block later requests. */
   #runningPublishes = 0;
   /** The number of running requests that are forwarded to another region. */
   #runningForwarded = 0;
   /**
-   * 32-bit Bloom filters of the keys read and written since the connection was last idle. Each key's token (hash) selects one bit. The
+   * 32-bit Bloom filters of the keys read and written since the connection was last idle. Each key's token selects one bit. The
    * filters rule out most conflicts without a scan of the queue.
    */
   #readKeys = 0;

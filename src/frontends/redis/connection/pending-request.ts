@@ -29,8 +29,8 @@ import { readToReply, errorToReply, writeErrorToReply, writeToReply } from '../e
  *
  * - `read`: other reads, and writes of other keys.
  * - `write`: requests on other keys.
- * - `alone`: none.
- * - `ahead` (publishing): later requests, and other `ahead` requests. This request waits for all earlier requests that are not `ahead`.
+ * - `exclusive`: none.
+ * - `publish`: later requests, and other `publish` requests. This request waits for all earlier requests that are not `publish`.
  */
 export type RequestAccess = 'read' | 'write' | 'exclusive' | 'publish';
 
@@ -77,7 +77,7 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
   /** Set for a script that has started before the earlier writes of its connection have finished. */
   earlierWrites: EarlierWrites | undefined = undefined;
   /**
-   * Whether the request is forwarded to the key's home region, which executes the key's writes. That region preserves request order, so
+   * Whether the request is forwarded to the key's home region. That region preserves request order, so
    * forwarded requests can be pipelined.
    */
   needsForwarding = false;

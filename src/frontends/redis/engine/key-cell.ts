@@ -4,8 +4,7 @@
  * A cell is loaded from the stored value. The commands of one operation modify the cell in order, and then the store writes the result
  * once. The cell is then discarded, so a retry gets a fresh cell.
  *
- * An operation is one command, script, transaction or batch that runs against the store. A key group is a set of keys that are replicated
- * and updated as one unit, such as the keys that share a {hash tag}.
+ * An operation is one command, script, transaction or batch that runs against the store.
  */
 
 import { append } from '../../../core/append.ts';

@@ -1,9 +1,6 @@
 /**
  * One run (attempt) of an operation (`operation.ts`). An operation is a command, a script or a transaction. The run holds a cell
- * (`KeyCell`), an in-memory working copy, for each key that it accesses. The changes to all cells take effect together.
- *
- * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit. Plain reads and writes use
- * quorums, without Paxos.
+ * for each key that it accesses. The changes to all cells take effect together.
  */
 
 import { compareBytes, equalBytes } from '../../../core/bytes/bytes.ts';
@@ -30,7 +27,7 @@ import { createSeededRandom } from './seeded-random.ts';
 import { canUpdateAtomically, type DatabaseContext, type Session } from '../session.ts';
 
 /**
- * How the operation accesses the store (its access path). `look` is a dry run that uses a plain read: its changes are discarded, and all
+ * How the operation accesses the store. A `dry run` uses a plain read: its changes are discarded, and all
  * keys except the first appear to be missing.
  */
 export type OperationMode = AccessMode | 'dry run';

@@ -1,9 +1,6 @@
 /**
  * Decides how a command call will run, before the store is accessed. The call can run as a read, a plain write, an atomic Paxos update, a
  * blocking wait, or a request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
- *
- * Plain reads and writes use quorums, without Paxos. A key group is a set of keys, such as those with one {hash tag}, that are replicated
- * and updated as one unit. A key's home region is the region that executes its writes.
  */
 
 import type { AccessMode } from '../../operations/execute-operation.ts';
@@ -44,7 +41,7 @@ export interface OperationPlan {
 }
 
 /**
- * Plans a call outside a transaction. If `blockingMode` is `at once`, the call never blocks. Throws `CommandError` for arguments that can't be
+ * Plans a call outside a transaction. If `blockingMode` is `non-blocking`, the call never blocks. Throws `CommandError` for arguments that can't be
  * parsed.
  */
 export function planCall(

@@ -21,7 +21,7 @@ import { errorToReply } from './store-replies.ts';
 import { takeWithoutBlocking, takeOrBlock } from '../blocking/take-by-key.ts';
 import { routeUpdate } from '../workers/update-router.ts';
 
-/** Plans and runs a call. If `blockingMode` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
+/** Plans and runs a call. If `blockingMode` is `non-blocking`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, blockingMode?: 'non-blocking'): Reply | Promise<Reply> {
   const request = {
     meter: new OperationMeter(session),
@@ -187,7 +187,7 @@ function runWithKeys(
   });
 }
 
-/** Runs a command, given the working copy (`KeyCell`) of its first key. */
+/** Runs a command, given the cell of its first key. */
 export function runOnCell(cell: KeyCell, call: Call): MaybeSliced<Reply> {
   const { command, args } = call;
   const { onKey, event, elements, script, keyless, name } = command;

@@ -1,5 +1,5 @@
 /**
- * Lets Redis commands, which expect one value per key, work on keys that keep siblings (concurrent versions, as in Dynamo).
+ * Lets Redis commands, which expect one value per key, work on keys that keep siblings.
  *
  * nodes.json sets a policy for each key prefix. Under `refuse`, a read fails if the key has several siblings, and a write adds a new
  * sibling, since the writer has not merged the existing ones. Under `newest`, a read returns the newest sibling, and a write first reads
@@ -119,7 +119,7 @@ export class SiblingResolver implements ClientRequests {
   }
 }
 
-/** A request without the options that refer to a dot (version id). One dot is not enough to describe a key with several siblings. */
+/** A request without the options that refer to a dot. One dot is not enough to describe a key with several siblings. */
 type SiblingRequest = Omit<KeyRequest, 'context' | 'writtenAs' | 'onDotAssigned'>;
 
 function toSiblingRequest(request: ReadRequest | WriteRequest): SiblingRequest {

@@ -1,7 +1,6 @@
 /**
  * Splits a multi-key command into smaller commands and merges their replies (`Command.mergeMode`), stopping at the first failure. This is used
- * when the keys are not all in one key group. A key group is a set of keys that are replicated and updated as one unit, such as keys with
- * the same {hash tag}.
+ * when the keys are not all in one key group.
  */
 
 import { formatExactSize } from '../../../core/text/format-size.ts';

@@ -1,5 +1,5 @@
 /**
- * Forwards calls to the home region of their keys. A key's home region is the region that executes writes to that key. The whole call is
+ * Forwards calls to the home region of their keys. The whole call is
  * sent, and the replies come back encoded for the client.
  *
  * The calls of a connection keep their order, and are batched. Calls that arrive while a batch is in flight are sent together in the next

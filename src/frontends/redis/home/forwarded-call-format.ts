@@ -1,5 +1,5 @@
 /**
- * The wire format for forwarding a client's calls to the home region of their keys. A key's home region executes the writes to that key.
+ * The wire format for forwarding a client's calls to the home region of their keys.
  *
  * Each request and response has a header and a list of binary parts. A request's parts are the watched keys and the arguments of each call.
  * A response's parts are the replies, already encoded for the client.
@@ -37,7 +37,7 @@ export interface ResponseHeader {
   readonly holders: number | undefined;
   /**
    * The version ids of the changed keys. The keys themselves follow the replies in the binary parts. An empty string means that the key was
-   * deleted from a key group (several keys stored as one record). Such a delete leaves no version.
+   * deleted from a key group. Such a delete leaves no version.
    */
   readonly changed: readonly string[];
 }

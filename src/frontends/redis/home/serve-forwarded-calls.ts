@@ -2,7 +2,7 @@
  * Runs the Redis commands that other regions forward to this region (forward-calls.ts). The commands run with the same concurrency as those of
  * a client's pipeline.
  *
- * A key's home region is the region that executes its writes. The sending region authenticates each user, and sends the user's permissions
+ * The sending region authenticates each user, and sends the user's permissions
  * with the commands. Commands from users with different permissions are never batched together.
  */
 

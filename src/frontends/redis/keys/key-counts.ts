@@ -19,7 +19,7 @@ export class KeyCounts {
   }
 
   /**
-   * Counts an entry unless it is deleted or expired. An entry that stands for a large key group (keys stored as one record) adds the
+   * Counts an entry unless it is deleted or expired. An entry that stands for a large key group adds the
    * group's key count. When sampling, each entry represents `weight` entries.
    */
   add({ fingerprint, groupKeyCount = 1 }: KeyEntry, nowMs: number, weight = 1): void {

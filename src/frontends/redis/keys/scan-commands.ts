@@ -7,8 +7,6 @@
  * forgets the position.
  *
  * Cluster-mode clients query every node, and get from each node only the keys in its hash slots.
- *
- * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';

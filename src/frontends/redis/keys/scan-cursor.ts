@@ -4,7 +4,7 @@
  * Many clients store a cursor in a double or a signed 64-bit integer, so cursors stay below 2^53. An ordinary cursor is `2^53 - 2^40` plus
  * the upper 40 bits of the next key's token.
  *
- * All keys of a key group (keys stored as one record) have the same token. A page of results may end inside a group, but the last key
+ * All keys of a key group have the same token. A page of results may end inside a group, but the last key
  * returned does not fit in the cursor. So the node that issues the cursor remembers that key in a small table, at an index `i` from 1 to
  * 255. The cursor is then `2^53 - 2^40 × (1 + i)` plus the upper 40 bits of the group's token. Any other node that receives this cursor
  * lists the whole group again. Keys may then be repeated, but none is skipped, and the scan terminates.

@@ -1,7 +1,7 @@
 /**
  * Commands that move, copy or set values across keys: `RENAME`, `COPY`, `MOVE`, `MSETNX`, `SMOVE`.
  *
- * All keys change atomically. If source and destination are in one key group (keys stored as one record), a large collection keeps its
+ * All keys change atomically. If source and destination are in one key group, a large collection keeps its
  * B+tree pages instead of being rewritten.
  */
 

@@ -2,8 +2,7 @@
  * `SORT`: sorts the elements of a list, a set or a sorted set, optionally by the values of other keys. All of its reads, and the write for
  * `STORE`, form one atomic operation.
  *
- * Until the cluster's compatibility level supports transactions across key groups, all the keys must be in one key group. A key group is a
- * set of keys that are updated as a unit, such as those that share a {hash tag}.
+ * Until the cluster's compatibility level supports transactions across key groups, all the keys must be in one key group.
  */
 
 import { List } from '../../values/collections/list.ts';

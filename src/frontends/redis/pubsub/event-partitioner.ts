@@ -22,8 +22,8 @@ interface Subscription {
   readonly name: string;
   readonly atMs: number;
   /**
-   * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number (which changes on
-   * restart), or to undefined if the client has since unsubscribed there.
+   * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number,
+   * or to undefined if the client has since unsubscribed there.
    */
   readonly otherNodes: Map<string, number | undefined>;
 }

@@ -147,7 +147,6 @@ function createScriptSubcommands(
   });
 }
 
-/** Fetches scripts from the store, and adds them to this node's cache. */
 /** Adds stored scripts to the cache. Resolves to whether they could be read. */
 async function fetchScripts(session: Session, cache: ScriptCache, shas: readonly string[]): Promise<boolean> {
   const sources = await findScripts(session.server, shas);

@@ -13,7 +13,7 @@ import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import type { KeyCell } from '../engine/key-cell.ts';
 import type { ReadLimits } from './read-args.ts';
 
-/** A consumer group, with its stream and the working copy (`KeyCell`) of the stream's key. */
+/** A consumer group, with its stream and the cell of the stream's key. */
 export interface GroupContext {
   readonly cell: KeyCell;
   readonly stream: Stream;

@@ -1,4 +1,4 @@
-/** Reads and writes the string value in a cell (`KeyCell`), the in-memory working copy of a key. */
+/** Reads and writes the string value in a cell. */
 
 import type { KeyCell } from '../engine/key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';

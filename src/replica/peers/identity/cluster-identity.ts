@@ -5,7 +5,7 @@
  * it missed the version that introduced the id. Such a node must first adopt the id from a peer. A peer's reply does not prove that its id
  * is the right one, since addresses are reused. The node adopts a member's id in two cases:
  *
- * - The two nodes have met before: either node remembers the other's disk generation (a random id of the data directory).
+ * - The two nodes have met before: either node remembers the other's disk generation.
  * - This node has never met that member, and each has reached the other at its configured address. With a stale address, only one of the
  *   two directions would work.
  *

@@ -94,7 +94,7 @@ export class PeerHealth {
     if (state !== undefined) state.status = status;
   }
 
-  /** The status (`NodeStatus`) that a peer last reported; undefined before its first report, and for peers that never send one. */
+  /** The status that a peer last reported; undefined before its first report, and for peers that never send one. */
   statusOf(peer: NodeId): NodeStatus | undefined {
     return this.#peers.get(peer)?.status;
   }

@@ -40,14 +40,11 @@ export interface RequestOptions {
    * loses to all later writes (core/record/imported-dot.ts). If `writtenAs` is set, `context` is the version that the new write replaces.
    */
   readonly writtenAs?: Dot | undefined;
-  /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
+  /** Called with the dot of a write before its value is encoded, so the callback may still modify the value. */
   readonly onDotAssigned?: (dot: Dot) => void;
   /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
-  /**
-   * If set, reads the record stored under this exact key, even if the key's value has moved into a key group (a record that stores several
-   * keys).
-   */
+  /** If set, reads the record stored under this exact key, even if the key's value has moved into a key group. */
   readonly isRawRecord?: true;
   /** Asked before a large record is fetched. If it is absent, every record is fetched. */
   readonly memory?: ReadMemoryBudget | undefined;

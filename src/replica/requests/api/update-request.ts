@@ -30,7 +30,7 @@ export interface CurrentValue {
   /** True if too few replicas can read the value. Accessing the other fields then throws `RECORD_CORRUPT`. */
   readonly isUnreadable?: true;
   /**
-   * Returns true if this is the value that a client saw with the given dot (version id). The value's current dot may be later, because a
+   * Returns true if this is the value that a client saw with the given dot. The value's current dot may be later, because a
    * Paxos round may rewrite the same value under a higher ballot.
    */
   readonly isVersion: (dot: Dot) => boolean;

@@ -68,7 +68,7 @@ export const deadlineRefusal: Refusal = {
 };
 
 /**
- * Checks a write against its key's home region (the region that executes the key's writes). Returns a refusal if the home is another
+ * Checks a write against its key's home region. Returns a refusal if the home is another
  * region, or is changing. Returns undefined if the write may run here.
  */
 export function validateHome(home: Home | undefined): Refusal | undefined {

@@ -1,8 +1,8 @@
 /**
  * Reads one page of a cluster-wide scan, which lists live keys in token order. Each partition is read from R authoritative replicas. A
- * replica is authoritative (it "vouches") if it has lost no acknowledged write in the partition.
+ * replica is authoritative if it has lost no acknowledged write in the partition.
  *
- * 1. Replicas return the Merkle root hashes ("sums") of many partitions in one reply. If R replicas return the same hash as this node, they
+ * 1. Replicas return the Merkle root hashes of many partitions in one reply. If R replicas return the same hash as this node, they
  *    hold the same versions, so this node lists the partition from its own store.
  * 2. For the other partitions, all replicas list their versions, and the page ends at the lowest token at which a list was cut off. Up to
  *    that token, every key whose write was acknowledged before the scan is in some list. The exception is a write that still has to reach

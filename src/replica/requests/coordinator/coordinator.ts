@@ -85,7 +85,7 @@ export interface CoordinatorOptions {
   readonly actor: string;
   readonly groupKeys: Pick<GroupKeys, 'has'>;
   /**
-   * Returns the handler for key groups (sets of keys that are stored as one unit). A pending request is passed to it if the request's key
+   * Returns the handler for key groups. A pending request is passed to it if the request's key
    * joins a group.
    */
   readonly groupRequests: () => Pick<ClientRequests, 'get' | 'put'>;
@@ -356,7 +356,7 @@ export class Coordinator implements ClientRequests {
   }
 
   /**
-   * If the key has siblings (concurrent values), picks one of them as the result of an ordinary read. `outcome.record` still holds them
+   * If the key has siblings, picks one of them as the result of an ordinary read. `outcome.record` still holds them
    * all.
    */
   #chooseSibling(outcome: ReadOutcome): ReadOutcome {

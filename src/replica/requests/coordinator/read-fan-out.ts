@@ -42,7 +42,7 @@ export interface FanOutOptions {
   readonly records?: 'small' | 'large';
   /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
-  /** Returns the data to request from an additional node: full records, or only their fingerprints (digests). */
+  /** Returns the data to request from an additional node: full records, or only their fingerprints. */
   readonly nextKind: () => ReadKind;
   /**
    * Called once for each RPC, after it has been removed from the outstanding RPCs. `reply` is undefined if the node gave no usable reply.

@@ -2,7 +2,7 @@
  * Sends admitted requests to the replicas of their keys. Requests with the same replicas are coordinated as a batch, and share one RPC to
  * each peer.
  *
- * Each write gets a version id ("dot") that is later than both the client's causal context and every version that this node has seen. A
+ * Each write gets a version id that is later than both the client's causal context and every version that this node has seen. A
  * write that is refused before it gets its id was not applied anywhere.
  *
  * Replicas refuse a plain (non-Paxos) write to a key whose current version was written through Paxos. If this node holds such a version, it
@@ -11,10 +11,10 @@
  * When the placement changes, requests in flight restart on the new replicas (`moveTo`). A restarted write keeps its version id, so it
  * takes effect only once.
  *
- * If a key's home region (the region that executes its writes) changes while a write is in flight, the write waits for the move to finish.
+ * If a key's home region changes while a write is in flight, the write waits for the move to finish.
  * It restarts only if this region is the new home region.
  *
- * A key group is a set of keys that are stored and updated as one unit. A key may join a new group while a request for the key is waiting.
+ * A key may join a new group while a request for the key is waiting.
  * The request then has no effect here, and is passed to the group.
  */
 
