@@ -218,15 +218,7 @@ export class EpochState {
       treeCompleteness,
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
-    const merkle = (this.merkle = new MerkleResponder({
-      self: config.id,
-      store,
-      placement,
-      authority,
-      observer,
-      valueBytesMax: config.valueBytesMax,
-      frameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
-    }));
+    const merkle = (this.merkle = createMerkleResponder(services, epochConfig, authority));
     const silentMs = (peer: NodeConfig['id']): number | undefined =>
       health.silentMs(peer, clock.monotonicNow());
     this.floor = new FloorAdvancer({
@@ -330,4 +322,20 @@ function assertEpochChange(previous: EpochState, next: PlacementTable): void {
   assert(nodeContext.calls.isStopped, 'the RPCs of an epoch must end before the next epoch begins');
   assert(next.epoch > placement.epoch, 'the epoch must rise');
   assert(next.partitions === placement.partitions, 'the number of partitions must never change');
+}
+
+function createMerkleResponder(
+  { store, observer }: NodeServices,
+  { config, placement }: EpochConfig,
+  authority: PartitionAuthority,
+): MerkleResponder {
+  return new MerkleResponder({
+    self: config.id,
+    store,
+    placement,
+    authority,
+    observer,
+    valueBytesMax: config.valueBytesMax,
+    frameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
+  });
 }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 
-const scripts = path.join(import.meta.dirname, '../../scripts');
+const scripts = path.join(import.meta.dirname, '../../scripts/test');
 const imports = `
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';

@@ -92,14 +92,13 @@ test('a plain write on which the node has thrown may have been stored', async ()
 });
 
 test('no other frontend file calls the node for an atomic update or a multi-key read', () => {
-  const asking = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' }).filter(
+  const frontends = path.join(import.meta.dirname, '..');
+  const asking = readdirSync(frontends, { recursive: true, encoding: 'utf8' }).filter(
     (file) =>
       /(?<!\.test)\.ts$/.test(file) &&
-      /\.(?:changeTogether|readTogether)\(|node\.change\(/.test(
-        readFileSync(path.join(import.meta.dirname, file), 'utf8'),
-      ),
+      /\.(?:updateKeys|readSnapshot)\(|node\.update\(/.test(readFileSync(path.join(frontends, file), 'utf8')),
   );
-  assert.deepEqual(asking, ['execute-operation.ts']);
+  assert.deepEqual(asking, [path.join('operations', 'execute-operation.ts')]);
 });
 
 test('plain writes of several keys share a batch, each has its own outcome, and any unknown outcome makes the result unknown', async () => {

@@ -275,7 +275,7 @@ class FastPathExchange implements KeyExchange {
   }
 
   receiveBody(): IncomingBody {
-    assert(false, 'receiveBody must not be called on the fast path; use wholeBody');
+    assert(false, 'receiveBody must not be called on the fast path; use bufferedBody');
   }
 
   get reservation(): Reservation {
