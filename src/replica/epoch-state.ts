@@ -240,7 +240,7 @@ export class EpochState {
       antiEntropy: this.antiEntropyRequests,
       floor: this.floor,
       epoch: placement.epoch,
-      isReturning: (peer) => removed.includes(peer) && health.statusOf(peer)?.isAuthoritative === true,
+      isReturningMember: (peer) => removed.includes(peer) && health.statusOf(peer)?.isAuthoritative === true,
     });
     const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
     this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);

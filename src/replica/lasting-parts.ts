@@ -126,7 +126,7 @@ function createServing({ clock, nodeClock, liveness, epoch, pipeline }: Dependen
   return new ServingGate({
     config: () => epoch().config,
     clock,
-    membersUp: () => epoch().config.members.filter((member) => liveness.isUp(member.id)).length,
+    liveMemberCount: () => epoch().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
     isEpochStale: () => listPeers(epoch().config).some((peer) => liveness.isBehind(peer)),
     awaitsGroups: () => pipeline().groups.arePending,

@@ -14,7 +14,7 @@ import { keyOf, type KeyBytes, type TokenKey } from '../core/record/key-bytes.ts
 import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
-import { partitionOfHigh } from '../core/ring/token.ts';
+import { partitionOfHighBits } from '../core/ring/token.ts';
 import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
 
@@ -116,7 +116,7 @@ export class ReplicaReads {
   #authorityFlags(tokens: readonly number[]): readonly boolean[] | undefined {
     const { partitions, owns, isAuthoritative } = this.#options;
     const isAuthoritativeAt = (position: number): boolean => {
-      const partition = partitionOfHigh(tokens[position] ?? 0, partitions);
+      const partition = partitionOfHighBits(tokens[position] ?? 0, partitions);
       return owns(partition) && isAuthoritative(partition);
     };
     let position = 0;
@@ -131,7 +131,7 @@ export class ReplicaReads {
   #readOne(key: TokenKey, position: number, stored: GatheredRecords): MaybePromise<StoredRecord | undefined> {
     const { store, partitions, owns, isAuthoritative } = this.#options;
     const { token } = key;
-    const partition = partitionOfHigh(token.high, partitions);
+    const partition = partitionOfHighBits(token.high, partitions);
     if (!owns(partition)) return this.#hintedRecord(key, position, stored);
     if (!isAuthoritative(partition)) markUnsure(stored, position);
     const record = store.get(this.#keys.borrow(key), token);

@@ -78,12 +78,12 @@ interface RequestHandlerOptions {
   /** Receives the spans of traced requests. */
   readonly tracing?: Tracing | undefined;
   /** True if the peer was removed from the cluster, and has come back with an intact disk to hand over its records. */
-  readonly isReturning?: (peer: NodeId) => boolean;
+  readonly isReturningMember?: (peer: NodeId) => boolean;
 }
 
 export class RequestHandler {
   readonly #options: RequestHandlerOptions;
-  #stopping = false;
+  #isStopping = false;
   #isEpochEnded = false;
 
   constructor(options: RequestHandlerOptions) {
@@ -147,7 +147,7 @@ export class RequestHandler {
 
   /** Refuses new requests, so that coordinators switch to other replicas immediately. */
   stop(): void {
-    this.#stopping = true;
+    this.#isStopping = true;
   }
 
   /**
@@ -202,7 +202,7 @@ export class RequestHandler {
       return this.#options.messages.handle(from, request);
     }
     if (request.kind === 'watch') return this.#options.keyWatch.handle(request);
-    if (this.#stopping) return createRefusal('STOPPING', 'this node is stopping');
+    if (this.#isStopping) return createRefusal('STOPPING', 'this node is stopping');
     if (header.epoch < epoch || this.#isEpochEnded) {
       return createRefusal(
         'PLACEMENT_MISMATCH',
@@ -268,17 +268,17 @@ export class RequestHandler {
     { run, path, hintFor, ageMsMax }: PutRequest,
     waitedMs: number,
   ): Promise<PutReply> {
-    const { replica, isReturning } = this.#options;
+    const { replica, isReturningMember } = this.#options;
     const arrival = {
       origin: replica.arrivals.encodeOrigin(path, from.id),
       hintFor,
       ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + waitedMs,
-      path: path === 'handoff' && isReturning?.(from.id) === true ? 'hand-back' : path,
+      path: path === 'handoff' && isReturningMember?.(from.id) === true ? 'hand-back' : path,
       waitedMs,
     } as const;
-    const storing =
+    const pendingStore =
       path === 'handoff' || path === 'replay' ? replica.putDurably(run, arrival) : replica.put(run, arrival);
-    return storing.then((refusals) => ({ kind: 'stored', count: run.records.length, refusals }));
+    return pendingStore.then((refusals) => ({ kind: 'stored', count: run.records.length, refusals }));
   }
 }
 

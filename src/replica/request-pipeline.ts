@@ -63,7 +63,7 @@ export class RequestPipeline {
   }
 
   moveTo(nodeContext: NodeContext): void {
-    this.coordinator.moveTo(nodeContext);
+    this.coordinator.switchEpoch(nodeContext);
     this.#updates.moveTo(nodeContext);
   }
 

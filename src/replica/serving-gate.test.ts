@@ -11,7 +11,7 @@ test('clients of a node that has started wait for a majority, and until it serve
   const serving = new ServingGate({
     config: () => config,
     clock: new ManualClock(),
-    membersUp: () => 3,
+    liveMemberCount: () => 3,
     hasVoterReading: () => true,
     isEpochStale: () => isBehind,
     awaitsGroups: () => false,

@@ -25,7 +25,7 @@ interface ServingGateOptions {
   readonly config: () => Pick<NodeConfig, 'members' | 'quorum'>;
   readonly clock: Clock;
   /** The number of members that are up, this node included. */
-  readonly membersUp: () => number;
+  readonly liveMemberCount: () => number;
   /**
    * True once this node knows the cluster's latest timestamp. A partition owner reads it from its own disk; any other node learns it from
    * an owner.
@@ -41,11 +41,11 @@ export class ServingGate {
   readonly #options: ServingGateOptions;
   readonly #reachedPeers = new Set<NodeId>();
   /** Queued requests from peers that are already in a later epoch. */
-  readonly #deferred: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
+  readonly #deferredRequests: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
   #gate: Pick<AdmissionGate, 'open' | 'close'> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
   #hasEnoughPeers = false;
-  #waitsForPeers = false;
+  #isWaitingForPeers = false;
   readonly #firstContact = createDeferred<void>();
 
   constructor(options: ServingGateOptions) {
@@ -57,7 +57,7 @@ export class ServingGate {
     this.#gate = gate;
     this.#reevaluate();
     if (this.#hasEnoughPeers) return;
-    this.#waitsForPeers = true;
+    this.#isWaitingForPeers = true;
     gate.close();
     this.#cancelTimer = this.#options.clock.startTimer(replicaLimits.firstContactMsMax, () => this.#open());
   }
@@ -71,8 +71,8 @@ export class ServingGate {
 
   /** True if a quorum of this size needs peers that this node has not reached since it started. */
   isQuorumUnreachable(quorum: number): boolean {
-    if (this.#hasEnoughPeers || this.#waitsForPeers) return false;
-    return this.#options.membersUp() < quorum || !this.#options.hasVoterReading();
+    if (this.#hasEnoughPeers || this.#isWaitingForPeers) return false;
+    return this.#options.liveMemberCount() < quorum || !this.#options.hasVoterReading();
   }
 
   /** See `NodeApi.confirmLevel`. */
@@ -89,7 +89,7 @@ export class ServingGate {
         },
       );
     };
-    return (this.#waitsForPeers ? this.#firstContact.promise : Promise.resolve()).then(check);
+    return (this.#isWaitingForPeers ? this.#firstContact.promise : Promise.resolve()).then(check);
   }
 
   /** Holds client requests during a placement change. */
@@ -101,7 +101,7 @@ export class ServingGate {
   resume(onFrame: (from: PeerIdentity, frame: Uint8Array) => void): void {
     if (!this.#hasEnoughPeers) this.#reevaluate();
     this.#gate?.open();
-    for (const { from, frame } of this.#deferred.splice(0)) onFrame(from, frame);
+    for (const { from, frame } of this.#deferredRequests.splice(0)) onFrame(from, frame);
   }
 
   /**
@@ -109,8 +109,8 @@ export class ServingGate {
    * sender has probably timed out.
    */
   deferRequest(from: PeerIdentity, frame: Uint8Array): void {
-    this.#deferred.push({ from, frame });
-    if (this.#deferred.length > replicaLimits.earlyRequestsMax) this.#deferred.shift();
+    this.#deferredRequests.push({ from, frame });
+    if (this.#deferredRequests.length > replicaLimits.earlyRequestsMax) this.#deferredRequests.shift();
   }
 
   stop(): void {
@@ -119,18 +119,18 @@ export class ServingGate {
   }
 
   #reevaluate(): void {
-    const { config, membersUp, hasVoterReading, isEpochStale, awaitsGroups } = this.#options;
+    const { config, liveMemberCount, hasVoterReading, isEpochStale, awaitsGroups } = this.#options;
     const { members, quorum } = config();
     const isMajority = this.#reachedPeers.size + 1 > members.length / 2 && hasVoterReading();
     this.#hasEnoughPeers =
-      isMajority && membersUp() >= Math.max(quorum.r, quorum.w) && !isEpochStale() && !awaitsGroups();
+      isMajority && liveMemberCount() >= Math.max(quorum.r, quorum.w) && !isEpochStale() && !awaitsGroups();
     if (this.#hasEnoughPeers) this.#open();
   }
 
   #open(): void {
     this.#cancelTimer();
-    if (!this.#waitsForPeers) return;
-    this.#waitsForPeers = false;
+    if (!this.#isWaitingForPeers) return;
+    this.#isWaitingForPeers = false;
     this.#firstContact.resolve();
     this.#gate?.open();
   }

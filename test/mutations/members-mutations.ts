@@ -145,8 +145,8 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-late-answers-are-void',
     guarantee: 'an answer that comes after the owners have changed counts for nothing',
     file: 'src/replica/requests/coordinator/request-sender.ts',
-    find: 'return !this.#stopping && (calls.isStopped || (calls.isEpochStale && isFailure));',
-    replace: 'return !this.#stopping && (calls.isStopped || calls.isEpochStale) && isFailure;',
+    find: 'return !this.#isStopping && (calls.isStopped || (calls.isEpochStale && isFailure));',
+    replace: 'return !this.#isStopping && (calls.isStopped || calls.isEpochStale) && isFailure;',
     tests: ['src/replica/members/members.test.ts'],
   },
   {
@@ -177,8 +177,8 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-owners-to-be-vouch-for-nothing',
     guarantee: 'only the old owners can report a moving key as missing',
     file: 'src/core/ring/quorum.ts',
-    find: '(before.includes(node) ? oneBefore : 0)',
-    replace: '(replicaIds.includes(node) ? oneBefore : 0)',
+    find: '(before.includes(node) ? oldSetVote : 0)',
+    replace: '(replicaIds.includes(node) ? oldSetVote : 0)',
     tests: ['src/replica/requests/coordinator/coordinate-read.test.ts'],
   },
   {

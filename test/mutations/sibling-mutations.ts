@@ -99,7 +99,7 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-after-plain-times',
     guarantee: 'the next sibling of a node replaces no plain write that it made in between',
     file: 'src/replica/siblings/sibling-requests.ts',
-    find: 'if (this.#plainWriteCount !== lwwGeneration) this.#lastWrites.clear();',
+    find: 'if (this.#lwwGeneration !== lwwGeneration) this.#lastWrites.clear();',
     replace: '',
     tests: ['src/replica/siblings/settings-change.test.ts'],
   },

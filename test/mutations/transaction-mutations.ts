@@ -199,7 +199,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-wait-for-backups',
     guarantee: 'no transaction commits while the backups of all nodes finish',
     file: 'src/replica/replica.ts',
-    find: 'if (received.records.some(isLedgerKey))',
+    find: 'if (incomingRun.records.some(isLedgerKey))',
     replace: 'if (false as boolean)',
     tests: ['src/replica/transactions/ledger-freeze.test.ts'],
   },

@@ -25,7 +25,7 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-read-where-hints-are',
     guarantee: 'a read asks the very nodes that a write has given hints to',
     file: 'src/replica/requests/coordinator/routing.ts',
-    find: 'targets.push(fallback);\n    chosen.add(fallback);',
+    find: 'targets.push(fallback);\n    usedNodes.add(fallback);',
     replace: 'targets.push(fallback);',
     tests: ['src/replica/requests/coordinator/routing.test.ts'],
   },

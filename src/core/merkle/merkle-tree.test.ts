@@ -4,7 +4,7 @@ import fc from 'fast-check';
 
 import { isValidMerkleNode, merkleChildren, merkleDepthMax, merkleRange, merkleRoot } from './merkle-tree.ts';
 import { findMerkleNode } from '../../../test/support/core/find-merkle-node.ts';
-import { compareTokens, isInRange, partitionOf, tokenAfter } from '../ring/token.ts';
+import { compareTokens, isInRange, partitionOf, nextToken } from '../ring/token.ts';
 
 const word = fc.oneof(fc.integer({ min: 0, max: 0xffff_ffff }), fc.constantFrom(0, 1, 0xffff, 0xffff_ffff));
 const token = fc.record({ high: word, low: word });
@@ -49,7 +49,7 @@ test('the children of a node cover its tokens without gap or overlap, in token o
         for (const [index, range] of ranges.entries()) {
           assert.ok(compareTokens(range.first, range.last) <= 0);
           const next = ranges[index + 1];
-          if (next !== undefined) assert.deepEqual(tokenAfter(range.last), next.first);
+          if (next !== undefined) assert.deepEqual(nextToken(range.last), next.first);
         }
       },
     ),

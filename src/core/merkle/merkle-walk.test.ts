@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { limits } from '../limits.ts';
-import { compareTokens, isInRange, tokenAfter, type Token, type TokenRange } from '../ring/token.ts';
+import { compareTokens, isInRange, nextToken, type Token, type TokenRange } from '../ring/token.ts';
 import { splitRanges, MerkleWalk } from './merkle-walk.ts';
 import { tokensToFetch } from '../record/version-difference.ts';
 import { RunningHash, type HashedVersion, type RangeHash } from './range-hash.ts';
@@ -304,7 +304,7 @@ test('ranges are split at a token without losing any', () => {
       for (
         let point: Token | undefined = token(0);
         point !== undefined && point.low !== 200;
-        point = tokenAfter(point)
+        point = nextToken(point)
       ) {
         const here: Token = point;
         const isIn = (list: readonly TokenRange[]): boolean => list.some((range) => isInRange(here, range));

@@ -171,7 +171,7 @@ export function splitRanges(
     if (compareTokens(range.last, at) < 0) before.push(range);
     else if (compareTokens(range.first, at) >= 0) from.push(range);
     else {
-      before.push({ first: range.first, last: tokenBefore(at) });
+      before.push({ first: range.first, last: previousToken(at) });
       from.push({ first: at, last: range.last });
     }
   }
@@ -179,7 +179,7 @@ export function splitRanges(
 }
 
 /** Returns the predecessor of `token`, which must not be zero. */
-function tokenBefore(token: Token): Token {
+function previousToken(token: Token): Token {
   return token.low > 0
     ? { high: token.high, low: token.low - 1 }
     : { high: token.high - 1, low: 0xffff_ffff };

@@ -26,7 +26,7 @@ export interface LeaderOptions {
 export function assignLeaders(options: LeaderOptions): number[] {
   const assignment = new LeaderAssignment(options);
   assignment.keepPrevious();
-  assignment.fill();
+  assignment.assignVacant();
   assignment.transferDirectly();
   assignment.balance();
   return assignment.leaders;
@@ -52,7 +52,7 @@ class LeaderAssignment {
   }
 
   /** Assigns each partition that has no lead to the owner that is furthest below its share. */
-  fill(): void {
+  assignVacant(): void {
     const { replicaSets, rank } = this.#options;
     replicaSets.forEach((candidates, partition) => {
       if ((this.leaders[partition] ?? -1) >= 0) return;
@@ -92,7 +92,7 @@ class LeaderAssignment {
         members: members.length,
         sources: donors,
         isTarget: isRecipient,
-        forEachEdge: (from, offer) => this.#forEachEdge(from, offer),
+        forEachEdge: (from, visit) => this.#forEachEdge(from, visit),
       });
       assert(path !== undefined, 'expected a chain of transfers that balances the partition leads');
       for (const { partition, from, to } of path.transfers) this.#transfer(partition, from, to);

@@ -41,13 +41,13 @@ export function spreadOverMachines(
   }));
   const assignments = replicaSets.map((indexes) => indexes.flatMap((index) => candidates[index] ?? []));
   for (const member of assignments.flat()) member.owned++;
-  return assignments.map((chosen, partition) => {
+  return assignments.map((replicaSet, partition) => {
     const wasReplica = ({ index }: (typeof candidates)[number]): number =>
       Number(previous[partition]?.includes(index));
-    for (const [at, replica] of chosen.entries()) {
-      if (chosen.findIndex(({ node }) => node === replica.node) === at) continue;
+    for (const [position, replica] of replicaSet.entries()) {
+      if (replicaSet.findIndex(({ node }) => node === replica.node) === position) continue;
       const [best = replica] = candidates
-        .filter(({ node }) => !chosen.some((other) => other.node === node))
+        .filter(({ node }) => !replicaSet.some((other) => other.node === node))
         .toSorted(
           (left, right) =>
             Number(right.zone === replica.zone) - Number(left.zone === replica.zone) ||
@@ -56,8 +56,8 @@ export function spreadOverMachines(
         );
       replica.owned--;
       best.owned++;
-      chosen[at] = best;
+      replicaSet[position] = best;
     }
-    return chosen.map(({ index }) => index);
+    return replicaSet.map(({ index }) => index);
   });
 }

@@ -34,25 +34,25 @@ export function assignReplicas(options: ReplicaAssignmentOptions): number[][] {
   if (assignment.keepPrevious()) assignment.balance(0);
   while (assignment.moveDirectly());
   assignment.balance(Number.POSITIVE_INFINITY);
-  return assignment.assigned;
+  return assignment.replicaSets;
 }
 
 class ReplicaAssignment {
-  readonly assigned: number[][];
+  readonly replicaSets: number[][];
   readonly #options: ReplicaAssignmentOptions;
-  /** How many more slots each member needs; negative if it has too many. The last entry is for the `#vacant` pseudo-member. */
+  /** How many more slots each member needs; negative if it has too many. The last entry is for the `#vacantMember` pseudo-member. */
   readonly #deficits: number[];
   /** How many more slots each zone needs. */
   readonly #zoneDeficits: number[];
   /** The partitions of each member; the last entry holds the partitions with a vacant slot. */
   readonly #partitions: readonly Set<number>[];
   /** The index of a pseudo-member that holds all vacant slots, so that a chain can start from a vacant slot. */
-  readonly #vacant: number;
+  readonly #vacantMember: number;
 
   constructor(options: ReplicaAssignmentOptions) {
     this.#options = options;
-    this.assigned = options.previous.map(() => []);
-    this.#vacant = options.slots.length;
+    this.replicaSets = options.previous.map(() => []);
+    this.#vacantMember = options.slots.length;
     this.#deficits = [...options.slots, -options.previous.length * options.replicas];
     this.#zoneDeficits = options.zones.replicasMax.map(() => 0);
     this.#partitions = this.#deficits.map(() => new Set());
@@ -68,11 +68,11 @@ class ReplicaAssignment {
     this.#options.previous.forEach((previous, partition) => {
       for (const member of previous) this.#add(partition, member);
     });
-    this.assigned.forEach((assigned, partition) => {
+    this.replicaSets.forEach((replicaSets, partition) => {
       for (;;) {
-        const surplus = assigned.filter((member) => this.#isOverLimit(assigned, member));
+        const surplus = replicaSets.filter((member) => this.#isOverLimit(replicaSets, member));
         if (surplus.length === 0) break;
-        this.#remove(partition, this.#findLeastNeedy(surplus));
+        this.#remove(partition, this.#findLowestDeficit(surplus));
         hasDropped = true;
       }
     });
@@ -86,15 +86,15 @@ class ReplicaAssignment {
   moveDirectly(): boolean {
     let hasMoved = false;
     for (const partition of this.#options.order) {
-      const assigned = this.assigned[partition] ?? [];
-      while (assigned.length < this.#options.replicas) {
-        const to = this.#findNeediest(partition, this.#vacant);
+      const replicaSets = this.replicaSets[partition] ?? [];
+      while (replicaSets.length < this.#options.replicas) {
+        const to = this.#findBestRecipient(partition, this.#vacantMember);
         if (to < 0) break;
         this.#add(partition, to);
       }
-      const surplus = assigned.filter((member) => this.#deficit(member) < 0);
+      const surplus = replicaSets.filter((member) => this.#deficit(member) < 0);
       for (const from of surplus.sort((left, right) => this.#deficit(left) - this.#deficit(right))) {
-        const to = this.#findNeediest(partition, from);
+        const to = this.#findBestRecipient(partition, from);
         if (to < 0) continue;
         this.#transfer(partition, from, to);
         hasMoved = true;
@@ -113,7 +113,7 @@ class ReplicaAssignment {
         members: this.#deficits.length,
         sources,
         isTarget: (member) => this.#deficit(member) > 0,
-        forEachEdge: (from, offer) => this.#forEachEdge(from, offer),
+        forEachEdge: (from, visit) => this.#forEachEdge(from, visit),
       });
       assert(path !== undefined, 'expected a chain of transfers to a member below its share');
       if (path.cost > costMax) return;
@@ -124,41 +124,43 @@ class ReplicaAssignment {
   #forEachEdge(from: number, visit: EdgeVisitor): void {
     const { previous, slots } = this.#options;
     for (const partition of this.#partitions[from] ?? []) {
-      const assigned = this.assigned[partition] ?? [];
-      const before = previous[partition] ?? [];
-      const refund = from === this.#vacant || before.includes(from) ? 0 : 1;
+      const replicaSets = this.replicaSets[partition] ?? [];
+      const previousReplicas = previous[partition] ?? [];
+      const refund = from === this.#vacantMember || previousReplicas.includes(from) ? 0 : 1;
       for (let to = 0; to < slots.length; to++) {
-        if (this.#canReplace(assigned, from, to))
-          visit(to, partition, (before.includes(to) ? 0 : 1) - refund);
+        if (this.#canReplace(replicaSets, from, to))
+          visit(to, partition, (previousReplicas.includes(to) ? 0 : 1) - refund);
       }
     }
   }
 
   /** Whether `to` may replace `from`, or fill a vacant slot, among these owners. */
-  #canReplace(assigned: readonly number[], from: number, to: number): boolean {
-    if (assigned.includes(to)) return false;
+  #canReplace(replicaSets: readonly number[], from: number, to: number): boolean {
+    if (replicaSets.includes(to)) return false;
     const { zoneByMember, replicasMax } = this.#options.zones;
     const zone = zoneByMember[to] ?? outOfRange();
-    let inZone = zoneByMember[from] === zone ? 0 : 1;
-    for (const replica of assigned) if (zoneByMember[replica] === zone) inZone++;
-    return inZone <= (replicasMax[zone] ?? outOfRange());
+    let zoneReplicaCount = zoneByMember[from] === zone ? 0 : 1;
+    for (const replica of replicaSets) if (zoneByMember[replica] === zone) zoneReplicaCount++;
+    return zoneReplicaCount <= (replicasMax[zone] ?? outOfRange());
   }
 
-  #isOverLimit(assigned: readonly number[], member: number): boolean {
+  #isOverLimit(replicaSets: readonly number[], member: number): boolean {
     const { zoneByMember, replicasMax } = this.#options.zones;
     const zone = zoneByMember[member] ?? outOfRange();
-    const inZone = assigned.filter((replica) => zoneByMember[replica] === zone).length;
-    return assigned.length > this.#options.replicas || inZone > (replicasMax[zone] ?? outOfRange());
+    const zoneReplicaCount = replicaSets.filter((replica) => zoneByMember[replica] === zone).length;
+    return (
+      replicaSets.length > this.#options.replicas || zoneReplicaCount > (replicasMax[zone] ?? outOfRange())
+    );
   }
 
   /** Returns the member that most urgently needs a slot, among those that may replace `from` in this partition; -1 if there is none. */
-  #findNeediest(partition: number, from: number): number {
+  #findBestRecipient(partition: number, from: number): number {
     const { slots } = this.#options;
-    const assigned = this.assigned[partition] ?? [];
+    const replicaSets = this.replicaSets[partition] ?? [];
     let best = -1;
     for (let member = 0; member < slots.length; member++) {
-      if (this.#deficit(member) <= 0 || !this.#canReplace(assigned, from, member)) continue;
-      if (best < 0 || this.#compareNeed(partition, member, best) > 0) best = member;
+      if (this.#deficit(member) <= 0 || !this.#canReplace(replicaSets, from, member)) continue;
+      if (best < 0 || this.#compareDeficits(partition, member, best) > 0) best = member;
     }
     return best;
   }
@@ -167,7 +169,7 @@ class ReplicaAssignment {
    * Positive if `member` needs a slot more urgently than `other`. First compares the slot deficits of their zones, relative to each zone's
    * limit. Then compares the deficits of the two members.
    */
-  #compareNeed(partition: number, member: number, other: number): number {
+  #compareDeficits(partition: number, member: number, other: number): number {
     const { zones, rank } = this.#options;
     const zone = zones.zoneByMember[member] ?? outOfRange();
     const otherZone = zones.zoneByMember[other] ?? outOfRange();
@@ -179,7 +181,7 @@ class ReplicaAssignment {
     );
   }
 
-  #findLeastNeedy(members: readonly number[]): number {
+  #findLowestDeficit(members: readonly number[]): number {
     return members.reduce((best, member) => (this.#deficit(member) < this.#deficit(best) ? member : best));
   }
 
@@ -188,34 +190,34 @@ class ReplicaAssignment {
   }
 
   #transfer(partition: number, from: number, to: number): void {
-    if (from !== this.#vacant) this.#remove(partition, from);
+    if (from !== this.#vacantMember) this.#remove(partition, from);
     this.#add(partition, to);
   }
 
   #add(partition: number, member: number): void {
-    this.assigned[partition]?.push(member);
+    this.replicaSets[partition]?.push(member);
     this.#partitions[member]?.add(partition);
     this.#updateVacancy(partition);
     this.#adjustDeficit(member, -1);
   }
 
   #remove(partition: number, member: number): void {
-    const assigned = this.assigned[partition] ?? [];
-    assigned.splice(assigned.indexOf(member), 1);
+    const replicaSets = this.replicaSets[partition] ?? [];
+    replicaSets.splice(replicaSets.indexOf(member), 1);
     this.#partitions[member]?.delete(partition);
     this.#updateVacancy(partition);
     this.#adjustDeficit(member, 1);
   }
 
   #updateVacancy(partition: number): void {
-    const isVacant = (this.assigned[partition]?.length ?? 0) < this.#options.replicas;
-    if (isVacant) this.#partitions[this.#vacant]?.add(partition);
-    else this.#partitions[this.#vacant]?.delete(partition);
+    const isVacant = (this.replicaSets[partition]?.length ?? 0) < this.#options.replicas;
+    if (isVacant) this.#partitions[this.#vacantMember]?.add(partition);
+    else this.#partitions[this.#vacantMember]?.delete(partition);
   }
 
   #adjustDeficit(member: number, delta: number): void {
     this.#deficits[member] = this.#deficit(member) + delta;
-    this.#deficits[this.#vacant] = this.#deficit(this.#vacant) - delta;
+    this.#deficits[this.#vacantMember] = this.#deficit(this.#vacantMember) - delta;
     this.#adjustZoneDeficit(member, delta);
   }
 

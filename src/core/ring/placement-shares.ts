@@ -30,7 +30,7 @@ export interface Zones {
 }
 
 /** A share within this distance of an integer is treated as that integer, since floating-point sums are inexact. */
-const precision = 1e-6;
+const epsilon = 1e-6;
 
 export function computeZones(members: readonly Member[], replicas: number): Zones {
   const names: string[] = [];
@@ -71,10 +71,10 @@ export function fairShares(options: ShareOptions): number[] {
             (index) => shares[index] ?? outOfRange(),
           ),
         ) >
-        limit + precision
+        limit + epsilon
       );
     });
-    if (overLimit.length === 0) return shares.map(snap);
+    if (overLimit.length === 0) return shares.map(snapToInteger);
     for (const zone of overLimit) {
       const total = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
       const recipients = indexesWhere(zones.zoneByMember, (other) => other === zone);
@@ -93,7 +93,7 @@ export function roundShares(options: ShareOptions, currentSlots: readonly number
     indexesWhere(zones.zoneByMember, (other) => other === zone),
   );
   const zoneShares = zoneMembers.map((members) =>
-    snap(sum(members.map((index) => shares[index] ?? outOfRange()))),
+    snapToInteger(sum(members.map((index) => shares[index] ?? outOfRange()))),
   );
   /** For each zone, whether rounding its share up would let one more of its members keep a slot. */
   const shouldRoundUp = zoneMembers.map((members, zone) => {
@@ -169,9 +169,9 @@ function roundToTotal(options: {
   return rounded;
 }
 
-function snap(share: number): number {
+function snapToInteger(share: number): number {
   const nearest = Math.round(share);
-  return Math.abs(share - nearest) < precision ? nearest : share;
+  return Math.abs(share - nearest) < epsilon ? nearest : share;
 }
 
 function isFraction(share: number): boolean {

@@ -55,8 +55,14 @@ export interface PartitionReplicas extends ReplicaSet {
 /** The nodes that must hold the records of a partition. */
 export function getReplicaSet(placement: PlacementTable, partition: number): PartitionReplicas {
   const replicaIds = placement.replicaIds(partition);
-  const stable = { replicaIds, before: replicaIds, after: replicaIds, sources: replicaIds, isMoving: false };
-  return placement.moves?.get(partition) ?? stable;
+  const stableReplicaSet = {
+    replicaIds,
+    before: replicaIds,
+    after: replicaIds,
+    sources: replicaIds,
+    isMoving: false,
+  };
+  return placement.moves?.get(partition) ?? stableReplicaSet;
 }
 
 /** Returns the owners that have all records of a partition. While the partition is moving, these are the owners from before the move. */
@@ -66,8 +72,8 @@ export function currentReplicas(placement: PlacementTable, partition: number): r
 
 /** The members that are current owners of any partition. */
 export function owningMembers(placement: PlacementTable): readonly NodeId[] {
-  const perPartition = Array.from({ length: placement.partitions }, (_, at) =>
-    currentReplicas(placement, at),
+  const perPartition = Array.from({ length: placement.partitions }, (_, partition) =>
+    currentReplicas(placement, partition),
   );
   return [...new Set(perPartition.flat())];
 }
@@ -97,53 +103,55 @@ export function computePlacement(options: {
   validateMembers(members, partitions, previous);
   const replicationFactor = Math.min(options.replicationFactor, members.length);
   const indexes = new Map(members.map((member, index) => [member.id, index]));
-  const before = Array.from({ length: partitions }, (_, partition) =>
+  const previousReplicaSets = Array.from({ length: partitions }, (_, partition) =>
     (previous?.replicaIds(partition) ?? []).flatMap((replica) => indexes.get(replica) ?? []),
   );
   const currentSlots = members.map(() => 0);
-  for (const replicaIds of before)
-    for (const replica of replicaIds) currentSlots[replica] = (currentSlots[replica] ?? 0) + 1;
+  for (const replicaSets of previousReplicaSets)
+    for (const replica of replicaSets) currentSlots[replica] = (currentSlots[replica] ?? 0) + 1;
 
   const rank = createRanking(members);
   const slots = roundShares({ members, partitions, replicas: replicationFactor }, currentSlots);
   const zones = computeZones(members, replicationFactor);
   const order = Array.from({ length: partitions }, (_, partition) => partition);
   order.sort((left, right) => mix(left) - mix(right));
-  const assigned = assignReplicas({
+  const initialReplicaSets = assignReplicas({
     replicas: replicationFactor,
     slots,
     zones,
-    previous: before,
+    previous: previousReplicaSets,
     rank,
     order,
   });
-  const replicaIds = spreadOverMachines(assigned, {
+  const replicaSets = spreadOverMachines(initialReplicaSets, {
     members,
     replicas: options.replicationFactor,
-    previous: before,
+    previous: previousReplicaSets,
   });
-  const previousLeaders = before.map((_, partition) => {
+  const previousLeaders = previousReplicaSets.map((_, partition) => {
     const [first] = previous?.replicaIds(partition) ?? [];
     return (first === undefined ? undefined : indexes.get(first)) ?? -1;
   });
   const leaders = assignLeaders({
-    replicaSets: replicaIds,
+    replicaSets,
     replicas: replicationFactor,
     slots,
     previous: previousLeaders,
     rank,
   });
-  const preference = replicaIds.map((unordered, partition) => {
-    const others = unordered.filter((replica) => replica !== leaders[partition]);
-    others.sort((left, right) => rank(partition, left) - rank(partition, right));
-    return [leaders[partition] ?? 0, ...others];
+  const preferenceLists = replicaSets.map((replicaSet, partition) => {
+    const followers = replicaSet.filter((replica) => replica !== leaders[partition]);
+    followers.sort((left, right) => rank(partition, left) - rank(partition, right));
+    return [leaders[partition] ?? 0, ...followers];
   });
   const ids = members.map((member) => member.id);
   return new StaticPlacementTable({
     epoch,
     replicationFactor: options.replicationFactor,
     members,
-    replicaIds: preference.map((memberIndexes) => memberIndexes.flatMap((replica) => ids[replica] ?? [])),
+    replicaIds: preferenceLists.map((memberIndexes) =>
+      memberIndexes.flatMap((replica) => ids[replica] ?? []),
+    ),
   });
 }
 
@@ -163,9 +171,9 @@ export function createPlacement(options: {
 }): PlacementTable {
   const members = options.members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
   const moves = new Map<number, PartitionReplicas>();
-  const replicaIds = options.replicaIds.map((before, partition) => {
-    const replicaSet = jointReplicaSet(before, options.nextReplicaIds?.[partition]);
-    const sources = before.filter((replica) => options.lost?.has(replica) !== true);
+  const replicaIds = options.replicaIds.map((currentReplicaIds, partition) => {
+    const replicaSet = jointReplicaSet(currentReplicaIds, options.nextReplicaIds?.[partition]);
+    const sources = currentReplicaIds.filter((replica) => options.lost?.has(replica) !== true);
     if (replicaSet.isMoving) moves.set(partition, { ...replicaSet, sources });
     return replicaSet.replicaIds;
   });
@@ -249,7 +257,7 @@ class StaticPlacementTable implements PlacementTable {
       if (!replicaIds.includes(id)) ranks.push(this.#rank(partition, member));
     });
     const fallbacks = [...Float64Array.from(ranks).sort()].flatMap(
-      (rank) => this.#ids[memberIndexOf(rank)] ?? [],
+      (rank) => this.#ids[rankToMemberIndex(rank)] ?? [],
     );
     if (this.partitions * this.#ids.length <= fallbackCacheMax) this.#fallbacks.set(partition, fallbacks);
     return fallbacks;
@@ -282,7 +290,7 @@ function createRanking(members: readonly Member[]): Ranking {
 }
 
 /** Extracts the member index from a rank. */
-function memberIndexOf(rank: number): number {
+function rankToMemberIndex(rank: number): number {
   return rank % ranksPerHash;
 }
 

@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import type { NodeId } from '../config.ts';
 import {
   voteWeight,
-  oneAfter,
-  oneBefore,
-  oneInBoth,
+  newSetVote,
+  oldSetVote,
+  jointVote,
   jointReplicaSet,
   AckTallies,
   ReadTally,
@@ -30,22 +30,22 @@ function tallyOf(holders = stable, strict = false): ReadTally {
 
 test('each request has its own quorum', () => {
   const tallies = new AckTallies(stable, 2, 2);
-  tallies.add(oneInBoth, true);
+  tallies.add(jointVote, true);
   assert.equal(tallies.isMet(), false);
-  tallies.add(oneInBoth, true);
+  tallies.add(jointVote, true);
   assert.deepEqual([tallies.isMet(0), tallies.isMet(1)], [true, false]);
   assert.deepEqual([tallies.acks(0), tallies.acks(1)], [2, 0]);
 });
 
 test('a request is over once every replica asked has replied, and continues when another is asked', () => {
   const tallies = new AckTallies(stable, 2);
-  for (const isYes of [true, false]) tallies.add(oneInBoth, isYes);
+  for (const isYes of [true, false]) tallies.add(jointVote, isYes);
   assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [false, false]);
-  tallies.add(oneInBoth, false);
+  tallies.add(jointVote, false);
   assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [true, true]);
-  tallies.addPending(oneInBoth);
+  tallies.addPending(jointVote);
   assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [false, false]);
-  tallies.add(oneInBoth, true);
+  tallies.add(jointVote, true);
   assert.equal(tallies.isMet(), true);
 });
 
@@ -87,12 +87,12 @@ test('the quorum is met, or unreachable, exactly when the replies of both replic
 
 test('a hint counts in the same sets as the replica that it is for', () => {
   const tallies = new AckTallies(moving, 2);
-  for (const counts of [oneInBoth, oneBefore]) tallies.add(counts, true);
+  for (const counts of [jointVote, oldSetVote]) tallies.add(counts, true);
   assert.deepEqual([tallies.isMet(), tallies.acks()], [false, 1]);
-  tallies.add(oneInBoth, false);
+  tallies.add(jointVote, false);
   assert.equal(tallies.canBeMet(), true);
   tallies.addPending(voteWeight(moving, b));
-  tallies.add(oneAfter, false);
+  tallies.add(newSetVote, false);
   assert.equal(tallies.isSettled(), false);
   tallies.add(voteWeight(moving, b), true);
   assert.equal(tallies.isMet(), true);

@@ -29,9 +29,9 @@ export interface ReplicaSet {
 
 /** Combines the owners `before` and `after` a partition move. Omit `after` if the partition is not moving. */
 export function jointReplicaSet(before: readonly NodeId[], after = before): ReplicaSet {
-  const added = after.filter((replica) => !before.includes(replica));
-  const isMoving = added.length > 0 || after.length < before.length;
-  return { replicaIds: [...before, ...added], before, after, isMoving };
+  const newReplicas = after.filter((replica) => !before.includes(replica));
+  const isMoving = newReplicas.length > 0 || after.length < before.length;
+  return { replicaIds: [...before, ...newReplicas], before, after, isMoving };
 }
 
 /**
@@ -40,9 +40,9 @@ export function jointReplicaSet(before: readonly NodeId[], after = before): Repl
  */
 export type JointCount = number;
 
-export const [oneBefore, oneAfter, oneInBoth] = [1, 0x1_0000, 0x1_0001];
+export const [oldSetVote, newSetVote, jointVote] = [1, 0x1_0000, 0x1_0001];
 
-function countBefore(counts: JointCount): number {
+function oldSetCount(counts: JointCount): number {
   return counts & 0xffff;
 }
 
@@ -57,8 +57,8 @@ export function voteWeight(
   node: NodeId,
   strict = true,
 ): JointCount {
-  if (!strict && !replicaIds.includes(node)) return oneInBoth;
-  return (before.includes(node) ? oneBefore : 0) + (after.includes(node) ? oneAfter : 0);
+  if (!strict && !replicaIds.includes(node)) return jointVote;
+  return (before.includes(node) ? oldSetVote : 0) + (after.includes(node) ? newSetVote : 0);
 }
 
 /** Counts the owners that satisfy a predicate in each set, and returns the smaller count. */
@@ -80,7 +80,7 @@ export class AckTallies {
   constructor({ before, after }: ReplicaSet, required: number, requests = 1) {
     this.#required = required;
     this.#acks = new Array<number>(requests).fill(0);
-    this.#pending = new Array<number>(requests).fill(before.length * oneBefore + after.length * oneAfter);
+    this.#pending = new Array<number>(requests).fill(before.length * oldSetVote + after.length * newSetVote);
   }
 
   /** The number of acknowledgements from `before` or from `after`, whichever is smaller. */
@@ -97,7 +97,7 @@ export class AckTallies {
   add(counts: JointCount, isAck: boolean, index = 0): void {
     const [pending = -1, acks = 0] = [this.#pending[index], this.#acks[index]];
     assert(
-      pending >= counts && countBefore(pending) >= countBefore(counts),
+      pending >= counts && oldSetCount(pending) >= oldSetCount(counts),
       'a reply must belong to an outstanding request',
     );
     this.#pending[index] = pending - counts;
@@ -153,7 +153,7 @@ export class ReadTally {
 
   /** Number of authoritative replies. */
   get authoritativeCount(): number {
-    return countBefore(this.#count([...this.#replies.values()]));
+    return oldSetCount(this.#count([...this.#replies.values()]));
   }
 
   get newest(): VersionFingerprint | undefined {
@@ -164,7 +164,7 @@ export class ReadTally {
   add(reply: ReadReply): boolean {
     this.#replies.set(reply.from, reply);
     if (reply.fingerprint !== undefined) this.observe(reply.fingerprint);
-    return countBefore(this.#count([reply])) > 0;
+    return oldSetCount(this.#count([reply])) > 0;
   }
 
   /**
@@ -179,9 +179,9 @@ export class ReadTally {
    * Records that a replica has acknowledged a version. The replica now counts as holding that version, unless it had reported a newer one.
    */
   confirm(from: NodeId, version: VersionFingerprint): void {
-    const reported = this.#replies.get(from)?.fingerprint;
-    const isNewer = reported !== undefined && compareVersions(reported, version) > 0;
-    this.add({ from, isAuthoritative: true, fingerprint: isNewer ? reported : version });
+    const reportedVersion = this.#replies.get(from)?.fingerprint;
+    const isNewer = reportedVersion !== undefined && compareVersions(reportedVersion, version) > 0;
+    this.add({ from, isAuthoritative: true, fingerprint: isNewer ? reportedVersion : version });
   }
 
   /**
@@ -217,7 +217,7 @@ export class ReadTally {
     let sum = 0;
     for (const { from, isAuthoritative } of replies) {
       const counts = voteWeight(this.#replicaSet, from, this.#strict);
-      sum += isAuthoritative ? counts : counts & oneAfter;
+      sum += isAuthoritative ? counts : counts & newSetVote;
     }
     return sum;
   }

@@ -114,16 +114,16 @@ export function formatToken({ high, low }: Token): string {
 
 /** The partition that contains a token. `partitions` must be a power of two, at most 2^16. */
 export function partitionOf(token: Token, partitions: number): number {
-  return partitionOfHigh(token.high, partitions);
+  return partitionOfHighBits(token.high, partitions);
 }
 
 /** Like `partitionOf`, given only the token's upper 32 bits, as a signed or unsigned number. */
-export function partitionOfHigh(tokenHigh: number, partitions: number): number {
+export function partitionOfHighBits(tokenHigh: number, partitions: number): number {
   return partitions === 1 ? 0 : tokenHigh >>> (Math.clz32(partitions) + 1);
 }
 
 /** Returns the next token in ring order; undefined if `token` is the largest. */
-export function tokenAfter(token: Token): Token | undefined {
+export function nextToken(token: Token): Token | undefined {
   if (token.low < 0xffff_ffff) return { high: token.high, low: token.low + 1 };
   return token.high < 0xffff_ffff ? { high: token.high + 1, low: 0 } : undefined;
 }

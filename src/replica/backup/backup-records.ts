@@ -11,7 +11,7 @@ import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { compareTokens, tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { compareTokens, nextToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
@@ -234,6 +234,6 @@ async function readHintBatch(
 ): Promise<{ readonly records: readonly StoredRecord[]; readonly next: Token | undefined }> {
   const records = await store.readHints(target, Number.MAX_SAFE_INTEGER, range);
   const last = records.at(-1);
-  const next = last && tokenAfter(last.token);
+  const next = last && nextToken(last.token);
   return { records, next: next !== undefined && compareTokens(next, range.last) <= 0 ? next : undefined };
 }

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import { tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { nextToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { HashedVersion } from '../../core/merkle/range-hash.ts';
 import type {
@@ -106,11 +106,11 @@ describe('an invalid reply is rejected', () => {
     const record = recordOf('a');
     const { high, low } = record.token;
     const around: TokenRange = { first: { high, low: 0 }, last: { high, low: 0xffff_ffff } };
-    const after = tokenAfter({ high, low });
+    const after = nextToken({ high, low });
     const reply = (next: Token | undefined): RecordsReply => ({ kind: 'records', records: [record], next });
     await assert.rejects(createClient(reply(undefined)).exchange.range(range(1, 2)), refused);
     await assert.rejects(createClient(reply(around.first)).exchange.range(around), refused);
-    await assert.rejects(createClient(reply(tokenAfter(around.last))).exchange.range(around), refused);
+    await assert.rejects(createClient(reply(nextToken(around.last))).exchange.range(around), refused);
     assert.equal((await createClient(reply(after)).exchange.range(around)).next, after);
   });
 

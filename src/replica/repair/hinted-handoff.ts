@@ -18,7 +18,7 @@ import { StoreError, type ErrorCode } from '../../core/errors.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { allTokens, tokenAfter, type Token } from '../../core/ring/token.ts';
+import { allTokens, nextToken, type Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
@@ -140,7 +140,7 @@ export class HintedHandoff {
       pauseMs = retained.length < batch.length ? throttle.onDelivered({ bytes, elapsedMs }) : elapsedMs;
     }
     const last = records.at(-1);
-    const next = last && tokenAfter(last.token);
+    const next = last && nextToken(last.token);
     const progress = { hasRemoved: pass.hasRemoved || removedCount > 0, reason: reason || pass.reason };
     if (next !== undefined) {
       this.#passes.set(target, { next, ...progress });

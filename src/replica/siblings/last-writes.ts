@@ -17,13 +17,13 @@ import { replicaLimits } from '../replica-limits.ts';
 const slotBytes = 8;
 
 export class LastWrites {
-  readonly #slots: number;
+  readonly #slotCount: number;
   /** The time in each slot: wall-clock milliseconds (u48) and a counter (u16). Allocated on the first write. */
   #times: Uint8Array | undefined;
 
-  /** `slots` must be a power of two. */
-  constructor(slots: number = replicaLimits.siblingWriteSlots) {
-    this.#slots = slots;
+  /** `slotCount` must be a power of two. */
+  constructor(slotCount: number = replicaLimits.siblingWriteSlots) {
+    this.#slotCount = slotCount;
   }
 
   clear(): void {
@@ -35,8 +35,8 @@ export class LastWrites {
    * timestamps of successive calls must increase.
    */
   record(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
-    const times = (this.#times ??= new Uint8Array(this.#slots * slotBytes));
-    const offset = (murmurHash(key).low & (this.#slots - 1)) * slotBytes;
+    const times = (this.#times ??= new Uint8Array(this.#slotCount * slotBytes));
+    const offset = (murmurHash(key).low & (this.#slotCount - 1)) * slotBytes;
     const previous = { wallMs: readUint48(times, offset), counter: readUint16(times, offset + 6) };
     writeUint48(times, offset, wallMs);
     writeUint16(times, offset + 6, counter);

@@ -47,7 +47,7 @@ export class SiblingRequests implements SiblingsApi {
   /**
    * The value of the invalidation counter `SiblingKeys.lwwGeneration` at the last write. `#lastWrites` is cleared when the counter changes.
    */
-  #plainWriteCount = 0;
+  #lwwGeneration = 0;
 
   constructor(options: {
     readonly node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
@@ -69,10 +69,10 @@ export class SiblingRequests implements SiblingsApi {
     if (record === undefined) return { kind: 'missing', answered, required };
     const nowMs = this.#node.wallNow();
     const { siblings, causalContext } = readSiblings(record);
-    const unexpired = siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
-    if (unexpired.length === 0) return { kind: 'missing', answered, required };
-    const context = encodeContextToken(request.key, causalContext, this.#checksum, unexpired);
-    return { kind: 'found', siblings: unexpired, context, isLarge: record.isTree, answered, required };
+    const liveSiblings = siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
+    if (liveSiblings.length === 0) return { kind: 'missing', answered, required };
+    const context = encodeContextToken(request.key, causalContext, this.#checksum, liveSiblings);
+    return { kind: 'found', siblings: liveSiblings, context, isLarge: record.isTree, answered, required };
   }
 
   async write(request: WriteRequest): Promise<SiblingWriteOutcome> {
@@ -113,8 +113,8 @@ export class SiblingRequests implements SiblingsApi {
   /** Records a write. Returns a time since which this node has made no other write to the key, or undefined if no such time is known. */
   #recordWrite(key: Uint8Array, time: HlcTime): HlcTime | undefined {
     const { lwwGeneration } = this.keys;
-    if (this.#plainWriteCount !== lwwGeneration) this.#lastWrites.clear();
-    this.#plainWriteCount = lwwGeneration;
+    if (this.#lwwGeneration !== lwwGeneration) this.#lastWrites.clear();
+    this.#lwwGeneration = lwwGeneration;
     return this.#lastWrites.record(key, time);
   }
 
@@ -122,13 +122,13 @@ export class SiblingRequests implements SiblingsApi {
    * Interprets a list of ETags as a causal context. Clients may still have the ETag of the single value that the key had before siblings
    * were enabled for it. A write with that ETag replaces all values from before siblings were enabled.
    */
-  #parseEtags(key: Uint8Array, tags: string): CausalContext | undefined {
+  #parseEtags(key: Uint8Array, etags: string): CausalContext | undefined {
     const sinceMs = this.keys.sinceMs(keyBytes(key));
-    const causalContext = tags.split(',').map((tag) => {
-      const dot = parseDot(tag.trim().replace(/^(W\/)?"|"$/g, ''));
+    const contexts = etags.split(',').map((etag) => {
+      const dot = parseDot(etag.trim().replace(/^(W\/)?"|"$/g, ''));
       return dot && (dot.wallMs < sinceMs ? contextForLww(dot) : contextForDot(dot));
     });
-    return causalContext.reduce((joined, next) => joined && next && joinContexts(joined, next));
+    return contexts.reduce((joined, next) => joined && next && joinContexts(joined, next));
   }
 
   async #write(

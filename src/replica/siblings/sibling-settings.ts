@@ -10,10 +10,10 @@ export function applySiblingSettings(
   { siblings = [] }: Pick<NodeConfig, 'siblings'>,
   observer: Observer,
 ): void {
-  const [before, after] = [describePrefixes(keys.prefixes), describePrefixes(siblings)];
+  const [previousText, currentText] = [describePrefixes(keys.prefixes), describePrefixes(siblings)];
   keys.follow(siblings);
-  if (before === after) return;
-  const message = `the key prefixes that keep siblings have changed to ${after} (before: ${before})`;
+  if (previousText === currentText) return;
+  const message = `the key prefixes that keep siblings have changed to ${currentText} (before: ${previousText})`;
   observer.log('info', 'settings.changed', message);
 }
 

@@ -25,10 +25,13 @@ export async function coordinateBranches(
     placement.level < levelFor.keyFilters ? [] : members.filter(({ id }) => id !== self && isUp(id));
   const replies = await Promise.all(peers.map(({ id }) => calls.callOne(id, request, request.timeoutMs)));
   const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
-  const copies = (Math.min(quorum.n, members.length) * lists.length) / members.length;
+  const copiesPerKey = (Math.min(quorum.n, members.length) * lists.length) / members.length;
   const { branches, isComplete } = mergeBranches(lists);
   return {
-    branches: branches.map(({ name, keys }) => ({ name, keys: Math.max(1, Math.round(keys / copies)) })),
+    branches: branches.map(({ name, keys }) => ({
+      name,
+      keys: Math.max(1, Math.round(keys / copiesPerKey)),
+    })),
     // An acknowledged write is on W members, so no key is missed if fewer than W members failed to reply.
     isComplete: isComplete && members.length - lists.length < quorum.w,
   };
@@ -36,12 +39,12 @@ export async function coordinateBranches(
 
 /** Merges prefix lists, adding up the key counts of each prefix. */
 export function mergeBranches(lists: readonly BranchList[]): BranchList {
-  const sums = new Map<string, { readonly name: Uint8Array; keys: number }>();
+  const totals = new Map<string, { readonly name: Uint8Array; keys: number }>();
   for (const { name, keys } of lists.flatMap(({ branches }) => branches)) {
     const text = keyToString(keyBytes(name));
-    const sum = sums.get(text);
-    if (sum === undefined) sums.set(text, { name, keys });
-    else sum.keys += keys;
+    const total = totals.get(text);
+    if (total === undefined) totals.set(text, { name, keys });
+    else total.keys += keys;
   }
-  return { branches: [...sums.values()], isComplete: lists.every(({ isComplete }) => isComplete) };
+  return { branches: [...totals.values()], isComplete: lists.every(({ isComplete }) => isComplete) };
 }

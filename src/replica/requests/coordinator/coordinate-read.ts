@@ -15,7 +15,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
 import { limits } from '../../../core/limits.ts';
-import { voteWeight, oneInBoth, type ReplicaSet } from '../../../core/ring/quorum.ts';
+import { voteWeight, jointVote, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import type { NodeContext } from '../../node-context.ts';
@@ -85,7 +85,7 @@ class CoordinatedReads {
   /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
   #records: ReplicaRecords['records'] | undefined;
   /** The batch indexes of the reads that have left the batch, to be reconciled or read alone. */
-  #reconciled: Set<number> | undefined;
+  #detachedIndexes: Set<number> | undefined;
   /** True once every read has been answered, except the reads that are being reconciled. */
   #isAnswered = false;
 
@@ -99,7 +99,7 @@ class CoordinatedReads {
       nodes: batch.nodes,
       // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
       isMinimal: batch.replicaSet.isMoving,
-      records: batch.isLarge === true ? 'large' : 'small',
+      recordSize: batch.isLarge === true ? 'large' : 'small',
       deadlineMs: this.#deadlineMs,
       // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
       nextKind: () => (this.#records === undefined ? 'records' : 'fingerprints'),
@@ -110,7 +110,7 @@ class CoordinatedReads {
 
   start(): void {
     this.#fanOut.start(this.#batch.r, 'fingerprints');
-    this.#reconcileRestIfStuck();
+    this.#reconcileIfExhausted();
   }
 
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
@@ -124,15 +124,15 @@ class CoordinatedReads {
       this.#records ??= reply.records;
       this.#onFingerprints(from, fingerprints);
     }
-    this.#reconcileRestIfStuck();
+    this.#reconcileIfExhausted();
   }
 
   /** Takes a read out of the batch, and starts it again alone if its client has memory for the record. */
   #readLarge(index: number, bytes: number): void {
     const { reads, r, onOutcome } = this.#batch;
     const read = reads[index];
-    if (read === undefined || this.#isAnswered || this.#isReconciled(index)) return;
-    (this.#reconciled ??= new Set()).add(index);
+    if (read === undefined || this.#isAnswered || this.#isDetached(index)) return;
+    (this.#detachedIndexes ??= new Set()).add(index);
     if (this.#isDone) this.#fanOut.stop();
     const refusal = read.memory?.admit(read.token, bytes);
     if (refusal !== undefined)
@@ -178,7 +178,7 @@ class CoordinatedReads {
 
   #onFingerprints(from: NodeId, fingerprints: Fingerprints): void {
     const { strict, replicaSet, reads, r } = this.#batch;
-    const isCounted = voteWeight(replicaSet, from, strict) === oneInBoth;
+    const isCounted = voteWeight(replicaSet, from, strict) === jointVote;
     const expected = (this.#firstFingerprints ??= fingerprints);
     for (let index = 0; index < reads.length; index++) {
       if (fingerprints.isAuthoritative(index) && fingerprints.equalsAt(index, expected)) {
@@ -206,19 +206,19 @@ class CoordinatedReads {
     if (!isWithinSkew) {
       for (let index = 0; index < reads.length; index++) {
         // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
-        if (this.#isReconciled(index) || nodeClock.observe(fingerprints.timeAt(index), nowMs)) continue;
+        if (this.#isDetached(index) || nodeClock.observe(fingerprints.timeAt(index), nowMs)) continue;
         observer.count('clock.refused');
         this.#reconcile(index);
       }
     }
     this.#isAnswered = true;
     this.#fanOut.stop();
-    const answered = reads.length - (this.#reconciled?.size ?? 0);
-    if (answered > 0) observer.count('gets.answered', answered);
+    const answeredCount = reads.length - (this.#detachedIndexes?.size ?? 0);
+    if (answeredCount > 0) observer.count('gets.answered', answeredCount);
     let index = -1;
     for (const read of reads) {
       index++;
-      if (this.#isReconciled(index)) continue;
+      if (this.#isDetached(index)) continue;
       const record = records[index];
       const outcome = this.#toOutcome(record, nowMs);
       if (record?.isIntent === true) this.#deliver(read, outcome);
@@ -230,8 +230,8 @@ class CoordinatedReads {
   #deliver(read: ReadRequest, outcome: ReadOutcome): void {
     const { onOutcome } = this.#batch;
     if (outcome.kind === 'unavailable' || outcome.record?.isIntent !== true) return onOutcome(read, outcome);
-    void readIntent(this.#nodeContext, outcome, outcome.record, this.#deadlineMs).then((found) =>
-      onOutcome(read, found),
+    void readIntent(this.#nodeContext, outcome, outcome.record, this.#deadlineMs).then((resolvedOutcome) =>
+      onOutcome(read, resolvedOutcome),
     );
   }
 
@@ -249,7 +249,7 @@ class CoordinatedReads {
   #repairIfBehind(node: NodeId, fingerprints: Fingerprints, index: number): void {
     const record = this.#records?.[index];
     // A reconciled read has no common version to compare a late reply with.
-    if (record === undefined || this.#isReconciled(index)) return;
+    if (record === undefined || this.#isDetached(index)) return;
     // Repair on equal timestamps too, since the versions may still differ. The receiving node decides which one wins.
     if (fingerprints.isAuthoritative(index) && compareTimes(fingerprints.timeAt(index), record) <= 0) {
       this.#readRepair.repair(record, [node]);
@@ -258,17 +258,17 @@ class CoordinatedReads {
 
   /** True when every read has its outcome or is being reconciled. */
   get #isDone(): boolean {
-    return this.#isAnswered || this.#reconciled?.size === this.#batch.reads.length;
+    return this.#isAnswered || this.#detachedIndexes?.size === this.#batch.reads.length;
   }
 
-  #isReconciled(index: number): boolean {
-    return this.#reconciled !== undefined && this.#reconciled.has(index);
+  #isDetached(index: number): boolean {
+    return this.#detachedIndexes !== undefined && this.#detachedIndexes.has(index);
   }
 
   #reconcile(index: number): void {
     const read = this.#batch.reads[index];
-    if (read === undefined || this.#isReconciled(index)) return;
-    (this.#reconciled ??= new Set()).add(index);
+    if (read === undefined || this.#isDetached(index)) return;
+    (this.#detachedIndexes ??= new Set()).add(index);
     if (this.#isDone) this.#fanOut.stop();
     this.#nodeContext.observer.count('gets.reconciled');
     const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
@@ -278,7 +278,7 @@ class CoordinatedReads {
   }
 
   /** Reconciles every pending read if all nodes have replied or failed. */
-  #reconcileRestIfStuck(): void {
+  #reconcileIfExhausted(): void {
     if (this.#isDone || !this.#fanOut.isExhausted) return;
     if (this.#nodeContext.clock.monotonicNow() >= this.#deadlineMs) this.#onDeadline();
     for (let index = 0; index < this.#batch.reads.length; index++) this.#reconcile(index);
@@ -287,8 +287,8 @@ class CoordinatedReads {
   #onDeadline(): void {
     const { reads, r, timeoutMs, onOutcome } = this.#batch;
     for (const [index, read] of reads.entries()) {
-      if (this.#isReconciled(index)) continue;
-      (this.#reconciled ??= new Set()).add(index);
+      if (this.#isDetached(index)) continue;
+      (this.#detachedIndexes ??= new Set()).add(index);
       this.#nodeContext.observer.count('gets.unavailable');
       onOutcome(read, createUnavailableOutcome({ answered: this.#replyCount, required: r, timeoutMs }));
     }

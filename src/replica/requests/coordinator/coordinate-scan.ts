@@ -28,7 +28,7 @@ import { currentReplicas } from '../../../core/ring/placement.ts';
 import {
   compareTokens,
   partitionOf,
-  tokenAfter,
+  nextToken,
   type Token,
   type TokenRange,
 } from '../../../core/ring/token.ts';
@@ -89,43 +89,47 @@ export type LocalResponder = Pick<MerkleResponder, 'handle' | 'listLiveTokens'>;
 /** Reads one page of a scan. Never rejects. */
 export async function coordinateScan(
   nodeContext: NodeContext,
-  local: LocalResponder,
+  localResponder: LocalResponder,
   request: ScanPageRequest,
 ): Promise<ScanOutcome> {
-  const scan = new PageScan(nodeContext, local, request);
+  const scan = new PageScan(nodeContext, localResponder, request);
   const entries: KeyEntry[] = [];
   let from: Token | undefined = request.from;
   // A small page usually needs only a few partitions. If those do not fill the page, later iterations request the maximum number of
   // partitions.
-  let partitions = Math.min(
+  let partitionCount = Math.min(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
     limits.merkleRangesPerRequest,
   );
   for (let passes = 0; passes < replicaLimits.scanPassesPerPage; passes++) {
     if (from === undefined || entries.length >= request.limit) break;
-    const page: ScanOutcome = await scan.read({ from, partitions, limit: request.limit - entries.length });
+    const page: ScanOutcome = await scan.read({
+      from,
+      partitions: partitionCount,
+      limit: request.limit - entries.length,
+    });
     // On failure, return the keys found so far, if any. The next page starts at the failed partition, and reports the failure.
     if (page.kind === 'unavailable')
       return entries.length === 0 ? page : { kind: 'page', entries, next: from };
     entries.push(...page.entries);
     from = page.next;
-    partitions = limits.merkleRangesPerRequest;
+    partitionCount = limits.merkleRangesPerRequest;
   }
   return { kind: 'page', entries, next: from };
 }
 
 class PageScan {
   readonly #nodeContext: NodeContext;
-  readonly #local: LocalResponder;
+  readonly #localResponder: LocalResponder;
   readonly #filter: KeyFilter | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
   /** Replicas that failed while this page was being read. Their earlier replies are ignored. */
-  readonly #failed = new Set<NodeId>();
+  readonly #failedReplicas = new Set<NodeId>();
 
-  constructor(nodeContext: NodeContext, local: LocalResponder, request: ScanPageRequest) {
+  constructor(nodeContext: NodeContext, localResponder: LocalResponder, request: ScanPageRequest) {
     this.#nodeContext = nodeContext;
-    this.#local = local;
+    this.#localResponder = localResponder;
     this.#filter = request.filter;
     this.#r = request.r;
     this.#timeoutMs = request.timeoutMs;
@@ -143,32 +147,32 @@ class PageScan {
     const end = Math.min(first + request.partitions, placement.partitions);
     const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
     const states = await this.#fetchStates(first, end);
-    const answered: QuoratePartition[] = [];
-    let next = tokenAfter(this.#rangeOf(end - 1).last);
+    const quoratePartitions: QuoratePartition[] = [];
+    let next = nextToken(this.#rangeOf(end - 1).last);
     for (let partition = first; partition < end; partition++) {
-      const authoritative = this.#authoritativeReplicas(partition, states);
-      if (authoritative.length < this.#r) {
-        if (partition === first) return this.#unavailable(partition, authoritative.length);
+      const authoritativeReplicas = this.#authoritativeReplicas(partition, states);
+      if (authoritativeReplicas.length < this.#r) {
+        if (partition === first) return this.#unavailable(partition, authoritativeReplicas.length);
         next = this.#rangeOf(partition).first;
         break;
       }
-      answered.push({
+      quoratePartitions.push({
         partition,
-        inSyncReplicas: this.#findInSyncReplicas(partition, authoritative, states),
+        inSyncReplicas: this.#findInSyncReplicas(partition, authoritativeReplicas, states),
       });
     }
-    const failedBefore = this.#failed.size;
-    const local = await this.#listLocal(from, answered, limit);
+    const previousFailedCount = this.#failedReplicas.size;
+    const local = await this.#listLocal(from, quoratePartitions, limit);
     next = minToken(next, local.next);
-    const remote = await this.#listDivergent(from, answered, next);
+    const remote = await this.#listDivergent(from, quoratePartitions, next);
     next = minToken(next, remote.next);
-    let listed = [...local.tokens, ...remote.tokens]
+    let listedTokens = [...local.tokens, ...remote.tokens]
       .sort((left, right) => compareTokens(left.token, right.token))
       .filter(({ token }) => next === undefined || compareTokens(token, next) < 0);
-    next = listed[limit]?.token ?? next;
-    listed = listed.slice(0, limit);
-    const read = await this.#readAll(listed);
-    if (this.#failed.size > failedBefore) return await this.read(request);
+    next = listedTokens[limit]?.token ?? next;
+    listedTokens = listedTokens.slice(0, limit);
+    const read = await this.#readAll(listedTokens);
+    if (this.#failedReplicas.size > previousFailedCount) return await this.read(request);
     next = minToken(next, read.next);
     const resolved = await this.#resolveIntents(newestPerKey(read.records, next));
     return { kind: 'page', entries: resolved.map(toKeyEntry), next };
@@ -181,7 +185,7 @@ class PageScan {
   async #resolveIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
     if (!records.some(({ isIntent }) => isIntent)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
-    const answered = {
+    const baseOutcome = {
       kind: 'missing',
       fingerprint: undefined,
       answered: this.#r,
@@ -190,7 +194,7 @@ class PageScan {
     const resolved = await Promise.all(
       records.map(async (record) => {
         if (!record.isIntent) return record;
-        const read = await readIntent(this.#nodeContext, answered, record, deadlineMs);
+        const read = await readIntent(this.#nodeContext, baseOutcome, record, deadlineMs);
         // A key whose transaction record is unavailable is still listed, because it may exist.
         return read.kind === 'unavailable' ? record : read.record;
       }),
@@ -224,7 +228,7 @@ class PageScan {
     const partitionsByReplica = new Map<NodeId, number[]>();
     for (const partition of partitions) {
       for (const replicaId of currentReplicas(placement, partition)) {
-        if (!isUp(replicaId) || this.#failed.has(replicaId)) continue;
+        if (!isUp(replicaId) || this.#failedReplicas.has(replicaId)) continue;
         const ownedPartitions = partitionsByReplica.get(replicaId);
         if (ownedPartitions === undefined) partitionsByReplica.set(replicaId, [partition]);
         else ownedPartitions.push(partition);
@@ -269,50 +273,56 @@ class PageScan {
 
   #findInSyncReplicas(
     partition: number,
-    authoritative: readonly NodeId[],
+    authoritativeReplicas: readonly NodeId[],
     states: ReplicaStates,
   ): readonly NodeId[] | undefined {
     const localHash = states.get(this.#nodeContext.config.id)?.get(partition)?.hash;
     if (localHash === undefined) return undefined;
-    const inSyncReplicas = authoritative.filter((replicaId) =>
+    const inSyncReplicas = authoritativeReplicas.filter((replicaId) =>
       equalHashes(states.get(replicaId)?.get(partition)?.hash ?? emptyRangeHash, localHash),
     );
     return inSyncReplicas.length >= this.#r ? inSyncReplicas : undefined;
   }
 
   /** Lists this node's tokens in the partitions where R replicas hold the same versions as this node. */
-  async #listLocal(from: Token, answered: readonly QuoratePartition[], limit: number): Promise<ListedTokens> {
+  async #listLocal(
+    from: Token,
+    quoratePartitions: readonly QuoratePartition[],
+    limit: number,
+  ): Promise<ListedTokens> {
     const { placement } = this.#nodeContext;
     const inSyncReplicas = new Map(
-      answered.map(({ partition, inSyncReplicas: replicaIds }) => [partition, replicaIds]),
+      quoratePartitions.map(({ partition, inSyncReplicas: replicaIds }) => [partition, replicaIds]),
     );
-    const ranges = answered
+    const ranges = quoratePartitions
       .filter(({ inSyncReplicas: replicaIds }) => replicaIds !== undefined)
       .map(({ partition }) => this.#remainingRange(partition, from));
-    const { tokens, next } = await this.#local.listLiveTokens(ranges, limit, this.#filter).catch(() => {
-      this.#failed.add(this.#nodeContext.config.id);
-      return { tokens: [], next: undefined };
-    });
-    const listed = tokens.map((token) => ({
+    const { tokens, next } = await this.#localResponder
+      .listLiveTokens(ranges, limit, this.#filter)
+      .catch(() => {
+        this.#failedReplicas.add(this.#nodeContext.config.id);
+        return { tokens: [], next: undefined };
+      });
+    const listedTokens = tokens.map((token) => ({
       token,
       replicaIds: inSyncReplicas.get(partitionOf(token, placement.partitions)) ?? [],
       isEqual: true,
     }));
-    return { tokens: listed, next };
+    return { tokens: listedTokens, next };
   }
 
-  /** Lists the tokens below `before` in the partitions whose replicas differ, by querying every live replica. */
+  /** Lists the tokens below `endToken` in the partitions whose replicas differ, by querying every live replica. */
   async #listDivergent(
     from: Token,
-    answered: readonly QuoratePartition[],
-    before: Token | undefined,
+    quoratePartitions: readonly QuoratePartition[],
+    endToken: Token | undefined,
   ): Promise<ListedTokens> {
-    const partitions = answered
+    const partitions = quoratePartitions
       .filter(({ inSyncReplicas }) => inSyncReplicas === undefined)
       .map(({ partition }) => partition)
       .filter(
         (partition) =>
-          before === undefined || compareTokens(this.#remainingRange(partition, from).first, before) < 0,
+          endToken === undefined || compareTokens(this.#remainingRange(partition, from).first, endToken) < 0,
       );
     const timeoutMs = this.#timeoutMs;
     const filter = this.#nodeContext.placement.level >= levelFor.keyFilters ? this.#filter : undefined;
@@ -328,7 +338,7 @@ class PageScan {
           : { kind: 'list-filtered', timeoutMs, filter, ranges },
       );
       if (reply.kind === 'versions') return { replicaId, versions: reply.versions, next: reply.next };
-      this.#failed.add(replicaId);
+      this.#failedReplicas.add(replicaId);
       return { replicaId, versions: [], next: undefined };
     };
     const listings = await Promise.all([...this.#groupByReplica(partitions)].map(queryReplica));
@@ -337,23 +347,24 @@ class PageScan {
   }
 
   /** Fetches the records for the listed tokens. */
-  async #readAll(listed: readonly ListedToken[]): Promise<FetchedRecords> {
+  async #readAll(listedTokens: readonly ListedToken[]): Promise<FetchedRecords> {
     const self = this.#nodeContext.config.id;
-    const firstPass = await this.#readFrom(listed, ({ replicaIds, isEqual }) => {
+    const firstPass = await this.#readFrom(listedTokens, ({ replicaIds, isEqual }) => {
       if (!isEqual) return replicaIds;
       return replicaIds.includes(self) ? [self] : replicaIds.slice(0, 1);
     });
     // If no record was returned for a token, ask every replica that listed the token. The first replica may have failed to read its copy.
-    const found = firstPass.records.map(({ token }) => token).sort(compareTokens);
+    const foundTokens = firstPass.records.map(({ token }) => token).sort(compareTokens);
     let position = 0;
-    const missing = listed.filter(({ token }) => {
+    const missingTokens = listedTokens.filter(({ token }) => {
       if (firstPass.next !== undefined && compareTokens(token, firstPass.next) >= 0) return false;
-      while (compareTokens(found[position] ?? token, token) < 0) position++;
-      const isFound = position < found.length && compareTokens(found[position] ?? token, token) === 0;
+      while (compareTokens(foundTokens[position] ?? token, token) < 0) position++;
+      const isFound =
+        position < foundTokens.length && compareTokens(foundTokens[position] ?? token, token) === 0;
       return !isFound;
     });
-    if (missing.length === 0) return firstPass;
-    const secondPass = await this.#readFrom(missing, ({ replicaIds }) => replicaIds);
+    if (missingTokens.length === 0) return firstPass;
+    const secondPass = await this.#readFrom(missingTokens, ({ replicaIds }) => replicaIds);
     return {
       records: [...firstPass.records, ...secondPass.records],
       next: minToken(firstPass.next, secondPass.next),
@@ -361,11 +372,11 @@ class PageScan {
   }
 
   async #readFrom(
-    listed: readonly ListedToken[],
+    listedTokens: readonly ListedToken[],
     chooseReplicas: (token: ListedToken) => readonly NodeId[],
   ): Promise<FetchedRecords> {
     const tokensByReplica = new Map<NodeId, Token[]>();
-    for (const token of listed) {
+    for (const token of listedTokens) {
       for (const replicaId of chooseReplicas(token)) {
         const tokens = tokensByReplica.get(replicaId);
         if (tokens === undefined) tokensByReplica.set(replicaId, [token.token]);
@@ -378,7 +389,7 @@ class PageScan {
     const queryReplica = async ([replicaId, tokens]: readonly [NodeId, readonly Token[]]): Promise<void> => {
       const reply = await this.#call(replicaId, { kind: 'fetch-tokens', timeoutMs, tokens });
       if (reply.kind !== 'records') {
-        this.#failed.add(replicaId);
+        this.#failedReplicas.add(replicaId);
         return;
       }
       next = minToken(next, reply.next);
@@ -394,7 +405,7 @@ class PageScan {
     const { calls, config } = this.#nodeContext;
     if (replicaId === config.id) {
       // A scan treats a failing store like a replica that does not reply.
-      return this.#local.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
+      return this.#localResponder.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
     }
     return calls.callOne(replicaId, request, request.timeoutMs);
   }
@@ -408,21 +419,21 @@ function* mergeListings(listings: readonly Listing[]): Generator<ListedToken> {
     const token = heads.reduce(minToken, undefined);
     if (token === undefined) return;
     const replicaIds: NodeId[] = [];
-    const lists = new Set<string>();
+    const signatures = new Set<string>();
     for (const [index, { replicaId, versions }] of listings.entries()) {
       let position = positions[index] ?? 0;
-      let list = '';
+      let signature = '';
       for (; ; position++) {
         const version = versions[position];
         if (version === undefined || compareTokens(version.token, token) !== 0) break;
-        list += `${version.wallMs} ${version.counter} ${version.checksum} `;
+        signature += `${version.wallMs} ${version.counter} ${version.checksum} `;
       }
       positions[index] = position;
-      if (list === '') continue;
+      if (signature === '') continue;
       replicaIds.push(replicaId);
-      lists.add(list);
+      signatures.add(signature);
     }
-    yield { token, replicaIds, isEqual: lists.size === 1 };
+    yield { token, replicaIds, isEqual: signatures.size === 1 };
   }
 }
 

@@ -21,9 +21,9 @@ import type { ErrorCode } from '../../../core/errors.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import {
   voteWeight,
-  oneAfter,
-  oneBefore,
-  oneInBoth,
+  newSetVote,
+  oldSetVote,
+  jointVote,
   AckTallies,
   type JointCount,
   type ReplicaSet,
@@ -88,7 +88,7 @@ interface WriteTarget {
    * The quorums in which the node's acknowledgement counts. During a rebalance there are two quorums: a write needs W acknowledgements from
    * the former owners and W from the new owners.
    */
-  readonly counts: JointCount;
+  readonly weight: JointCount;
   /** The batch indexes of the writes that the node was sent. */
   readonly indexes: readonly number[];
 }
@@ -104,7 +104,7 @@ class CoordinatedWrites {
   readonly #allIndexes: readonly number[];
   readonly #tallies: AckTallies;
   readonly #isAnswered: boolean[];
-  #unanswered: number;
+  #unansweredCount: number;
   /** The number of RPCs in flight, plus 1 while more may be sent. */
   #inFlight = 1;
   #cancelDeadline: CancelTimer = () => undefined;
@@ -116,9 +116,9 @@ class CoordinatedWrites {
   /** Hints that this node stores. A hint is dropped when the write has reached both the hint's target replica and a quorum of replicas. */
   #localHints: readonly { readonly index: number; readonly replicaId: NodeId }[] = noHints;
   /** Writes that have W acknowledgements but are not safe yet (W2). The state is `hinted` once additional hints have been requested. */
-  #unsafe: Map<number, 'waiting' | 'hinted'> | undefined;
+  #unsafeWrites: Map<number, 'waiting' | 'hinted'> | undefined;
   /** Writes that a replica refused because their keys must be updated through Paxos. */
-  #needsConsensus: Set<number> | undefined;
+  #consensusIndexes: Set<number> | undefined;
   /** Replicas that refused at least one write. */
   #refusingReplicas: Set<NodeId> | undefined;
   /** Replicas that did not store at least one write. */
@@ -128,14 +128,14 @@ class CoordinatedWrites {
   /** True once an RPC has timed out. That may happen just before the writes' own deadline fires. */
   #hasTimedOut = false;
   /** Writes that were refused because a disk is full. */
-  #diskFull: Set<number> | undefined;
+  #diskFullIndexes: Set<number> | undefined;
   /** For each write that exceeds a storage limit: the error message, and how many replicas refused the write for that reason. */
-  #overLimit: Map<number, { readonly message: string; readonly refusalCount: number }> | undefined;
+  #limitRefusals: Map<number, { readonly message: string; readonly refusalCount: number }> | undefined;
   /**
    * During a rebalance, a hint on a pending owner (a new replica) may count toward W in place of a former owner, but only once per write.
    * This set holds the pairs of write index and pending owner that have been counted in this way.
    */
-  #substitutes: Set<string> | undefined;
+  #countedSubstitutes: Set<string> | undefined;
   /** True if another node has reported that this node's clock is behind. Hints requested after that do not count as acknowledgements. */
   #isClockBehind = false;
 
@@ -154,7 +154,7 @@ class CoordinatedWrites {
       machines: nodeContext.placement.machines,
     });
     this.#isAnswered = new Array<boolean>(length).fill(false);
-    this.#unanswered = length;
+    this.#unansweredCount = length;
   }
 
   start(): void {
@@ -166,14 +166,14 @@ class CoordinatedWrites {
       for (const index of this.#allIndexes) this.#fail(index, 'deadline');
     });
     this.#liveReplicas = replicaIds.filter(isUp);
-    this.#send(this.#liveReplicas, { hintFor: undefined, counts: 0, indexes: this.#allIndexes });
+    this.#send(this.#liveReplicas, { hintFor: undefined, weight: 0, indexes: this.#allIndexes });
     for (const nodeId of replicaIds) {
       if (this.#liveReplicas.includes(nodeId)) continue;
       this.#inFlight++;
       const target = {
         nodeId,
         hintFor: undefined,
-        counts: this.#countsOf(nodeId),
+        weight: this.#voteWeightOf(nodeId),
         indexes: this.#allIndexes,
       };
       this.#onResult(target, { kind: 'unreachable' });
@@ -181,12 +181,12 @@ class CoordinatedWrites {
     this.#onCallDone();
   }
 
-  #countsOf(replicaId: NodeId): JointCount {
+  #voteWeightOf(replicaId: NodeId): JointCount {
     return voteWeight(this.#batch.replicaSet, replicaId);
   }
 
   /**
-   * Sends the same writes to several nodes, encoded once as one frame. `request.counts` applies only to hints: for a replica, it is derived
+   * Sends the same writes to several nodes, encoded once as one frame. `request.weight` applies only to hints: for a replica, it is derived
    * from the placement.
    */
   #send(nodeIds: readonly NodeId[], request: Omit<WriteTarget, 'nodeId'>): void {
@@ -208,8 +208,8 @@ class CoordinatedWrites {
       ageMsMax: this.#isClockBehind ? undefined : timeoutMs + ageMs,
       timeoutMs,
       onResult: (nodeId, result) => {
-        const counts = hintFor === undefined ? this.#countsOf(nodeId) : request.counts;
-        this.#onResult({ nodeId, hintFor, counts, indexes }, result);
+        const weight = hintFor === undefined ? this.#voteWeightOf(nodeId) : request.weight;
+        this.#onResult({ nodeId, hintFor, weight, indexes }, result);
       },
       onLateReply:
         hintFor === undefined && isSmall
@@ -225,7 +225,7 @@ class CoordinatedWrites {
     } else {
       this.#hasTimedOut ||= result.kind === 'timeout';
       const refusal = result.kind === 'refused' ? result : undefined;
-      this.#onMissed(target, indexes, () => refusal);
+      this.#onNotStored(target, indexes, () => refusal);
     }
     this.#cancelHints();
     this.#onCallDone();
@@ -233,29 +233,30 @@ class CoordinatedWrites {
 
   /** Handles a node's acknowledgement: it has stored all records except those in `refusals`. */
   #onStored(target: WriteTarget, refusals: readonly RefusedRecord[]): void {
-    const { indexes, counts, hintFor, nodeId } = target;
-    const refused =
+    const { indexes, weight, hintFor, nodeId } = target;
+    const refusalsByIndex =
       refusals.length === 0
         ? undefined
         : new Map(refusals.map((refusal) => [indexes[refusal.index] ?? -1, refusal]));
-    if (hintFor === undefined) this.#copies.addReplica(nodeId, refused);
+    if (hintFor === undefined) this.#copies.addReplica(nodeId, refusalsByIndex);
     else
       this.#recordHints(
         target,
         hintFor,
-        indexes.filter((index) => refused?.has(index) !== true),
+        indexes.filter((index) => refusalsByIndex?.has(index) !== true),
       );
-    let acknowledged = 0;
+    let acknowledgedCount = 0;
     for (const index of indexes) {
-      if (refused?.has(index) === true) continue;
+      if (refusalsByIndex?.has(index) === true) continue;
       // Once a replica has refused the write because its key needs Paxos, hints no longer count toward W. The write is completed by a Paxos
       // round instead, which gives a stronger guarantee.
-      const isCounted = hintFor === undefined || this.#needsConsensus?.has(index) !== true;
-      this.#tallies.add(counts, isCounted, index);
-      if (this.#advance(index)) acknowledged++;
+      const isCounted = hintFor === undefined || this.#consensusIndexes?.has(index) !== true;
+      this.#tallies.add(weight, isCounted, index);
+      if (this.#advance(index)) acknowledgedCount++;
     }
-    if (acknowledged > 0) this.#nodeContext.observer.count('puts.acknowledged', acknowledged);
-    if (refused !== undefined) this.#onMissed(target, [...refused.keys()], (index) => refused.get(index));
+    if (acknowledgedCount > 0) this.#nodeContext.observer.count('puts.acknowledged', acknowledgedCount);
+    if (refusalsByIndex !== undefined)
+      this.#onNotStored(target, [...refusalsByIndex.keys()], (index) => refusalsByIndex.get(index));
   }
 
   #recordHints({ nodeId }: WriteTarget, replicaId: NodeId, indexes: readonly number[]): void {
@@ -276,9 +277,9 @@ class CoordinatedWrites {
       if (record !== undefined) regionSender?.send(record);
       return true;
     }
-    if (this.#needsConsensus?.has(index) === true && this.#tallies.isSettled(index))
+    if (this.#consensusIndexes?.has(index) === true && this.#tallies.isSettled(index))
       this.#completeByConsensus(index);
-    else if (isMet && this.#unsafe?.get(index) !== 'hinted') this.#scheduleSafetyHints(index);
+    else if (isMet && this.#unsafeWrites?.get(index) !== 'hinted') this.#scheduleSafetyHints(index);
     else if (this.#tallies.isFinished(index)) this.#fail(index, 'missed');
     return false;
   }
@@ -296,14 +297,14 @@ class CoordinatedWrites {
   #scheduleSafetyHints(index: number): void {
     const { clock, config } = this.#nodeContext;
     const canWait = !this.#tallies.isFinished(index) && this.#batch.w >= plainWriteQuorum(config.quorum);
-    this.#unsafe ??= new Map();
+    this.#unsafeWrites ??= new Map();
     if (!canWait) return this.#requestSafetyHints([index]);
-    const hasTimer = [...this.#unsafe.values()].includes('waiting');
-    this.#unsafe.set(index, 'waiting');
+    const hasTimer = [...this.#unsafeWrites.values()].includes('waiting');
+    this.#unsafeWrites.set(index, 'waiting');
     if (hasTimer) return;
     clock.startTimer(Math.min(config.timing.hedgeAfterMs, this.#remainingMs / 2), () =>
       this.#requestSafetyHints(
-        [...(this.#unsafe ?? [])].flatMap(([unsafeIndex, state]) =>
+        [...(this.#unsafeWrites ?? [])].flatMap(([unsafeIndex, state]) =>
           state === 'waiting' ? [unsafeIndex] : [],
         ),
       ),
@@ -313,25 +314,25 @@ class CoordinatedWrites {
   /** Requests the hints that make writes safe, even if hinted handoff is disabled. */
   #requestSafetyHints(indexes: readonly number[]): void {
     const hints = indexes.flatMap((index) => {
-      this.#unsafe?.set(index, 'hinted');
+      this.#unsafeWrites?.set(index, 'hinted');
       if (this.#isAnswered[index] === true) return [];
       return this.#copies
         .missingHints(index, this.#nodeContext.config.id)
-        .map((hint) => ({ ...hint, index, counts: oneInBoth }));
+        .map((hint) => ({ ...hint, index, weight: jointVote }));
     });
     // Count the hints as outstanding, so that a write is not failed while one of its hints is in flight.
-    for (const { index, counts } of hints) this.#tallies.addPending(counts, index);
+    for (const { index, weight } of hints) this.#tallies.addPending(weight, index);
     this.#sendHints(hints);
   }
 
   /** Handles writes that a node did not store: requests hints on another node, and fails writes that can no longer reach W. */
-  #onMissed(
+  #onNotStored(
     target: WriteTarget,
     indexes: readonly number[],
-    refusalOf: (index: number) => Pick<RefusedRecord, 'code' | 'message'> | undefined,
+    getRefusal: (index: number) => Pick<RefusedRecord, 'code' | 'message'> | undefined,
   ): void {
-    const toHint = indexes.filter((index) => {
-      const refusal = refusalOf(index);
+    const indexesToHint = indexes.filter((index) => {
+      const refusal = getRefusal(index);
       if (refusal === undefined) return true;
       if (target.hintFor === undefined) (this.#refusingReplicas ??= new Set()).add(target.nodeId);
       this.#recordRefusal(index, refusal);
@@ -340,38 +341,38 @@ class CoordinatedWrites {
       return !recordRejectionCodes.has(refusal.code);
     });
     // Request the hints before counting the failure; otherwise the write would be failed too early.
-    if (this.#nodeContext.config.hintedHandoff !== false) this.#requestHints(target, toHint);
+    if (this.#nodeContext.config.hintedHandoff !== false) this.#requestHints(target, indexesToHint);
     if (target.hintFor === undefined) (this.#missingReplicas ??= new Set()).add(target.nodeId);
-    else if (target.counts !== 0)
+    else if (target.weight !== 0)
       this.#readdressHints(
         target,
-        indexes.filter((index) => refusalOf(index)?.code === 'HINTS_FULL'),
+        indexes.filter((index) => getRefusal(index)?.code === 'HINTS_FULL'),
       );
     for (const index of indexes) {
-      this.#tallies.add(target.counts, false, index);
+      this.#tallies.add(target.weight, false, index);
       this.#advance(index);
     }
   }
 
   #recordRefusal(index: number, { code, message }: Pick<RefusedRecord, 'code' | 'message'>): void {
-    if (code === 'AGREED') (this.#needsConsensus ??= new Set()).add(index);
-    if (code === 'DISK_FULL') (this.#diskFull ??= new Set()).add(index);
+    if (code === 'AGREED') (this.#consensusIndexes ??= new Set()).add(index);
+    if (code === 'DISK_FULL') (this.#diskFullIndexes ??= new Set()).add(index);
     if (code !== 'CLOCK_BEHIND') return;
     this.#isClockBehind = true;
     this.#nodeContext.observer.log('error', 'clock.lags', message, { code });
   }
 
   #recordLimitRefusal(index: number, message: string): void {
-    const refusalCount = (this.#overLimit?.get(index)?.refusalCount ?? 0) + 1;
-    (this.#overLimit ??= new Map()).set(index, { message, refusalCount });
+    const refusalCount = (this.#limitRefusals?.get(index)?.refusalCount ?? 0) + 1;
+    (this.#limitRefusals ??= new Map()).set(index, { message, refusalCount });
   }
 
   /** Asks other nodes to store hints for a replica that did not get the records. */
-  #requestHints(failed: WriteTarget, indexes: readonly number[]): void {
-    const hintFor = failed.hintFor ?? failed.nodeId;
+  #requestHints(failedTarget: WriteTarget, indexes: readonly number[]): void {
+    const hintFor = failedTarget.hintFor ?? failedTarget.nodeId;
     const hints = indexes.flatMap((index) => {
-      const found = this.#chooseHintNode(index, hintFor, failed);
-      return found === undefined ? [] : [{ ...found, hintFor, index }];
+      const hintTarget = this.#chooseHintNode(index, hintFor, failedTarget);
+      return hintTarget === undefined ? [] : [{ ...hintTarget, hintFor, index }];
     });
     this.#sendHints(hints);
   }
@@ -382,10 +383,10 @@ class CoordinatedWrites {
    */
   #readdressHints({ nodeId, hintFor }: WriteTarget, indexes: readonly number[]): void {
     if (indexes.length === 0) return;
-    const full = (this.#fullStores ??= new Set()).add(`${nodeId} ${hintFor}`);
+    const fullStores = (this.#fullStores ??= new Set()).add(`${nodeId} ${hintFor}`);
     const hints = indexes.flatMap((index) => {
       const hasHintSpace = (replicaId: NodeId): boolean =>
-        !full.has(`${nodeId} ${replicaId}`) && !this.#copies.isStoredOn(index, replicaId);
+        !fullStores.has(`${nodeId} ${replicaId}`) && !this.#copies.isStoredOn(index, replicaId);
       const replicaId = [...(this.#missingReplicas ?? [])].find(hasHintSpace);
       const isNeeded =
         this.#isAnswered[index] !== true &&
@@ -393,16 +394,16 @@ class CoordinatedWrites {
         !this.#batch.replicaSet.replicaIds.includes(nodeId);
       return replicaId === undefined || !isNeeded
         ? []
-        : [{ nodeId, hintFor: replicaId, counts: this.#countsOf(replicaId), index }];
+        : [{ nodeId, hintFor: replicaId, weight: this.#voteWeightOf(replicaId), index }];
     });
-    for (const { index, counts } of hints) this.#tallies.addPending(counts, index);
+    for (const { index, weight } of hints) this.#tallies.addPending(weight, index);
     this.#sendHints(hints);
   }
 
   #sendHints(hints: readonly (Omit<WriteTarget, 'indexes'> & { readonly index: number })[]): void {
     const groups = new Map<string, WriteTarget & { readonly indexes: number[] }>();
     for (const { index, ...hint } of hints) {
-      const name = `${hint.nodeId} ${hint.hintFor} ${hint.counts}`;
+      const name = `${hint.nodeId} ${hint.hintFor} ${hint.weight}`;
       if (groups.get(name)?.indexes.push(index) === undefined)
         groups.set(name, { ...hint, indexes: [index] });
     }
@@ -416,15 +417,15 @@ class CoordinatedWrites {
   #chooseHintNode(
     index: number,
     replicaId: NodeId,
-    failed: WriteTarget,
-  ): Pick<WriteTarget, 'nodeId' | 'counts'> | undefined {
+    failedTarget: WriteTarget,
+  ): Pick<WriteTarget, 'nodeId' | 'weight'> | undefined {
     const { config, placement, clock, isUp, hintAdmission, observer } = this.#nodeContext;
     const { token } = this.#batch.writes[index] ?? {};
     if (token === undefined) return undefined;
     this.#nodesByWrite ??= new Map();
     let usedNodes = this.#nodesByWrite.get(index);
     if (usedNodes === undefined) this.#nodesByWrite.set(index, (usedNodes = new Set(this.#liveReplicas)));
-    const { nodeId, counts: isSeparateCopy } = placeHint({
+    const { nodeId, isCounted: isSeparateCopy } = placeHint({
       replicaId,
       usedNodes,
       isUp,
@@ -432,16 +433,16 @@ class CoordinatedWrites {
       strict: this.#batch.strict,
       preference: getPreferenceList(placement, token),
     });
-    if (nodeId === replicaId || (failed.hintFor !== undefined && nodeId === failed.nodeId)) {
+    if (nodeId === replicaId || (failedTarget.hintFor !== undefined && nodeId === failedTarget.nodeId)) {
       observer.count('hints.refused');
       const message = `no node could store a hint for ${replicaId}, which will lack the write until anti-entropy repairs it`;
       observer.log('warn', 'hint.not-kept', message);
       return undefined;
     }
-    const counts = isSeparateCopy
-      ? this.#countsOf(replicaId)
-      : this.#substituteCounts(index, replicaId, nodeId);
-    const isNeeded = counts !== 0 && !this.#tallies.isMet(index);
+    const weight = isSeparateCopy
+      ? this.#voteWeightOf(replicaId)
+      : this.#substituteWeight(index, replicaId, nodeId);
+    const isNeeded = weight !== 0 && !this.#tallies.isMet(index);
     if (!isNeeded && isUp(replicaId) && !hintAdmission.admit(replicaId, clock.monotonicNow())) {
       observer.count('hints.left-out');
       observer.log(
@@ -452,26 +453,30 @@ class CoordinatedWrites {
       return undefined;
     }
     usedNodes.add(nodeId);
-    if (counts === 0 || this.#isClockBehind) return { nodeId, counts: 0 };
-    this.#tallies.addPending(counts, index);
-    return { nodeId, counts };
+    if (weight === 0 || this.#isClockBehind) return { nodeId, weight: 0 };
+    this.#tallies.addPending(weight, index);
+    return { nodeId, weight };
   }
 
   /**
    * The quorums in which a hint counts if `nodeId` already has a copy of the write. Usually there are none. The exception is a pending
    * owner: its copy counts only among the new owners, so its hint can still stand in for one former owner.
    */
-  #substituteCounts(index: number, replicaId: NodeId, nodeId: NodeId): JointCount {
+  #substituteWeight(index: number, replicaId: NodeId, nodeId: NodeId): JointCount {
     const name = `${index} ${nodeId}`;
     const { machines } = this.#nodeContext.placement;
     const sharesMachine = this.#batch.replicaSet.before.some(
       (other) => machines !== undefined && machines.get(other) === machines.get(nodeId),
     );
-    const isPossible = !this.#batch.strict && this.#countsOf(nodeId) === oneAfter && !sharesMachine;
-    if (!isPossible || this.#countsOf(replicaId) === oneAfter || this.#substitutes?.has(name) === true)
+    const isPossible = !this.#batch.strict && this.#voteWeightOf(nodeId) === newSetVote && !sharesMachine;
+    if (
+      !isPossible ||
+      this.#voteWeightOf(replicaId) === newSetVote ||
+      this.#countedSubstitutes?.has(name) === true
+    )
       return 0;
-    (this.#substitutes ??= new Set()).add(name);
-    return oneBefore;
+    (this.#countedSubstitutes ??= new Set()).add(name);
+    return oldSetVote;
   }
 
   /**
@@ -513,38 +518,39 @@ class CoordinatedWrites {
     if (this.#isAnswered[index] === true) return;
     const acknowledged = this.#tallies.acks(index);
     const { w: required, timeoutMs, replicaSet, timestampAgeMs } = this.#batch;
-    const overLimit = this.#overLimit?.get(index);
+    const limitRefusal = this.#limitRefusals?.get(index);
     // Report a refusal only on the first attempt. A write that was restarted after a placement change may already be stored on former
     // owners.
-    if (overLimit?.refusalCount === replicaSet.replicaIds.length && timestampAgeMs === 0) {
-      this.#resolve(index, { kind: 'refused', code: 'LIMIT_EXCEEDED', message: overLimit.message });
+    if (limitRefusal?.refusalCount === replicaSet.replicaIds.length && timestampAgeMs === 0) {
+      this.#resolve(index, { kind: 'refused', code: 'LIMIT_EXCEEDED', message: limitRefusal.message });
       return;
     }
     this.#nodeContext.observer.count('puts.unknown');
-    const code = this.#diskFull?.has(index) === true ? 'DISK_FULL' : 'QUORUM_NOT_MET';
+    const code = this.#diskFullIndexes?.has(index) === true ? 'DISK_FULL' : 'QUORUM_NOT_MET';
     const defaultAdvice =
       code === 'DISK_FULL'
         ? 'The disk of a replica is full: delete keys, or add disk space.'
         : `${acknowledged < required ? '' : 'Too few nodes could store a hint for the write. '}Read the key, or write again.`;
-    const silence = this.#describeSilence(index, reason);
-    const silent = silence.replicas.length === 0 ? '' : ` (no answer from ${silence.replicas.join(', ')})`;
+    const quorumFailure = this.#describeQuorumFailure(index, reason);
+    const silentReplicasText =
+      quorumFailure.replicas.length === 0 ? '' : ` (no answer from ${quorumFailure.replicas.join(', ')})`;
     this.#resolve(index, {
       kind: 'unknown',
       code,
       dot: this.#dotOf(index),
       acknowledged,
       required,
-      silence,
+      silence: quorumFailure,
       message:
-        (silence.isTimeout ? `timed out: within ${formatTimeout(timeoutMs)}, ` : '') +
-        `${acknowledged} of the required ${required} replicas acknowledged the write${silent}; it may still take effect. ` +
+        (quorumFailure.isTimeout ? `timed out: within ${formatTimeout(timeoutMs)}, ` : '') +
+        `${acknowledged} of the required ${required} replicas acknowledged the write${silentReplicasText}; it may still take effect. ` +
         (this.#isClockBehind
           ? "This node's clock is behind the other nodes' clocks: write through another node, and check NTP on this node."
-          : (overLimit?.message ?? defaultAdvice)),
+          : (limitRefusal?.message ?? defaultAdvice)),
     });
   }
 
-  #describeSilence(index: number, reason: 'missed' | 'deadline'): QuorumFailure {
+  #describeQuorumFailure(index: number, reason: 'missed' | 'deadline'): QuorumFailure {
     const isSilent = (replicaId: NodeId): boolean =>
       !this.#copies.isStoredOn(index, replicaId) && this.#refusingReplicas?.has(replicaId) !== true;
     const replicas = this.#batch.replicaSet.replicaIds.filter(isSilent).toSorted();
@@ -578,8 +584,8 @@ class CoordinatedWrites {
     const write = this.#batch.writes[index];
     if (write === undefined || this.#isAnswered[index] === true) return undefined;
     this.#isAnswered[index] = true;
-    this.#unanswered--;
-    if (this.#unanswered === 0) this.#cancelDeadline();
+    this.#unansweredCount--;
+    if (this.#unansweredCount === 0) this.#cancelDeadline();
     return write;
   }
 }

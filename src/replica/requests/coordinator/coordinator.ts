@@ -67,13 +67,13 @@ class RequestQueue<Request extends ClientRequest<never>> {
    */
   dequeue(
     { request: { client, token } }: QueuedRequest<Request>,
-    which: 'first' | 'last',
+    position: 'first' | 'last',
   ): QueuedRequest<Request> | undefined {
     const clientQueue = this.#byClient.get(client) ?? [];
     const hasSameKey = ({ request }: QueuedRequest<Request>): boolean =>
       request.token.low === token.low && request.token.high === token.high;
     const index =
-      which === 'first' ? clientQueue.findIndex(hasSameKey) : clientQueue.findLastIndex(hasSameKey);
+      position === 'first' ? clientQueue.findIndex(hasSameKey) : clientQueue.findLastIndex(hasSameKey);
     const [dequeued] = clientQueue.splice(index, 1);
     if (clientQueue.length === 0) this.#byClient.delete(client);
     return dequeued;
@@ -101,17 +101,17 @@ export class Coordinator implements ClientRequests {
   readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
   readonly #largeWrites: LargeWriteLimiter;
   readonly #groupRequests: CoordinatorOptions['groupRequests'];
-  readonly #reads = new RequestQueue<ReadRequest>();
-  readonly #writes = new RequestQueue<WriteRequest>();
+  readonly #readQueue = new RequestQueue<ReadRequest>();
+  readonly #writeQueue = new RequestQueue<WriteRequest>();
   /** The number of scan pages that are being read or are waiting, and the functions that start the waiting ones. */
-  #scans = 0;
+  #scanCount = 0;
   readonly #waitingScans: (() => void)[] = [];
   #isStartScheduled = false;
   /**
    * Resolves once the writes that are waiting for their timestamps have been sent. Later writes wait for this promise, to stay in order.
    */
   #pendingSend: Promise<void> | undefined;
-  #stopping = false;
+  #isStopping = false;
 
   constructor({ nodeContext, actor, groupKeys, groupRequests }: CoordinatorOptions) {
     this.#nodeContext = nodeContext;
@@ -158,7 +158,7 @@ export class Coordinator implements ClientRequests {
    * Returns a promise only if the request has to wait. After admission, `gate.leave` must be called.
    */
   enter(client: WaitingClient | undefined, waitMsMax: number): MaybePromise<Refusal | undefined> {
-    if (this.#stopping) return this.#refusals.stopping;
+    if (this.#isStopping) return this.#refusals.stopping;
     return this.gate.tryEnter() ? this.#checkAfterStall(client) : this.#enterLater(client, waitMsMax);
   }
 
@@ -190,32 +190,32 @@ export class Coordinator implements ClientRequests {
     this.#nodeContext.calls.flushAfter(work);
   }
 
-  /** Switches to a new placement; see `RequestSender.moveTo`. */
-  moveTo(nodeContext: NodeContext): void {
+  /** Switches to a new placement; see `RequestSender.switchEpoch`. */
+  switchEpoch(nodeContext: NodeContext): void {
     this.#nodeContext = nodeContext;
-    this.#sender.moveTo(nodeContext);
+    this.#sender.switchEpoch(nodeContext);
   }
 
-  /** Reads one page of a cluster-wide scan. `local` serves the scan requests that are addressed to this node. */
-  async scan(request: ScanRequest, local: () => LocalResponder): Promise<ScanOutcome> {
-    if (this.#scans++ >= replicaLimits.scanPagesInFlightMax)
+  /** Reads one page of a cluster-wide scan. `localResponder` serves the scan requests that are addressed to this node. */
+  async scan(request: ScanRequest, localResponder: () => LocalResponder): Promise<ScanOutcome> {
+    if (this.#scanCount++ >= replicaLimits.scanPagesInFlightMax)
       await new Promise<void>((start) => this.#waitingScans.push(start));
     try {
-      return await this.#scan(request, local);
+      return await this.#scan(request, localResponder);
     } finally {
-      this.#scans--;
+      this.#scanCount--;
       this.#waitingScans.shift()?.();
     }
   }
 
-  async #scan(request: ScanRequest, local: () => LocalResponder): Promise<ScanOutcome> {
+  async #scan(request: ScanRequest, localResponder: () => LocalResponder): Promise<ScanOutcome> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
     const deadlineMs = clock.monotonicNow() + timeoutMs;
     const refusal = await this.enter(client, admissionWaitFraction * timeoutMs);
     if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
     try {
-      return await this.#sender.scan({ ...request, r }, local, deadlineMs);
+      return await this.#sender.scan({ ...request, r }, localResponder, deadlineMs);
     } finally {
       this.gate.leave(notMeasured, false);
     }
@@ -223,7 +223,7 @@ export class Coordinator implements ClientRequests {
 
   /** Refuses new and waiting requests. */
   stop(): void {
-    this.#stopping = true;
+    this.#isStopping = true;
     this.stallDetector.stop();
     this.#sender.stop();
     this.#largeWrites.stop();
@@ -237,7 +237,7 @@ export class Coordinator implements ClientRequests {
     if (problem === undefined && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void =>
       read.onOutcome({ kind: 'unavailable', answered: 0, required: r, ...reason });
-    if (problem === undefined) this.#waitForAdmission(this.#reads, { request: read, refuse, quorum: r });
+    if (problem === undefined) this.#waitForAdmission(this.#readQueue, { request: read, refuse, quorum: r });
     else refuse(problem);
     return false;
   }
@@ -253,7 +253,7 @@ export class Coordinator implements ClientRequests {
     const waiter = { request: write, refuse, quorum: w };
     if (problem !== undefined) refuse(problem);
     else if (isLarge) this.#queueLargeWrite(waiter);
-    else this.#waitForAdmission(this.#writes, waiter);
+    else this.#waitForAdmission(this.#writeQueue, waiter);
     return false;
   }
 
@@ -268,7 +268,7 @@ export class Coordinator implements ClientRequests {
     this.#largeWrites.acquire(write, {
       start: () => {
         if (this.gate.tryEnter()) this.#startWrites([write], 0);
-        else this.#waitForAdmission(this.#writes, { ...waiter, refuse: refuseAndRelease });
+        else this.#waitForAdmission(this.#writeQueue, { ...waiter, refuse: refuseAndRelease });
       },
       refuse: (reason) => refuse(this.#refusalFor(reason)),
     });
@@ -277,7 +277,7 @@ export class Coordinator implements ClientRequests {
   /** Returns the reason why this node must refuse the request regardless of its load, or undefined if there is none. */
   validate(request: Pick<TokenKey, 'keyLength'>, quorum: number, name = 'the quorum'): Refusal | undefined {
     const { n } = this.#nodeContext.config.quorum;
-    if (this.#stopping) return this.#refusals.stopping;
+    if (this.#isStopping) return this.#refusals.stopping;
     if (request.keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
     if (request.keyLength > keyBytesMax) {
       return { code: 'KEY_TOO_LARGE', message: `the key exceeds the limit of ${keyBytesMax} bytes` };
@@ -295,8 +295,8 @@ export class Coordinator implements ClientRequests {
   /** The error to return when this node has reached too few peers since it started. */
   get #noPeersRefusal(): Refusal {
     const { config, isUp } = this.#nodeContext;
-    const missing = config.members.map(({ id }) => id).filter((id) => !isUp(id));
-    const missingText = missing.length === 0 ? 'enough other nodes' : missing.join(', ');
+    const missingPeers = config.members.map(({ id }) => id).filter((id) => !isUp(id));
+    const missingText = missingPeers.length === 0 ? 'enough other nodes' : missingPeers.join(', ');
     const message = `${config.id} has not reached ${missingText} since it started; the request was not executed. Try another node, or start the missing nodes`;
     return { code: 'NOT_READY', message };
   }
@@ -340,7 +340,7 @@ export class Coordinator implements ClientRequests {
 
   /** Starts all admitted requests. */
   #startAdmitted(): void {
-    const [reads, writes] = [this.#reads, this.#writes];
+    const [reads, writes] = [this.#readQueue, this.#writeQueue];
     if (reads.admitted.length > 0) this.#startReads(reads.admitted.splice(0), reads.waitedMs);
     if (writes.admitted.length > 0) this.#startWrites(writes.admitted.splice(0), writes.waitedMs);
     reads.waitedMs = writes.waitedMs = 0;
@@ -348,7 +348,7 @@ export class Coordinator implements ClientRequests {
 
   #startReads(reads: readonly ReadRequest[], waitedMs: number): void {
     if (reads.length === 0) return;
-    const finish = this.#createFinisher(isTypicalRead, this.durations.forRead, waitedMs);
+    const finish = this.#createCompletionCallback(isTypicalRead, this.durations.forRead, waitedMs);
     this.#sender.sendReads(reads, waitedMs, (read, outcome) => {
       finish(read, outcome && this.#chooseSibling(outcome));
       if (outcome === undefined) this.#groupRequests().get([read]);
@@ -369,20 +369,20 @@ export class Coordinator implements ClientRequests {
 
   #startWrites(writes: readonly WriteRequest[], waitedMs: number): void {
     if (writes.length === 0) return;
-    const finish = this.#createFinisher(isTypicalWrite, this.durations.forWrite, waitedMs);
+    const finish = this.#createCompletionCallback(isTypicalWrite, this.durations.forWrite, waitedMs);
     const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
       const largeBytes = LargeWriteLimiter.isLarge(write) ? write.value.length : 0;
       finish(write, outcome);
       if (largeBytes > 0) this.#largeWrites.release(largeBytes);
       if (outcome === undefined) this.#groupRequests().put([write]);
     };
-    const reserved = this.#nodeContext.nodeClock.reserve();
+    const reservation = this.#nodeContext.nodeClock.reserve();
     // The node persists an upper bound on the timestamps that it issues. Check for a process stall only after that disk write, since the
     // process may also stall during it.
     const ready =
-      reserved === undefined
+      reservation === undefined
         ? this.stallDetector.waitForPendingEofs()
-        : reserved.then(() => this.stallDetector.waitForPendingEofs());
+        : reservation.then(() => this.stallDetector.waitForPendingEofs());
     if (ready === undefined && this.#pendingSend === undefined) {
       this.#sender.sendWrites(writes, waitedMs, onOutcome);
       return;
@@ -392,25 +392,25 @@ export class Coordinator implements ClientRequests {
       for (const write of writes.filter(isAbandoned)) {
         onOutcome(write, { kind: 'refused', ...this.#refusals['client-gone'] });
       }
-      const connected = writes.filter((write) => !isAbandoned(write));
-      this.#sender.sendWrites(connected, waitedMs, onOutcome);
+      const connectedWrites = writes.filter((write) => !isAbandoned(write));
+      this.#sender.sendWrites(connectedWrites, waitedMs, onOutcome);
     };
-    const sent = Promise.all([ready, this.#pendingSend]).then(send, (error: unknown) => {
+    const pendingSend = Promise.all([ready, this.#pendingSend]).then(send, (error: unknown) => {
       for (const write of writes) onOutcome(write, { kind: 'refused', ...toRefusal(error) });
     });
-    this.#pendingSend = sent;
-    void sent.then(() => {
-      if (this.#pendingSend === sent) this.#pendingSend = undefined;
+    this.#pendingSend = pendingSend;
+    void pendingSend.then(() => {
+      if (this.#pendingSend === pendingSend) this.#pendingSend = undefined;
     });
   }
 
   /**
    * Returns the callback that finishes each request of a batch. The callback releases the request's admission slot and delivers the
-   * outcome, if there is one. If the batch is sampled, `histogramFor` selects the histogram for its latency.
+   * outcome, if there is one. If the batch is sampled, `selectHistogram` selects the histogram for its latency.
    */
-  #createFinisher<Outcome>(
-    isTypical: (outcome: Outcome) => boolean,
-    histogramFor: (outcome: Outcome) => LatencyHistogram,
+  #createCompletionCallback<Outcome>(
+    reflectsLoad: (outcome: Outcome) => boolean,
+    selectHistogram: (outcome: Outcome) => LatencyHistogram,
     waitedMs: number,
   ): OnRequestDone<ClientRequest<Outcome>, Outcome> {
     const startedAtMs = this.gate.startSample();
@@ -421,8 +421,8 @@ export class Coordinator implements ClientRequests {
         return;
       }
       if (startedAtMs !== notMeasured)
-        histogramFor(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
-      this.gate.leave(startedAtMs, isTypical(outcome));
+        selectHistogram(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
+      this.gate.leave(startedAtMs, reflectsLoad(outcome));
       request.onOutcome(outcome);
     };
   }

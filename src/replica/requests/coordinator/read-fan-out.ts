@@ -16,9 +16,9 @@ import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../../node-context.ts';
 
 /** On average, one in this many batches queries all N nodes, so that replicas outside the quorum are compared too. */
-const queryAllOneIn = 32;
+const queryAllInterval = 32;
 
-const bounded = { isBounded: true } as const;
+const boundedReadOptions = { isBounded: true } as const;
 
 export type ReadKind = 'records' | 'fingerprints';
 
@@ -39,7 +39,7 @@ export interface FanOutOptions {
    * `small`: nodes return only the size of a large record. `large`: the only key has a large record, which needs a message of its own. By
    * default, nodes return as many records as fit in their reply.
    */
-  readonly records?: 'small' | 'large';
+  readonly recordSize?: 'small' | 'large';
   /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
   /** Returns the data to request from an additional node: full records, or only their fingerprints. */
@@ -55,19 +55,19 @@ export class ReadFanOut {
   readonly #nodeContext: NodeContext;
   readonly #options: FanOutOptions;
   /** Nodes that have not been queried yet, in order of preference. */
-  #unqueried: readonly NodeId[];
-  #outstanding: QueriedNode[] = [];
+  #unqueriedNodes: readonly NodeId[];
+  #pendingQueries: QueriedNode[] = [];
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(nodeContext: NodeContext, options: FanOutOptions) {
     this.#nodeContext = nodeContext;
     this.#options = options;
-    this.#unqueried = options.nodes;
+    this.#unqueriedNodes = options.nodes;
   }
 
   /** True once every node has been queried and no reply is outstanding. */
   get isExhausted(): boolean {
-    return this.#outstanding.length === 0 && this.#unqueried.length === 0;
+    return this.#pendingQueries.length === 0 && this.#unqueriedNodes.length === 0;
   }
 
   /**
@@ -77,30 +77,30 @@ export class ReadFanOut {
   start(required: number, kindForOthers: ReadKind): void {
     const { random, suspicion, clock, hedgePolicy } = this.#nodeContext;
     const { nodes, isMinimal = false } = this.#options;
-    const queriesAll = !isMinimal && random.below(queryAllOneIn) === 0;
-    const queried = queriesAll ? nodes : nodes.slice(0, required);
-    this.#unqueried = nodes.slice(queried.length);
+    const queriesAll = !isMinimal && random.below(queryAllInterval) === 0;
+    const queriedNodes = queriesAll ? nodes : nodes.slice(0, required);
+    this.#unqueriedNodes = nodes.slice(queriedNodes.length);
     this.#scheduleCheck(hedgePolicy.startRead());
     // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
-    this.#register(queried, true);
+    this.#register(queriedNodes, true);
     if (suspicion.hasDemoted) {
       const nowMs = clock.monotonicNow();
-      const probe = this.#unqueried.find((node) => suspicion.tryProbe(node, nowMs));
+      const probe = this.#unqueriedNodes.find((node) => suspicion.tryProbe(node, nowMs));
       if (probe !== undefined) {
-        this.#unqueried = this.#unqueried.filter((node) => node !== probe);
+        this.#unqueriedNodes = this.#unqueriedNodes.filter((node) => node !== probe);
         this.#register([probe], false);
         this.#send([probe], kindForOthers);
       }
     }
     // Send to the peers first, because the first node may be this node, whose read is synchronous.
-    this.#send(queried.slice(1), kindForOthers);
-    this.#send(queried.slice(0, 1), 'records');
+    this.#send(queriedNodes.slice(1), kindForOthers);
+    this.#send(queriedNodes.slice(0, 1), 'records');
   }
 
   /** Queries the most preferred node that has not been queried yet, if any. */
   queryNext(): void {
-    const next = this.#unqueried.slice(0, 1);
-    this.#unqueried = this.#unqueried.slice(1);
+    const next = this.#unqueriedNodes.slice(0, 1);
+    this.#unqueriedNodes = this.#unqueriedNodes.slice(1);
     this.#register(next, true);
     this.#send(next, this.#options.nextKind());
   }
@@ -112,14 +112,15 @@ export class ReadFanOut {
 
   #register(nodes: readonly NodeId[], isNeeded: boolean): void {
     const sentAtMs = this.#nodeContext.clock.monotonicNow();
-    const queried = nodes.map((node) => ({ node, sentAtMs, isNeeded }));
-    this.#outstanding = this.#outstanding.length === 0 ? queried : [...this.#outstanding, ...queried];
+    const queries = nodes.map((node) => ({ node, sentAtMs, isNeeded }));
+    this.#pendingQueries =
+      this.#pendingQueries.length === 0 ? queries : [...this.#pendingQueries, ...queries];
   }
 
   #send(nodes: readonly NodeId[], kind: ReadKind): void {
     if (nodes.length === 0) return;
     const { config, calls, clock, replica } = this.#nodeContext;
-    const { keys, deadlineMs, records } = this.#options;
+    const { keys, deadlineMs, recordSize } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
     const tokens = kind === 'fingerprints' ? packTokens(keys) : [];
     if (peers.length > 0) {
@@ -136,7 +137,7 @@ export class ReadFanOut {
     if (peers.length === nodes.length) return;
     const localReply =
       kind === 'records'
-        ? replica.reads.records(keys, records === 'small' ? bounded : undefined)
+        ? replica.reads.records(keys, recordSize === 'small' ? boundedReadOptions : undefined)
         : replica.reads.fingerprints(tokens);
     if (localReply instanceof Promise)
       void localReply.then((resolved) => this.#onCallDone(config.id, resolved));
@@ -144,9 +145,9 @@ export class ReadFanOut {
   }
 
   #createGetRequest(timeoutMs: number): GetRequest {
-    const { keys, records } = this.#options;
-    if (records === 'large') return { kind: 'get', timeoutMs, keys, isUnbatched: true };
-    const isBounded = records === 'small' && this.#nodeContext.placement.level >= levelFor.boundedReads;
+    const { keys, recordSize } = this.#options;
+    if (recordSize === 'large') return { kind: 'get', timeoutMs, keys, isUnbatched: true };
+    const isBounded = recordSize === 'small' && this.#nodeContext.placement.level >= levelFor.boundedReads;
     return isBounded ? { kind: 'get', timeoutMs, keys, isBounded } : { kind: 'get', timeoutMs, keys };
   }
 
@@ -158,8 +159,8 @@ export class ReadFanOut {
   }
 
   #onCallDone(node: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
-    const index = this.#outstanding.findIndex((queried) => queried.node === node);
-    if (index >= 0) this.#outstanding.splice(index, 1);
+    const index = this.#pendingQueries.findIndex((query) => query.node === node);
+    if (index >= 0) this.#pendingQueries.splice(index, 1);
     this.#options.onReply(node, reply);
   }
 
@@ -181,8 +182,9 @@ export class ReadFanOut {
     this.#scheduleCheck(hedgePolicy.checkIntervalMs);
     // If this node stalled, replies may be waiting unread, so no peer is considered late.
     if (suspicion.onTimer({ dueAtMs, nowMs })) return;
-    for (const { node, sentAtMs } of this.#outstanding) suspicion.onStillWaiting(node, { sentAtMs, nowMs });
-    if (this.#unqueried.length > 0 && this.#canQueryAnother()) this.queryNext();
+    for (const { node, sentAtMs } of this.#pendingQueries)
+      suspicion.onStillWaiting(node, { sentAtMs, nowMs });
+    if (this.#unqueriedNodes.length > 0 && this.#canQueryAnother()) this.queryNext();
   }
 
   /** True if one more node may be queried while replies are outstanding. */
@@ -190,7 +192,9 @@ export class ReadFanOut {
     const { suspicion, isUp, hedgePolicy, observer } = this.#nodeContext;
     // A node that is suspect or down is unlikely to reply soon, so replacing it does not use the hedge budget.
     if (
-      this.#outstanding.some(({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)))
+      this.#pendingQueries.some(
+        ({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)),
+      )
     ) {
       return true;
     }

@@ -53,7 +53,7 @@ export async function reconcileRead(
       await sleep(clock, staleRetryMs);
       continue;
     }
-    if (outcome !== 'promised') return outcome;
+    if (outcome !== 'blocked-by-promise') return outcome;
     // A Paxos promise blocks the write-back. Run a Paxos round that rewrites the value, which decides the winning version. Then read again
     // (P5).
     const remainingMs = request.deadlineMs - clock.monotonicNow();
@@ -74,11 +74,11 @@ class ReconciledRead {
   #newest: StoredRecord | undefined;
   /** The number of replies so far, including failures. */
   #replyCount = 0;
-  #expired = false;
+  #isExpired = false;
   #isBlockedByPromise = false;
   /** True if a replica has refused a write-back as stale. */
   #hasStaleVersion = false;
-  #settled = false;
+  #isSettled = false;
   #wake: () => void = () => undefined;
 
   constructor(nodeContext: NodeContext, readRepair: ReadRepair, request: ReconcileRequest) {
@@ -98,7 +98,7 @@ class ReconciledRead {
       nextKind: () => 'records',
       onReply: (from, reply) => this.#onReply(from, reply),
       onDeadline: () => {
-        this.#expired = true;
+        this.#isExpired = true;
         this.#wake();
       },
     });
@@ -110,37 +110,38 @@ class ReconciledRead {
    * - `promised`: a replica refused the write-back because it has promised a higher ballot.
    * - `past`: a replica refused a version as stale, so the replies with that version were discarded, and too few replies remain.
    */
-  async run(): Promise<ReadOutcome | 'promised' | 'stale'> {
+  async run(): Promise<ReadOutcome | 'blocked-by-promise' | 'stale'> {
     const { r, replicaSet } = this.#request;
     // During a rebalance, query all nodes. The read needs a quorum of the former owners and a quorum of the new owners, and the first R
     // nodes rarely provide both.
     this.#fanOut.start(replicaSet.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
     const outcome = await this.#resolveQuorum();
-    this.#settled = true;
+    this.#isSettled = true;
     this.#fanOut.stop();
     if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());
-    if (outcome === 'promised' || outcome === 'stale') return outcome;
+    if (outcome === 'blocked-by-promise' || outcome === 'stale') return outcome;
     const { observer } = this.#nodeContext;
     observer.count(outcome.kind === 'unavailable' ? 'gets.unavailable' : 'gets.answered');
     return outcome;
   }
 
   /** Collects replies and writes the newest version back to lagging replicas, until R nodes hold it or the deadline passes. */
-  async #resolveQuorum(): Promise<ReadOutcome | 'promised' | 'stale'> {
+  async #resolveQuorum(): Promise<ReadOutcome | 'blocked-by-promise' | 'stale'> {
     for (;;) {
-      while (!this.#tally.hasQuorum && !this.#fanOut.isExhausted && !this.#expired) await this.#nextReply();
+      while (!this.#tally.hasQuorum && !this.#fanOut.isExhausted && !this.#isExpired) await this.#nextReply();
       if (!this.#tally.hasQuorum)
-        return this.#hasStaleVersion && !this.#expired ? 'stale' : this.#toUnavailable();
+        return this.#hasStaleVersion && !this.#isExpired ? 'stale' : this.#toUnavailable();
       if (this.#tally.upToDateCount >= this.#tally.required) return this.#toOutcome();
-      if (!(await this.#writeBack())) return this.#isBlockedByPromise ? 'promised' : this.#toUnavailable();
+      if (!(await this.#writeBack()))
+        return this.#isBlockedByPromise ? 'blocked-by-promise' : this.#toUnavailable();
     }
   }
 
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
     this.#replyCount++;
     if (!this.#accept(from, reply)) {
-      if (!this.#settled) this.#fanOut.queryNext();
-    } else if (this.#settled && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
+      if (!this.#isSettled) this.#fanOut.queryNext();
+    } else if (this.#isSettled && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
       this.#readRepair.repair(this.#newest, [from]);
     }
     this.#wake();
@@ -214,7 +215,7 @@ class ReconciledRead {
       return true;
     }
     if (this.#tally.upToDateCount >= this.#tally.required) return true;
-    if (this.#expired || this.#isBlockedByPromise) return false;
+    if (this.#isExpired || this.#isBlockedByPromise) return false;
     // Try again if another node has replied in the meantime. That node may already hold this version or a newer one. If it does not, it
     // gets the next write-back.
     if (this.#replyCount > replyCountBefore) return true;
@@ -229,13 +230,13 @@ class ReconciledRead {
    * Discards a version that a replica refused as stale. The refusal means that the version was deleted and that the replica has already
    * purged the tombstone.
    */
-  #discard(stale: StoredRecord): void {
+  #discard(staleRecord: StoredRecord): void {
     this.#nodeContext.observer.count('reads.past-versions');
     this.#hasStaleVersion = true;
-    this.#tally.discard(stale.version);
+    this.#tally.discard(staleRecord.version);
     this.#newest = undefined;
     for (const [from, record] of this.#recordsByNode) {
-      if (compareVersions(record.version, stale.version) === 0) this.#recordsByNode.delete(from);
+      if (compareVersions(record.version, staleRecord.version) === 0) this.#recordsByNode.delete(from);
       else this.#newest = this.#mergeWithNewest(record);
     }
     if (this.#newest !== undefined) this.#tally.observe(this.#newest.version);
@@ -244,7 +245,7 @@ class ReconciledRead {
 
   /** Waits until a condition holds or the deadline passes. Checks the condition after every reply. */
   async #waitUntil(condition: () => boolean): Promise<void> {
-    while (!condition() && !this.#expired) await this.#nextReply();
+    while (!condition() && !this.#isExpired) await this.#nextReply();
   }
 
   /** Resolves at the next reply, or at the deadline. */
@@ -274,24 +275,24 @@ class ReconciledRead {
     return createUnavailableOutcome({
       answered: authoritativeCount,
       required,
-      timeoutMs: this.#expired ? this.#request.timeoutMs : undefined,
+      timeoutMs: this.#isExpired ? this.#request.timeoutMs : undefined,
     });
   }
 }
 
 /** The outcome of a read for which too few replicas replied, or too few confirmed the newest version. */
-export function createUnavailableOutcome(reads: {
+export function createUnavailableOutcome(options: {
   readonly answered: number;
   readonly required: number;
   /** The timeout that expired; undefined if the read failed earlier because no node was left to query. */
   readonly timeoutMs: number | undefined;
 }): ReadOutcome {
-  const { answered, required, timeoutMs } = reads;
-  const within = timeoutMs === undefined ? '' : ` within ${formatTimeout(timeoutMs)}`;
+  const { answered, required, timeoutMs } = options;
+  const timeoutText = timeoutMs === undefined ? '' : ` within ${formatTimeout(timeoutMs)}`;
   const detail =
     answered < required
-      ? `${answered} of the required ${required} replicas answered the read${within}`
-      : `${answered} replicas answered the read, but fewer than ${required} could confirm the newest version${within}`;
+      ? `${answered} of the required ${required} replicas answered the read${timeoutText}`
+      : `${answered} replicas answered the read, but fewer than ${required} could confirm the newest version${timeoutText}`;
   return {
     kind: 'unavailable',
     code: 'QUORUM_NOT_MET',

@@ -43,7 +43,7 @@ export type RoutingContext = Pick<NodeContext, 'placement' | 'isUp'> & {
 };
 
 /** The routes for one view of the members' states. */
-class PlannedRoutes {
+class RouteTable {
   readonly byPartition: Route[] = [];
   readonly byNodes = new Map<string, Route>();
 }
@@ -57,11 +57,11 @@ export class RequestRoutes {
    * The routes for the current view. Routes for earlier views stay cached, because on a busy machine a peer often switches between slow and
    * fast.
    */
-  #planned = new PlannedRoutes();
-  readonly #byView = new Map<string, PlannedRoutes>();
+  #currentRoutes = new RouteTable();
+  readonly #routesByView = new Map<string, RouteTable>();
   /** The replicas of each partition. Equal sets share one object. */
   readonly #replicaSets: ReplicaSet[] = [];
-  readonly #byName = new Map<string, ReplicaSet>();
+  readonly #replicaSetsByName = new Map<string, ReplicaSet>();
 
   constructor(context: RoutingContext) {
     this.#context = context;
@@ -80,15 +80,15 @@ export class RequestRoutes {
     }
     if (isUnchanged) return;
     const view = this.#view.join();
-    this.#planned = this.#byView.get(view) ?? new PlannedRoutes();
-    if (this.#byView.size >= viewsMax) this.#byView.clear();
-    this.#byView.set(view, this.#planned);
+    this.#currentRoutes = this.#routesByView.get(view) ?? new RouteTable();
+    if (this.#routesByView.size >= viewsMax) this.#routesByView.clear();
+    this.#routesByView.set(view, this.#currentRoutes);
   }
 
   /** The route of a key, by the rules of routing.ts. The first N nodes include all live replicas. */
   routeOf(token: Token): Route {
     const partition = partitionOf(token, this.#context.placement.partitions);
-    return (this.#planned.byPartition[partition] ??= this.#plan(partition));
+    return (this.#currentRoutes.byPartition[partition] ??= this.#plan(partition));
   }
 
   /** The replicas of a key. Keys with the same replicas share one object. */
@@ -122,8 +122,8 @@ export class RequestRoutes {
       isMoving,
     };
     const name = `${canonical.before.join(' ')}/${canonical.after.join(' ')}`;
-    const replicaSet = this.#byName.get(name) ?? canonical;
-    this.#byName.set(name, replicaSet);
+    const replicaSet = this.#replicaSetsByName.get(name) ?? canonical;
+    this.#replicaSetsByName.set(name, replicaSet);
     return replicaSet;
   }
 
@@ -139,7 +139,7 @@ export class RequestRoutes {
       rank,
     });
     const name = `${nodes.join(' ')}/${replicaIds.join(' ')}/${replicaSet.after.join(' ')}`;
-    const { byNodes } = this.#planned;
+    const { byNodes } = this.#currentRoutes;
     let route = byNodes.get(name);
     if (route === undefined) {
       route = { orders: this.#buildOrders(nodes, replicaIds, rank), rotation: 0, replicaSet };
@@ -154,22 +154,22 @@ export class RequestRoutes {
     replicaIds: readonly NodeId[],
     rank: (node: NodeId) => PeerRank,
   ): (readonly NodeId[])[] {
-    const from = nodes[0] === this.#context.config.id ? 1 : 0;
-    const [best] = nodes.slice(from);
+    const start = nodes[0] === this.#context.config.id ? 1 : 0;
+    const [best] = nodes.slice(start);
     if (best === undefined) return [nodes];
     const hasBestRank = (node: NodeId): boolean => replicaIds.includes(node) && rank(node) === rank(best);
-    let to = from;
-    for (const node of nodes.slice(from)) {
+    let end = start;
+    for (const node of nodes.slice(start)) {
       if (!hasBestRank(node)) break;
-      to++;
+      end++;
     }
-    const tied = nodes.slice(from, to);
-    if (tied.length < 2) return [nodes];
-    return tied.map((_, rotation) => [
-      ...nodes.slice(0, from),
-      ...tied.slice(rotation),
-      ...tied.slice(0, rotation),
-      ...nodes.slice(to),
+    const tiedNodes = nodes.slice(start, end);
+    if (tiedNodes.length < 2) return [nodes];
+    return tiedNodes.map((_, rotation) => [
+      ...nodes.slice(0, start),
+      ...tiedNodes.slice(rotation),
+      ...tiedNodes.slice(0, rotation),
+      ...nodes.slice(end),
     ]);
   }
 }
@@ -198,10 +198,10 @@ interface Batch<Target, Item> {
 
 /** Groups items by target, and splits each group so that it fits one RPC. An item that exceeds the RPC size limit is sent alone. */
 export class RouteBatches<Target, Item> {
-  /** All groups except `#latest`. There are usually none. */
-  #others: Map<Target, Batch<Target, Item>> | undefined;
+  /** All groups except `#latestBatch`. There are usually none. */
+  #otherBatches: Map<Target, Batch<Target, Item>> | undefined;
   /** The group of the most recently added item. The next item nearly always belongs to the same group. */
-  #latest: Batch<Target, Item> | undefined;
+  #latestBatch: Batch<Target, Item> | undefined;
   readonly #onBatch: (target: Target, items: readonly Item[]) => void;
 
   /** `onBatch` is called once for each group, when the group is full or on `finish`. */
@@ -210,17 +210,17 @@ export class RouteBatches<Target, Item> {
   }
 
   add(target: Target, item: Item, bytes: number): void {
-    if (this.#latest !== undefined && this.#latest.target !== target) {
-      this.#others ??= new Map();
-      this.#others.set(this.#latest.target, this.#latest);
-      this.#latest = this.#others.get(target);
-      this.#others.delete(target);
+    if (this.#latestBatch !== undefined && this.#latestBatch.target !== target) {
+      this.#otherBatches ??= new Map();
+      this.#otherBatches.set(this.#latestBatch.target, this.#latestBatch);
+      this.#latestBatch = this.#otherBatches.get(target);
+      this.#otherBatches.delete(target);
     }
-    const batch = this.#latest;
+    const batch = this.#latestBatch;
     if (batch === undefined) {
-      this.#latest = { target, items: [item], bytes };
+      this.#latestBatch = { target, items: [item], bytes };
     } else if (batch.items.length >= keysPerMessageMax || batch.bytes + bytes > batchedCallBytesMax) {
-      this.#latest = { target, items: [item], bytes };
+      this.#latestBatch = { target, items: [item], bytes };
       this.#onBatch(target, batch.items);
     } else {
       batch.items.push(item);
@@ -230,9 +230,9 @@ export class RouteBatches<Target, Item> {
 
   /** Passes the remaining groups to `onBatch`. */
   finish(): void {
-    const [others, latest] = [this.#others, this.#latest];
-    this.#others = undefined;
-    this.#latest = undefined;
+    const [others, latest] = [this.#otherBatches, this.#latestBatch];
+    this.#otherBatches = undefined;
+    this.#latestBatch = undefined;
     if (others !== undefined) for (const { target, items } of others.values()) this.#onBatch(target, items);
     if (latest !== undefined) this.#onBatch(latest.target, latest.items);
   }

@@ -61,7 +61,7 @@ class Harness {
       consensus: { completePlainWrite: () => new Promise((resolve) => this.finished.push(resolve)) },
     } as unknown as NodeContext;
     this.#sender = new RequestSender(nodeContext, 'n1.a', { has: () => this.isInGroup });
-    this.#changeOwners = () => this.#sender.moveTo({ ...nodeContext });
+    this.#changeOwners = () => this.#sender.switchEpoch({ ...nodeContext });
   }
 
   write(): void {

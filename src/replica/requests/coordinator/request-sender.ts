@@ -8,7 +8,7 @@
  * Replicas refuse a plain (non-Paxos) write to a key whose current version was written through Paxos. If this node holds such a version, it
  * skips the plain write and runs a Paxos round directly (rule W6 in docs/internals/consensus.md).
  *
- * When the placement changes, requests in flight restart on the new replicas (`moveTo`). A restarted write keeps its version id, so it
+ * When the placement changes, requests in flight restart on the new replicas (`switchEpoch`). A restarted write keeps its version id, so it
  * takes effect only once.
  *
  * If a key's home region changes while a write is in flight, the write waits for the move to finish.
@@ -60,8 +60,8 @@ export class RequestSender {
   #routes: RequestRoutes;
   /** Callbacks of the requests that are waiting for a new placement. */
   readonly #placementWaiters: (() => void)[] = [];
-  readonly #order = new WriteOrder();
-  #stopping = false;
+  readonly #writeOrder = new WriteOrder();
+  #isStopping = false;
 
   constructor(nodeContext: NodeContext, actor: string, groupKeys: Pick<GroupKeys, 'has'>) {
     this.#nodeContext = nodeContext;
@@ -79,7 +79,7 @@ export class RequestSender {
    * Switches to a new placement. Requests that were waiting for replies from the former replicas restart. The caller must already have
    * cancelled their RPCs.
    */
-  moveTo(nodeContext: NodeContext): void {
+  switchEpoch(nodeContext: NodeContext): void {
     this.#nodeContext = nodeContext;
     this.#readRepair = new ReadRepair(nodeContext);
     this.#routes = new RequestRoutes(nodeContext);
@@ -87,19 +87,19 @@ export class RequestSender {
   }
 
   /**
-   * Reads one page of a cluster-wide scan. `deadlineMs` is the deadline, in monotonic time. `local` serves the scan requests that are addressed
+   * Reads one page of a cluster-wide scan. `deadlineMs` is the deadline, in monotonic time. `localResponder` serves the scan requests that are addressed
    * to this node.
    */
   async scan(
     { from, limit, filter, r, client }: ScanRequest & { readonly r: number },
-    local: () => LocalResponder,
+    localResponder: () => LocalResponder,
     deadlineMs: number,
   ): Promise<ScanOutcome> {
     for (;;) {
       const nodeContext = this.#nodeContext;
       const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - nodeContext.clock.monotonicNow()));
       const pageRequest = { from, limit, filter, r, timeoutMs: remainingMs() };
-      const page = await coordinateScan(contextFor(nodeContext, client?.span), local(), pageRequest);
+      const page = await coordinateScan(contextFor(nodeContext, client?.span), localResponder(), pageRequest);
       if (!this.#shouldDiscard(nodeContext, page.kind === 'unavailable')) return page;
       if (!(await this.#waitForPlacement(nodeContext, remainingMs()))) return page;
     }
@@ -107,7 +107,7 @@ export class RequestSender {
 
   /** Prevents any further restarts of requests. */
   stop(): void {
-    this.#stopping = true;
+    this.#isStopping = true;
   }
 
   /** Sends reads that have already spent `waitedMs` of their timeout. Calls `onDone` once for each. */
@@ -117,11 +117,11 @@ export class RequestSender {
     onDone: OnRequestDone<ReadRequest, ReadOutcome>,
   ): void {
     const nodeContext = this.#nodeContext;
-    const sinceMs = nodeContext.clock.monotonicNow() - waitedMs;
+    const startedAtMs = nodeContext.clock.monotonicNow() - waitedMs;
     const onOutcome = (read: ReadRequest, outcome: ReadOutcome): void => {
       if (!this.#shouldDiscard(nodeContext, outcome.kind === 'unavailable')) onDone(read, outcome);
       else
-        this.#retryAfterPlacement(nodeContext, read, sinceMs, (elapsedMs) => {
+        this.#retryAfterPlacement(nodeContext, read, startedAtMs, (elapsedMs) => {
           if (elapsedMs === undefined) onDone(read, outcome);
           else this.sendReads([read], elapsedMs, onDone);
         });
@@ -161,27 +161,27 @@ export class RequestSender {
     waitedMs: number,
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
   ): void {
-    const plain: WriteRequest[] = [];
-    const order = this.#order;
+    const plainWrites: WriteRequest[] = [];
+    const writeOrder = this.#writeOrder;
     for (const write of writes) {
-      if (this.#needsRound(write)) this.#sendToRound(write, waitedMs, onDone);
+      if (this.#needsConsensus(write)) this.#sendViaConsensus(write, waitedMs, onDone);
       else {
-        order.begin(write.token);
-        plain.push(write);
+        writeOrder.begin(write.token);
+        plainWrites.push(write);
       }
     }
     const onPlainDone: typeof onDone = (write, outcome) => {
-      order.end(write.token);
+      writeOrder.end(write.token);
       onDone(write, outcome);
     };
-    this.#nodeContext.calls.batch(() => this.#sendPlain(plain, waitedMs, onPlainDone));
+    this.#nodeContext.calls.batch(() => this.#sendPlain(plainWrites, waitedMs, onPlainDone));
   }
 
   /**
    * Whether a write goes straight to a Paxos round, because this node holds a Paxos-written version of its key. Always false if the plain
    * write path would refuse the write or treat it specially.
    */
-  #needsRound(write: WriteRequest): boolean {
+  #needsConsensus(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
     if (!replica.hasConsensusVersion(write.token)) return false;
     const { writtenAs: originalVersion, onDotAssigned, context } = write.options ?? {};
@@ -197,16 +197,16 @@ export class RequestSender {
     return isHomeRegion && (context === undefined || nodeClock.observe(context));
   }
 
-  #sendToRound(
+  #sendViaConsensus(
     write: WriteRequest,
     waitedMs: number,
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
   ): void {
     const { clock, consensus, observer } = this.#nodeContext;
-    const sinceMs = clock.monotonicNow() - waitedMs;
+    const startedAtMs = clock.monotonicNow() - waitedMs;
     observer.count('puts.agreed');
-    this.#order.whenIdle(write.token, () => {
-      const { timeoutMs } = this.#resolveSettings(write.options, clock.monotonicNow() - sinceMs);
+    this.#writeOrder.whenIdle(write.token, () => {
+      const { timeoutMs } = this.#resolveSettings(write.options, clock.monotonicNow() - startedAtMs);
       void consensus
         .completePlainWrite(write, undefined, timeoutMs)
         .then((outcome) => onDone(write, outcome));
@@ -222,7 +222,7 @@ export class RequestSender {
   ): void {
     const nodeContext = this.#nodeContext;
     const { nodeClock, config, checksum, clock, siblingKeys, homes } = nodeContext;
-    const sinceMs = clock.monotonicNow() - waitedMs;
+    const startedAtMs = clock.monotonicNow() - waitedMs;
     const onOutcome = (write: WriteRequest, outcome: WriteOutcome): void => {
       if (outcome.kind === 'refused' || !this.#shouldDiscard(nodeContext, outcome.kind === 'unknown')) {
         onDone(write, outcome);
@@ -231,7 +231,7 @@ export class RequestSender {
       const retry = (elapsedMs: number | undefined): void => {
         const home = this.#nodeContext.homes?.homeOf(write).kind;
         if (elapsedMs === undefined || home === 'remote') onDone(write, outcome);
-        else if (home === 'moving') this.#retryAfterPlacement(this.#nodeContext, write, sinceMs, retry);
+        else if (home === 'moving') this.#retryAfterPlacement(this.#nodeContext, write, startedAtMs, retry);
         else if (!this.#isInGroup(write)) this.#sendPlain([write], elapsedMs, onDone, outcome.dot);
         else {
           // The key has joined a key group in the meantime, but a replica may already hold the write outside the group. So complete the
@@ -239,10 +239,10 @@ export class RequestSender {
           const { timeoutMs } = this.#resolveSettings(write.options, elapsedMs);
           void this.#nodeContext.consensus
             .completePlainWrite(write, outcome.dot, timeoutMs)
-            .then((finished) => onDone(write, finished));
+            .then((consensusOutcome) => onDone(write, consensusOutcome));
         }
       };
-      this.#retryAfterPlacement(nodeContext, write, sinceMs, retry);
+      this.#retryAfterPlacement(nodeContext, write, startedAtMs, retry);
     };
     const startBatch = (replicaSet: ReplicaSet, batch: readonly WriteRequest[]): void => {
       const isImported = batch[0]?.options?.writtenAs !== undefined;
@@ -304,22 +304,22 @@ export class RequestSender {
 
   /** True if an outcome must be discarded: the placement has changed, or the request failed and a peer has a newer placement. */
   #shouldDiscard({ calls }: NodeContext, isFailure: boolean): boolean {
-    return !this.#stopping && (calls.isStopped || (calls.isEpochStale && isFailure));
+    return !this.#isStopping && (calls.isStopped || (calls.isEpochStale && isFailure));
   }
 
   /**
-   * Calls `resume` once this node has the new placement, passing the time elapsed since `sinceMs` (monotonic). Passes undefined if the request
+   * Calls `resume` once this node has the new placement, passing the time elapsed since `startedAtMs` (monotonic). Passes undefined if the request
    * times out first.
    */
   #retryAfterPlacement(
     previous: NodeContext,
     { options }: { readonly options?: RequestOptions | undefined },
-    sinceMs: number,
+    startedAtMs: number,
     resume: (elapsedMs: number | undefined) => void,
   ): void {
     const { clock, config, observer } = previous;
     const timeoutMs = options?.timeoutMs ?? config.timing.requestTimeoutMs;
-    const elapsedMs = (): number => clock.monotonicNow() - sinceMs;
+    const elapsedMs = (): number => clock.monotonicNow() - startedAtMs;
     observer.count('requests.repeated');
     void this.#waitForPlacement(previous, timeoutMs - elapsedMs()).then((hasNewPlacement) =>
       resume(hasNewPlacement && elapsedMs() < timeoutMs ? elapsedMs() : undefined),
@@ -359,13 +359,15 @@ export class RequestSender {
    */
   #allocateDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
-    const { writtenAs: originalVersion, context: replaced } = writes[0]?.options ?? {};
+    const { writtenAs: originalVersion, context: replacedDot } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;
     const isRewrite =
-      originalVersion !== undefined && replaced !== undefined && compareDots(originalVersion, replaced) === 0;
+      originalVersion !== undefined &&
+      replacedDot !== undefined &&
+      compareDots(originalVersion, replacedDot) === 0;
     if (originalVersion !== undefined && (isRewrite || originalVersion.wallMs <= nowMs)) {
       const beforeMs = nowMs - inFlightMsMax(config.timing);
-      return chooseImportedDot(originalVersion, { stored: replaced, beforeMs, actor: this.#actor });
+      return chooseImportedDot(originalVersion, { stored: replacedDot, beforeMs, actor: this.#actor });
     }
     const time = nodeClock.mint(writes.length);
     if (time === undefined) return { kind: 'refused', ...createClockAheadRefusal(config.id) };

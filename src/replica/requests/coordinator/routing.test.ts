@@ -17,7 +17,7 @@ const upExcept =
 interface Holder {
   readonly nodeId: NodeId;
   readonly hintFor: NodeId | undefined;
-  readonly counts: boolean;
+  readonly isCounted: boolean;
 }
 
 /** The nodes that hold a write: the owners that are up, and a node with a hint for each other owner. */
@@ -25,7 +25,7 @@ function planWrite(options: Omit<Parameters<typeof placeHint>[0], 'replicaId' | 
   const { replicaIds } = options.preference;
   const plan: Holder[] = replicaIds
     .filter(options.isUp)
-    .map((nodeId) => ({ nodeId, hintFor: undefined, counts: true }));
+    .map((nodeId) => ({ nodeId, hintFor: undefined, isCounted: true }));
   for (const replicaId of replicaIds) {
     if (options.isUp(replicaId)) continue;
     const usedNodes = new Set(plan.map(({ nodeId }) => nodeId));
@@ -36,17 +36,17 @@ function planWrite(options: Omit<Parameters<typeof placeHint>[0], 'replicaId' | 
 
 test('an owner that is down is replaced by the next healthy fallback with a hint that counts', () => {
   const plan = planWrite({ preference: five, coordinator: node(1), isUp: upExcept(2, 4), strict: false });
-  assert.deepEqual(plan.at(-1), { nodeId: 'n5', hintFor: 'n2', counts: true });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n5', hintFor: 'n2', isCounted: true });
 });
 
 test('without a spare node the coordinator keeps the hint, which does not count twice', () => {
   const plan = planWrite({ preference: three, coordinator: node(1), isUp: upExcept(2), strict: false });
-  assert.deepEqual(plan.at(-1), { nodeId: 'n1', hintFor: 'n2', counts: false });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n1', hintFor: 'n2', isCounted: false });
 });
 
 test('under strict no hint counts', () => {
   const plan = planWrite({ preference: five, coordinator: node(1), isUp: upExcept(2), strict: true });
-  assert.deepEqual(plan.at(-1), { nodeId: 'n4', hintFor: 'n2', counts: false });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n4', hintFor: 'n2', isCounted: false });
 });
 
 test('every replica is served once and no node counts twice, whichever nodes are down', () => {
@@ -67,7 +67,7 @@ test('every replica is served once and no node counts twice, whichever nodes are
           plan.map(({ nodeId, hintFor }) => hintFor ?? nodeId).toSorted(),
           preference.replicaIds.toSorted(),
         );
-        const counting = plan.filter(({ counts }) => counts).map(({ nodeId }) => nodeId);
+        const counting = plan.filter(({ isCounted }) => isCounted).map(({ nodeId }) => nodeId);
         assert.equal(new Set(counting).size, counting.length);
         assert.ok(plan.every(({ nodeId }) => isUp(nodeId)));
       },
@@ -106,7 +106,7 @@ const workers: PreferenceList = {
 
 test('the hint for a worker that is down is kept on its own machine rather than beside another copy', () => {
   const plan = planWrite({ preference: workers, coordinator: node(20), isUp: upExcept(10), strict: false });
-  assert.deepEqual(plan.at(-1), { nodeId: 'n11', hintFor: 'n10', counts: true });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n11', hintFor: 'n10', isCounted: true });
 });
 
 test('where a whole machine is down its hint is kept beside another copy', () => {
@@ -116,7 +116,7 @@ test('where a whole machine is down its hint is kept beside another copy', () =>
     isUp: upExcept(10, 11),
     strict: false,
   });
-  assert.deepEqual(plan.at(-1), { nodeId: 'n21', hintFor: 'n10', counts: true });
+  assert.deepEqual(plan.at(-1), { nodeId: 'n21', hintFor: 'n10', isCounted: true });
 });
 
 test('a hint for an owner that did not answer may be kept on its machine, and on no other that has a copy', () => {

@@ -27,10 +27,10 @@ export function placeHint(options: {
   /** Nodes that hold, or were asked to hold, a copy or a hint of this write. */
   readonly usedNodes: ReadonlySet<NodeId>;
   readonly strict: boolean;
-}): { readonly nodeId: NodeId; readonly counts: boolean } {
+}): { readonly nodeId: NodeId; readonly isCounted: boolean } {
   const { replicaId, preference, coordinator, isUp, usedNodes, strict } = options;
   const nodeId = nextFallback(preference, isUp, usedNodes, replicaId) ?? coordinator;
-  return { nodeId, counts: !strict && isSeparateCopy(nodeId, preference, usedNodes) };
+  return { nodeId, isCounted: !strict && isSeparateCopy(nodeId, preference, usedNodes) };
 }
 
 /** Whether a copy on `node` is separate from those of `usedNodes` and of the replicas. The workers of one machine count as one copy. */
@@ -92,11 +92,11 @@ export function planRead(options: {
 
 /** Appends fallbacks to `targets` until it has N nodes. It picks the fallbacks that a write would have chosen for its hints. */
 function addFallbacks(preference: PreferenceList, isUp: (node: NodeId) => boolean, targets: NodeId[]): void {
-  const chosen = new Set(targets);
+  const usedNodes = new Set(targets);
   while (targets.length < preference.replicaIds.length) {
-    const fallback = nextFallback(preference, isUp, chosen);
+    const fallback = nextFallback(preference, isUp, usedNodes);
     if (fallback === undefined) return;
     targets.push(fallback);
-    chosen.add(fallback);
+    usedNodes.add(fallback);
   }
 }

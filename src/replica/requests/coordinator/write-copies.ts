@@ -20,7 +20,7 @@ export class WriteCopies {
   readonly #machines: Machines | undefined;
   /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
   readonly #replicas: NodeId[] = [];
-  readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
+  readonly #refusedIndexes: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
   /** The machines that store a hint for each write, keyed by the write's index in the batch. */
   #hintMachines: Map<number, Set<NodeId>> | undefined;
 
@@ -43,10 +43,10 @@ export class WriteCopies {
     return this.#machines?.get(node) ?? node;
   }
 
-  /** Records that a replica has stored all writes except those in `refused`. */
-  addReplica(replica: NodeId, refused: Pick<ReadonlySet<number>, 'has'> | undefined): void {
+  /** Records that a replica has stored all writes except those in `refusedIndexes`. */
+  addReplica(replica: NodeId, refusedIndexes: Pick<ReadonlySet<number>, 'has'> | undefined): void {
     this.#replicas.push(replica);
-    this.#refused.push(refused);
+    this.#refusedIndexes.push(refusedIndexes);
   }
 
   addHint(index: number, nodeId: NodeId): void {
@@ -59,7 +59,7 @@ export class WriteCopies {
 
   isStoredOn(index: number, replica: NodeId): boolean {
     const position = this.#replicas.indexOf(replica);
-    return position >= 0 && this.#refused[position]?.has(index) !== true;
+    return position >= 0 && this.#refusedIndexes[position]?.has(index) !== true;
   }
 
   hasQuorum(index: number): boolean {
@@ -68,9 +68,9 @@ export class WriteCopies {
 
   /** Whether the write would survive a Paxos round that misses it. Call this only after W nodes have stored the write. */
   isSafe(index: number): boolean {
-    const hints = this.#hintMachines?.get(index)?.size ?? 0;
+    const hintCount = this.#hintMachines?.get(index)?.size ?? 0;
     // If there are no hints, all W nodes that hold the write are replicas.
-    return (hints === 0 && this.#w >= this.#quorum) || hints >= this.#w || this.hasQuorum(index);
+    return (hintCount === 0 && this.#w >= this.#quorum) || hintCount >= this.#w || this.hasQuorum(index);
   }
 
   /**
@@ -82,7 +82,7 @@ export class WriteCopies {
     index: number,
     coordinator: NodeId,
   ): readonly { readonly nodeId: NodeId; readonly hintFor: NodeId }[] {
-    const hinted = this.#hintMachines?.get(index);
+    const hintMachines = this.#hintMachines?.get(index);
     const replicas = this.#replicas.filter((replica) => this.isStoredOn(index, replica));
     const [first] = replicas;
     if (first === undefined) return [];
@@ -90,8 +90,8 @@ export class WriteCopies {
     const machines = candidates.map((nodeId) => this.#machineOf(nodeId));
     return candidates
       .filter((nodeId, position) => machines.indexOf(this.#machineOf(nodeId)) === position)
-      .filter((nodeId) => hinted?.has(this.#machineOf(nodeId)) !== true)
-      .slice(0, this.#w - (hinted?.size ?? 0))
+      .filter((nodeId) => hintMachines?.has(this.#machineOf(nodeId)) !== true)
+      .slice(0, this.#w - (hintMachines?.size ?? 0))
       .map((nodeId) => ({ nodeId, hintFor: replicas.includes(nodeId) ? nodeId : first }));
   }
 }

@@ -9,11 +9,11 @@
 import type { Token } from '../../../core/ring/token.ts';
 
 /** The size of the table. It is far larger than the number of concurrent requests that admission control allows. */
-const slots = 1 << 15;
+const slotCount = 1 << 15;
 
 export class WriteOrder {
-  readonly #inFlight = new Uint16Array(slots);
-  readonly #waiting = new Map<number, (() => void)[]>();
+  readonly #inFlight = new Uint16Array(slotCount);
+  readonly #waitersBySlot = new Map<number, (() => void)[]>();
 
   /** Registers a plain write as in flight, until `end` is called. */
   begin(token: Token): void {
@@ -25,20 +25,20 @@ export class WriteOrder {
     const slot = slotOf(token);
     const remaining = (this.#inFlight[slot] ?? 1) - 1;
     this.#inFlight[slot] = remaining;
-    if (remaining > 0 || this.#waiting.size === 0) return;
-    const waiting = this.#waiting.get(slot) ?? [];
-    this.#waiting.delete(slot);
-    for (const send of waiting) send();
+    if (remaining > 0 || this.#waitersBySlot.size === 0) return;
+    const waiters = this.#waitersBySlot.get(slot) ?? [];
+    this.#waitersBySlot.delete(slot);
+    for (const send of waiters) send();
   }
 
   /** Calls `send` once no plain write to the key is in flight, which is usually immediately. */
   whenIdle(token: Token, send: () => void): void {
     const slot = slotOf(token);
     if (this.#inFlight[slot] === 0) send();
-    else if (this.#waiting.get(slot)?.push(send) === undefined) this.#waiting.set(slot, [send]);
+    else if (this.#waitersBySlot.get(slot)?.push(send) === undefined) this.#waitersBySlot.set(slot, [send]);
   }
 }
 
 function slotOf({ low }: Token): number {
-  return low & (slots - 1);
+  return low & (slotCount - 1);
 }
