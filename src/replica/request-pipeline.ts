@@ -64,7 +64,7 @@ export class RequestPipeline {
 
   moveTo(nodeContext: NodeContext): void {
     this.coordinator.switchEpoch(nodeContext);
-    this.#updates.moveTo(nodeContext);
+    this.#updates.switchEpoch(nodeContext);
   }
 
   /** Returns the entry to consensus for components that are built before the pipeline, and that the pipeline depends on. */

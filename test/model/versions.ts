@@ -115,7 +115,7 @@ function toPromised({ base, cutoffMs }: Round): PrepareResult {
 }
 
 function nextRecord(state: KeyState, ballot: Dot): StoredRecord {
-  return state.encode(buildRecord(ballot, '', undefined), ballot, format).encode;
+  return state.encode(buildRecord(ballot, '', undefined), ballot, format).record;
 }
 
 function buildRecord(dot: Dot, value: string, history: History | undefined): StoredRecord {

@@ -75,7 +75,7 @@ export const uptimeMutations: readonly Mutation[] = [
     name: 'stub-adopted-as-tombstone',
     guarantee: 'a Paxos round does not adopt a hinted stub as an empty value',
     file: 'src/replica/consensus/late-writes.ts',
-    find: 'late.isStub ?',
+    find: 'lateWrite.isStub ?',
     replace: 'false ?',
     tests: outage,
   },

@@ -60,7 +60,7 @@ export interface FastProposal {
    * True for an intent, or for a tombstone that a round rewrites unchanged. If the key is absent and has a cache's prefix, such a version
    * must record the cache's eviction cutoff. The proposer may not know that cutoff.
    */
-  readonly mayKeepAbsent?: boolean;
+  readonly mayLeaveKeyAbsent?: boolean;
 }
 
 /**
@@ -89,7 +89,7 @@ export function checkAccept(state: AcceptorState, ballot: Dot): Nack | undefined
  */
 export function checkFastAccept(
   state: AcceptorState,
-  { ballot, base, mayKeepAbsent = false }: FastProposal,
+  { ballot, base, mayLeaveKeyAbsent = false }: FastProposal,
 ): Nack | undefined {
   const { stored } = state;
   if (stored !== undefined && compareDots(ballot, stored.dot) === 0) return undefined;
@@ -99,7 +99,7 @@ export function checkFastAccept(
   if (isForeignPromise) return preempted(promise);
   if (stored !== undefined && !isAtOrBeforeBase(stored.dot, base)) return preempted(stored.dot);
   if (base !== undefined && mayBePurged(state, base)) return preempted(ballot);
-  if (base === undefined && mayKeepAbsent && state.cutoffMs > 0) return preempted(ballot);
+  if (base === undefined && mayLeaveKeyAbsent && state.cutoffMs > 0) return preempted(ballot);
   const reserved = findReservedBallot(stored, ballot);
   return reserved === undefined ? checkAccept(state, ballot) : preempted(reserved);
 }

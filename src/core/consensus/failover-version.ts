@@ -35,6 +35,13 @@ export function decideFailoverOutcome(
 
 /** Whether `base` already includes the last multi-key transaction in the history of `version`. */
 function includesLastTransaction(base: VersionWithHistory | undefined, version: VersionWithHistory): boolean {
-  const [known, last] = [base?.history?.lastTransaction, version.history?.lastTransaction];
-  return known !== undefined && last !== undefined && compareTimes(known, last) >= 0;
+  const [baseTransaction, versionTransaction] = [
+    base?.history?.lastTransaction,
+    version.history?.lastTransaction,
+  ];
+  return (
+    baseTransaction !== undefined &&
+    versionTransaction !== undefined &&
+    compareTimes(baseTransaction, versionTransaction) >= 0
+  );
 }

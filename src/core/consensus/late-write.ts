@@ -51,8 +51,11 @@ export function adoptLateWrite(
   const { ancestors, isComplete, lastTransaction } = nextHistory(base);
   const written = originalWriteTime(dot);
   if (base === undefined || compareTimes(written, lastWriteTime(base)) > 0) {
-    const earlier = ancestors.filter((ancestor) => compareTimes(ancestor, dot) < 0);
-    return { dot, history: { ancestors: earlier, isComplete, isRewrite: false, written, lastTransaction } };
+    const earlierAncestors = ancestors.filter((ancestor) => compareTimes(ancestor, dot) < 0);
+    return {
+      dot,
+      history: { ancestors: earlierAncestors, isComplete, isRewrite: false, written, lastTransaction },
+    };
   }
   const valueWritten = base.history?.valueWritten;
   if (!lateWrite.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
@@ -60,10 +63,10 @@ export function adoptLateWrite(
   // After this late delete was issued, clients changed only the key's expiry. An expiry update has no effect on a deleted key, so the
   // delete still applies. Keep the expiry updates in the history so that they are not retried, and keep `written` so that it never
   // decreases.
-  const older = insertAncestor(ancestors.slice(1), toAncestor(dot), isComplete);
+  const olderAncestors = insertAncestor(ancestors.slice(1), toAncestor(dot), isComplete);
   const history = {
-    ancestors: older.slice(0, ancestorsMax),
-    isComplete: isComplete && older.length <= ancestorsMax,
+    ancestors: olderAncestors.slice(0, ancestorsMax),
+    isComplete: isComplete && olderAncestors.length <= ancestorsMax,
     isRewrite: false,
     written: lastWriteTime(base),
     lastTransaction,
@@ -77,10 +80,10 @@ export function adoptLateWrite(
  */
 function insertAncestor(
   ancestors: readonly Ancestor[],
-  added: Ancestor,
+  newAncestor: Ancestor,
   isComplete: boolean,
 ): readonly Ancestor[] {
-  const at = ancestors.findIndex((ancestor) => compareTimes(ancestor, added) < 0);
-  if (at >= 0) return ancestors.toSpliced(at, 0, added);
-  return isComplete ? [...ancestors, added] : ancestors;
+  const index = ancestors.findIndex((ancestor) => compareTimes(ancestor, newAncestor) < 0);
+  if (index >= 0) return ancestors.toSpliced(index, 0, newAncestor);
+  return isComplete ? [...ancestors, newAncestor] : ancestors;
 }

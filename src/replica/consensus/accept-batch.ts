@@ -82,9 +82,9 @@ export class AcceptBatch {
   /** The replicas in `#recipients` that have not replied yet. */
   readonly #pendingReplicas: Set<NodeId>;
   /** Replicas that did not confirm in time, and so may lack the versions. */
-  readonly #unresponsive: NodeId[] = [];
+  readonly #unresponsiveReplicas: NodeId[] = [];
   /** The number of RPCs and local writes in flight. */
-  #inFlight = 0;
+  #inFlightCount = 0;
 
   constructor(options: AcceptBatchOptions) {
     const { proposals, replicaSet, quorumSize, path } = options;
@@ -116,7 +116,7 @@ export class AcceptBatch {
     const run = this.#run;
     // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
     inFlightWrites.begin(this.#timestampMs);
-    this.#inFlight = this.#recipients.length + 1;
+    this.#inFlightCount = this.#recipients.length + 1;
     // The prepare phase may already have taken up to one request timeout since the ballots were generated.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
     const peers: NodeId[] = [];
@@ -148,21 +148,21 @@ export class AcceptBatch {
     assert(this.#pendingReplicas.delete(replicaId), 'each acceptor must reply only once');
     const isLate = calls.isStopped || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
     const isStored = !isLate && result.kind === 'stored' && result.count === proposals.length;
-    if (!isStored && replicaId !== config.id) this.#unresponsive.push(replicaId);
-    const refused = isStored ? toIndexSet(result.refusals) : undefined;
-    const counts = voteWeight(replicaSet, replicaId);
-    const toStore: number[] = [];
+    if (!isStored && replicaId !== config.id) this.#unresponsiveReplicas.push(replicaId);
+    const refusedIndexes = isStored ? toIndexSet(result.refusals) : undefined;
+    const weight = voteWeight(replicaSet, replicaId);
+    const indexesToStore: number[] = [];
     for (let index = 0; index < proposals.length; index++) {
-      const isAccepted = isStored && refused?.has(index) !== true;
+      const isAccepted = isStored && refusedIndexes?.has(index) !== true;
       const needsLocalCopy =
         path === 'change' && this.#isStoredLocally[index] === false && this.#isSettled[index] === false;
-      if (isAccepted && needsLocalCopy) toStore.push(index);
+      if (isAccepted && needsLocalCopy) indexesToStore.push(index);
       if (isStored && !isAccepted) this.#refusalCounts[index] = (this.#refusalCounts[index] ?? 0) + 1;
-      this.#tallies.add(counts, isAccepted, index);
+      this.#tallies.add(weight, isAccepted, index);
     }
-    if (toStore.length > 0) this.#storeLocally(toStore);
+    if (indexesToStore.length > 0) this.#storeLocally(indexesToStore);
     for (let index = 0; index < proposals.length; index++) this.#settle(index);
-    for (const index of refused ?? []) this.#startRefusalGrace(index);
+    for (const index of refusedIndexes ?? []) this.#startRefusalGrace(index);
     this.#onOperationDone();
   }
 
@@ -170,20 +170,20 @@ export class AcceptBatch {
   #storeLocally(indexes: readonly number[]): void {
     const { nodeContext, replicaSet } = this.#options;
     const { config } = nodeContext;
-    this.#inFlight++;
+    this.#inFlightCount++;
     for (const index of indexes) {
       const isAcceptedByPeer = this.#recipients.length === 0 || this.#tallies.acks(index) > 0;
       assert(isAcceptedByPeer, 'on the fast path, another acceptor must accept before the proposer does');
       this.#isStoredLocally[index] = true;
     }
     void this.#putLocally(this.#encodeSubset(indexes)).then((refusals) => {
-      const refused = toIndexSet(refusals);
-      const counts = nodeContext.calls.isStopped ? 0 : voteWeight(replicaSet, config.id);
+      const refusedIndexes = toIndexSet(refusals);
+      const weight = nodeContext.calls.isStopped ? 0 : voteWeight(replicaSet, config.id);
       let position = 0;
       for (const index of indexes) {
-        const isAccepted = refused?.has(position++) !== true;
-        this.#endPromise(index, isAccepted);
-        if (counts !== 0) this.#tallies.add(counts, isAccepted, index);
+        const isAccepted = refusedIndexes?.has(position++) !== true;
+        this.#releasePromise(index, isAccepted);
+        if (weight !== 0) this.#tallies.add(weight, isAccepted, index);
         this.#settle(index);
         if (!isAccepted) this.#startRefusalGrace(index);
       }
@@ -247,13 +247,13 @@ export class AcceptBatch {
     if (this.#isSettled[index] === true) return;
     this.#isSettled[index] = true;
     if (this.#options.path === 'change' && this.#isStoredLocally[index] === false)
-      this.#endPromise(index, false);
+      this.#releasePromise(index, false);
     this.#options.proposals[index]?.onResult(
       this.#refusalCounts[index] === this.#recipients.length ? 'refused' : 'missed',
     );
   }
 
-  #endPromise(index: number, isAccepted: boolean): void {
+  #releasePromise(index: number, isAccepted: boolean): void {
     const record = this.#options.proposals[index]?.record;
     if (record !== undefined)
       this.#options.nodeContext.replica.promises.releasePromise(record, record, isAccepted);
@@ -264,25 +264,27 @@ export class AcceptBatch {
    * replicas that did not reply.
    */
   #onOperationDone(): void {
-    if (--this.#inFlight > 0) return;
+    if (--this.#inFlightCount > 0) return;
     const { nodeContext, proposals } = this.#options;
     for (let index = 0; index < proposals.length; index++)
       if (this.#isSettled[index] === false) this.#fail(index);
     const end = (): void => nodeContext.inFlightWrites.end(this.#timestampMs);
-    if (this.#unresponsive.length === 0) return end();
-    const chosen = [...this.#isStoredLocally.keys()].filter((index) => this.#tallies.isMet(index));
-    if (chosen.length === 0) return end();
-    void Promise.all(this.#unresponsive.map((replicaId) => this.#storeHints(replicaId, chosen))).then(end);
+    if (this.#unresponsiveReplicas.length === 0) return end();
+    const chosenIndexes = [...this.#isStoredLocally.keys()].filter((index) => this.#tallies.isMet(index));
+    if (chosenIndexes.length === 0) return end();
+    void Promise.all(
+      this.#unresponsiveReplicas.map((replicaId) => this.#storeHints(replicaId, chosenIndexes)),
+    ).then(end);
   }
 
   async #storeHints(replicaId: NodeId, indexes: readonly number[]): Promise<void> {
     const { config, replica, isUp, hintAdmission, clock } = this.#options.nodeContext;
     if (config.hintedHandoff === false) return;
     const nowMs = clock.monotonicNow();
-    const admitted = indexes.filter(() => !isUp(replicaId) || hintAdmission.admit(replicaId, nowMs));
-    if (admitted.length === 0) return;
+    const admittedIndexes = indexes.filter(() => !isUp(replicaId) || hintAdmission.admit(replicaId, nowMs));
+    if (admittedIndexes.length === 0) return;
     const origin = replica.arrivals.encodeOrigin(this.#options.path, config.id);
-    await replica.store(this.#encodeSubset(admitted), { hintFor: replicaId, origin });
+    await replica.store(this.#encodeSubset(admittedIndexes), { hintFor: replicaId, origin });
   }
 }
 

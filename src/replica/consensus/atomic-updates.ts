@@ -53,7 +53,7 @@ import {
   PendingUpdate,
   type NamedKey,
   type UpdateContext,
-  type Purpose,
+  type UpdatePurpose,
   type UpdateOptions,
 } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
@@ -78,7 +78,7 @@ export class AtomicUpdates implements Consensus {
     replaceIntent: (key) => this.#replaceIntent(key),
   });
   /** The reads that Paxos rounds have requested in this event-loop tick. They are sent as one batch. */
-  readonly #reads: ReadRequest[] = [];
+  readonly #pendingReads: ReadRequest[] = [];
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -94,7 +94,7 @@ export class AtomicUpdates implements Consensus {
       clock: nodeContext.clock,
       partitioner: nodeContext.partitioner,
       describeReplicas: (key) => this.#describeReplicas(key),
-      silentReplicas: (key, durationMs) => this.#silentReplicas(key, durationMs),
+      findSilentReplicas: (key, durationMs) => this.#findSilentReplicas(key, durationMs),
       onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
     };
     const roundOptions: RoundOptions = {
@@ -111,7 +111,7 @@ export class AtomicUpdates implements Consensus {
   }
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
-  moveTo(nodeContext: NodeContext): void {
+  switchEpoch(nodeContext: NodeContext): void {
     this.#phases = this.#createPhases(nodeContext);
   }
 
@@ -172,7 +172,7 @@ export class AtomicUpdates implements Consensus {
     return outcome;
   }
 
-  #silentReplicas({ token }: TokenKey, durationMs: number): readonly NodeId[] {
+  #findSilentReplicas({ token }: TokenKey, durationMs: number): readonly NodeId[] {
     const { config, isUp, silentMs } = this.#nodeContext;
     const isSilent = (replicaId: NodeId): boolean =>
       replicaId !== config.id && (!isUp(replicaId) || silentMs(replicaId) >= durationMs);
@@ -256,12 +256,12 @@ export class AtomicUpdates implements Consensus {
   ): Promise<StoredRecord | undefined> {
     if (!this.#homes.runsConsensusFor(key)) return undefined;
     const chosen = new Promise<StoredRecord | undefined>((resolve) => {
-      const onOutcome = ({ kind }: UpdateOutcome<unknown>, written?: StoredRecord): void =>
-        resolve(kind === 'done' ? written : undefined);
+      const onOutcome = ({ kind }: UpdateOutcome<unknown>, chosenRecord?: StoredRecord): void =>
+        resolve(kind === 'done' ? chosenRecord : undefined);
       const request = { key: keyOf(key), decide: decideNoChange };
       this.#queues.add(
         new PendingUpdate(
-          { request, purpose: 'settling', timeoutMs, lateWrite, onOutcome },
+          { request, purpose: 'settle', timeoutMs, lateWrite, onOutcome },
           this.#updateContext,
         ),
       );
@@ -285,25 +285,27 @@ export class AtomicUpdates implements Consensus {
   async #adoptOnce(record: StoredRecord, failover: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
     const { clock, pages, observer, config } = this.#nodeContext;
     const key = copyKey(keyOf(record));
-    const read = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
+    const readOutcome = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
       key,
       ...majorityRead(config).options,
     });
-    if (read.kind === 'unavailable') return 'failed';
-    const base = read.record;
-    const fate = decideFailoverOutcome(record, base, failover);
-    if (fate === 'superseded') return 'settled';
+    if (readOutcome.kind === 'unavailable') return 'failed';
+    const base = readOutcome.record;
+    const failoverOutcome = decideFailoverOutcome(record, base, failover);
+    if (failoverOutcome === 'superseded') return 'settled';
     const mutation =
-      fate === 'override' ? noChange : createAdoption(record, pages.pagesOf(record), clock.wallNow());
+      failoverOutcome === 'override'
+        ? noChange
+        : createAdoption(record, pages.pagesOf(record), clock.wallNow());
     const decide: MultiKeyUpdateRequest<boolean>['decide'] = (getValue) => {
-      const written = getValue.writeTimesOf?.(key)?.written ?? noDot;
+      const writeTime = getValue.writeTimesOf?.(key)?.written ?? noDot;
       const isSame =
         base === undefined
-          ? getValue(key) === undefined && written.wallMs <= failover.sinceMs
-          : compareTimes(written, lastWriteTime(base)) === 0;
+          ? getValue(key) === undefined && writeTime.wallMs <= failover.sinceMs
+          : compareTimes(writeTime, lastWriteTime(base)) === 0;
       return { mutations: isSame ? [{ key, mutation }] : [], result: isSame };
     };
-    const outcome = await this.#propose({ key, decide }, 'settling');
+    const outcome = await this.#propose({ key, decide }, 'settle');
     // A value above this region's size limit can never be adopted, and must not hold up the reconciliation of the other keys.
     if (outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE') return 'settled';
     if (outcome.kind !== 'done') return 'failed';
@@ -325,7 +327,7 @@ export class AtomicUpdates implements Consensus {
 
   #propose<Result>(
     request: MultiKeyUpdateRequest<Result>,
-    purpose: Purpose,
+    purpose: UpdatePurpose,
     timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
   ): Promise<UpdateOutcome<Result>> {
     return new Promise((resolve) => this.#enqueue(request, purpose, timeoutMs, resolve));
@@ -333,7 +335,7 @@ export class AtomicUpdates implements Consensus {
 
   #enqueue<Result>(
     request: MultiKeyUpdateRequest<Result>,
-    purpose: Purpose,
+    purpose: UpdatePurpose,
     timeoutMs: number,
     callback: (outcome: UpdateOutcome<Result>) => void,
   ): void {
@@ -345,10 +347,11 @@ export class AtomicUpdates implements Consensus {
   /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */
   #read({ source: key }: NamedKey): Promise<ReadOutcome> {
     const { config } = this.#nodeContext;
-    const send = (): void => this.#coordinator.readAdmitted(this.#reads.splice(0));
-    if (this.#reads.length === 0) void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
+    const send = (): void => this.#coordinator.readAdmitted(this.#pendingReads.splice(0));
+    if (this.#pendingReads.length === 0)
+      void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
     return new Promise((resolve) =>
-      this.#reads.push(
+      this.#pendingReads.push(
         createRead(this.#nodeContext.partitioner, { key, ...majorityRead(config).options }, resolve),
       ),
     );
@@ -356,8 +359,8 @@ export class AtomicUpdates implements Consensus {
 
   #describeReplicas({ token }: TokenKey): string {
     const { replicaIds } = this.#replicaSetOf(token);
-    const down = replicaIds.filter((replicaId) => !this.#nodeContext.isUp(replicaId));
-    return replicaIds.join(', ') + (down.length === 0 ? '' : `; down: ${down.join(', ')}`);
+    const downReplicas = replicaIds.filter((replicaId) => !this.#nodeContext.isUp(replicaId));
+    return replicaIds.join(', ') + (downReplicas.length === 0 ? '' : `; down: ${downReplicas.join(', ')}`);
   }
 }
 

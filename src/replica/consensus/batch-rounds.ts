@@ -105,17 +105,17 @@ function isClockUnchecked({ phases }: RoundOptions): boolean {
 
 /** Sleeps with randomised exponential backoff, so that competing proposers can finish. */
 async function backOff(
-  failed: readonly PendingUpdate[],
+  failedUpdates: readonly PendingUpdate[],
   { clock, random, observer }: NodeContext,
 ): Promise<void> {
-  const transactions = failed.filter(({ isMultiRecord }) => isMultiRecord).length;
-  if (transactions > 0) observer.count('steps.repeated', transactions);
-  const failures = Math.max(...failed.map((update) => update.failures++)) - failuresBeforeBackoff;
+  const transactionCount = failedUpdates.filter(({ isMultiRecord }) => isMultiRecord).length;
+  if (transactionCount > 0) observer.count('steps.repeated', transactionCount);
+  const failures = Math.max(...failedUpdates.map((update) => update.failures++)) - failuresBeforeBackoff;
   if (failures < 0) return;
   const { proposerBackoffMsMin, proposerBackoffMsMax } = replicaLimits;
   const delayMsMax = Math.min(
     proposerBackoffMsMax,
-    proposerBackoffMsMin * 2 ** (failed.some(isUrgent) ? 0 : failures),
+    proposerBackoffMsMin * 2 ** (failedUpdates.some(isUrgent) ? 0 : failures),
   );
   await sleep(clock, 1 + random.below(delayMsMax));
 }

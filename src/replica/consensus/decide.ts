@@ -34,7 +34,7 @@ import { isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pe
 /** One record of a round, with its base version. */
 export interface RoundRecord {
   readonly key: NamedKey;
-  readonly promised: PrepareResult;
+  readonly prepareResult: PrepareResult;
   /** The pages of the base, if its value is a B+tree. */
   readonly pages: TreePages | undefined;
 }
@@ -176,7 +176,7 @@ class Decider {
 
 function maxValueBytes(roundRecords: readonly RoundRecord[]): number {
   let length = 1;
-  for (const { promised } of roundRecords) length = Math.max(length, promised.newest?.length ?? 1);
+  for (const { prepareResult } of roundRecords) length = Math.max(length, prepareResult.newest?.length ?? 1);
   return length;
 }
 
@@ -187,8 +187,8 @@ class KeyStates {
   readonly #others: Map<string, KeyState> | undefined;
 
   constructor(roundRecords: readonly RoundRecord[], time: TimeBounds, horizonMs: number) {
-    for (const { key, promised, pages } of roundRecords) {
-      const state = new KeyState(promised, time.earliestMs, pages, horizonMs);
+    for (const { key, prepareResult, pages } of roundRecords) {
+      const state = new KeyState(prepareResult, time.earliestMs, pages, horizonMs);
       if (this.#first === undefined) {
         this.#first = state;
         this.#firstName = key.name;
@@ -208,10 +208,10 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
   const { nodeContext, dot } = context;
   const time = nodeContext.nodeClock.timeBounds();
   const states = new KeyStates(context.roundRecords, time, expiryHorizonMs(nodeContext, time));
-  let decided: DecidedUpdate[] = [];
+  let decidedUpdates: DecidedUpdate[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - updates.length;
-  let missing: MissingPagesError | undefined;
+  let missingPagesError: MissingPagesError | undefined;
   for (const update of updates) {
     const updateDot = ++counter === dot.counter ? dot : { wallMs: dot.wallMs, counter, actor: dot.actor };
     const applying: ApplyContext = { states, time, dot: updateDot, writtenKeys: [] };
@@ -223,21 +223,21 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
       outcome ??= apply(update, applying, context);
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
-      if (error instanceof MissingPagesError) missing ??= error;
+      if (error instanceof MissingPagesError) missingPagesError ??= error;
       outcome = { kind: 'refused', ...toRefusal(error) };
     }
     if (outcome === undefined || update.missingKeys.length > 0) continue;
     if (outcome === 'unfinished') {
       // A slow update function can resume only if its inputs are stored versions, not results of earlier updates in this batch. So end the
       // batch here, and run this update first in the next round.
-      if (decided.length > 0) break;
+      if (decidedUpdates.length > 0) break;
       return outcome;
     }
     for (const key of update.records) states.get(key).isUsed = true;
-    decided = append(decided, { update, outcome, writtenKeys: applying.writtenKeys });
+    decidedUpdates = append(decidedUpdates, { update, outcome, writtenKeys: applying.writtenKeys });
   }
-  if (missing !== undefined) throw missing;
-  return buildProposal(decided, states, context);
+  if (missingPagesError !== undefined) throw missingPagesError;
+  return buildProposal(decidedUpdates, states, context);
 }
 
 /**
@@ -247,20 +247,20 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
 function findEarlierOutcome(update: PendingUpdate, states: KeyStates): Outcome | undefined {
   let isBeyondHistory = false;
   for (const { key, dot, outcome, isRefused } of update.attempts) {
-    const status = findAttemptStatus(states.get(key).promised, dot);
+    const status = findAttemptStatus(states.get(key).prepareResult, dot);
     if (status === 'took-effect') return outcome;
     isBeyondHistory ||= status === 'unknown' && !isRefused;
   }
-  if (isBeyondHistory) return historyTooShort;
+  if (isBeyondHistory) return historyTooShortOutcome;
   for (const attempt of update.retryOf) {
     const recordStates = update.records.map((key) => states.get(key));
-    const statuses = recordStates.map(({ promised }) => findRetryStatus(attempt, promised, update));
-    const [only] = recordStates.length === 1 ? recordStates : [];
-    if (statuses.includes('took-effect')) return { kind: 'repeated', attempt, stored: only?.current };
+    const statuses = recordStates.map(({ prepareResult }) => findRetryStatus(attempt, prepareResult, update));
+    const [soleState] = recordStates.length === 1 ? recordStates : [];
+    if (statuses.includes('took-effect')) return { kind: 'repeated', attempt, stored: soleState?.current };
     if (statuses.includes('unknown'))
-      return only?.promised.isUnreadable === true
+      return soleState?.prepareResult.isUnreadable === true
         ? update.toFailureOutcome(createUnreadableError())
-        : historyTooShort;
+        : historyTooShortOutcome;
   }
   return undefined;
 }
@@ -269,12 +269,16 @@ function findAttemptStatus({ newest, floorMs, cutoffMs = 0 }: PrepareResult, att
   return determineOutcome(attempt, newest, Math.max(floorMs, cutoffMs));
 }
 
-function findRetryStatus(attempt: Dot, promised: PrepareResult, { purpose }: PendingUpdate): WriteOutcome {
-  const { newest, isUnreadable } = promised;
+function findRetryStatus(
+  attempt: Dot,
+  prepareResult: PrepareResult,
+  { purpose }: PendingUpdate,
+): WriteOutcome {
+  const { newest, isUnreadable } = prepareResult;
   const isPlain = purpose === 'plain write';
   // A plain (last-write-wins) write always replaces an unreadable value, even if that value came from its own earlier attempt.
   if (isUnreadable === true) return isPlain ? 'never' : 'unknown';
-  const status = findAttemptStatus(promised, attempt);
+  const status = findAttemptStatus(prepareResult, attempt);
   // Plain writes overwrite each other without leaving a history. So if a plain write's outcome is unknown, treat it as applied and then
   // overwritten.
   const isOverwritten = isPlain && status === 'unknown' && newest !== undefined && isPlainValue(newest);
@@ -285,7 +289,7 @@ function findRetryStatus(attempt: Dot, promised: PrepareResult, { purpose }: Pen
  * The outcome when the key's version history does not reach back to an earlier attempt (P4). `attempts` is empty, because another retry
  * could not determine the result either.
  */
-const historyTooShort: Outcome = {
+const historyTooShortOutcome: Outcome = {
   kind: 'unknown',
   code: 'QUORUM_NOT_MET',
   attempts: [],
@@ -313,13 +317,13 @@ function apply(
     return { kind: 'refused', ...deadlineRefusal };
   }
   const values = valuesFor(update, applying);
-  const only = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
-  const resultIfAbsent = only?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
+  const soleState = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
+  const resultIfAbsent = soleState?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
   if (resultIfAbsent === 'unfinished') return resultIfAbsent;
   const decision = request.decide(values, time, dot);
   if (decision === 'unfinished') return decision;
   const { mutations, result } = decision;
-  if (resultIfAbsent !== undefined) checkBlind(mutations, resultIfAbsent.mutations);
+  if (resultIfAbsent !== undefined) assertBlindWrite(mutations, resultIfAbsent.mutations);
   for (const { key } of mutations) update.findOrRequestRecord(key);
   if (update.missingKeys.length > 0) return undefined;
   for (const keyMutation of mutations) {
@@ -334,7 +338,13 @@ function apply(
     state.apply(mutation, dot);
     applying.writtenKeys = append(applying.writtenKeys, record);
   }
-  return { kind: 'done', result, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
+  return {
+    kind: 'done',
+    result,
+    dot: soleState === undefined ? dot : soleState.dot,
+    acknowledged: required,
+    required,
+  };
 }
 
 function noValues(): undefined {
@@ -344,17 +354,17 @@ function noValues(): undefined {
 /** The values that an update function sees: the bases, as changed by the earlier updates of the batch. */
 function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): UpdateInput {
   const { records } = update;
-  let areStored = true;
+  let areAllUnchanged = true;
   for (const key of records) {
     const { isChanged, isUnreadable } = states.get(key);
-    areStored &&= !isChanged && !isUnreadable;
+    areAllUnchanged &&= !isChanged && !isUnreadable;
   }
   const getValue = (key: Uint8Array): CurrentValue | undefined => {
     const record = update.findOrRequestRecord(key);
     return record && states.get(record).current;
   };
   return Object.assign(getValue, {
-    fingerprint: () => (areStored ? computeFingerprint(records, states, time.earliestMs) : undefined),
+    fingerprint: () => (areAllUnchanged ? computeFingerprint(records, states, time.earliestMs) : undefined),
     writeTimesOf: (key: Uint8Array) => {
       const record = update.findOrRequestRecord(key);
       return record && states.get(record).writeTimes;
@@ -366,18 +376,21 @@ function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): Updat
  * Returns a fingerprint of the stored values of these records. It does not change when a round stores the same values under a new ballot.
  */
 function computeFingerprint(records: readonly NamedKey[], states: KeyStates, nowMs: number): string {
-  const names = records.map((key) => {
-    const { newest } = states.get(key).promised;
+  const versionIds = records.map((key) => {
+    const { newest } = states.get(key).prepareResult;
     return newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : nextHistory(newest, true).ancestors[0];
   });
-  return JSON.stringify(names);
+  return JSON.stringify(versionIds);
 }
 
 /**
  * Throws unless the update is a blind write, the only kind allowed on an unreadable value. A delete is blind. A put is blind if the update
  * function also returns a put when the key is absent.
  */
-function checkBlind([mutation]: readonly KeyMutation[], [mutationIfAbsent]: readonly KeyMutation[]): void {
+function assertBlindWrite(
+  [mutation]: readonly KeyMutation[],
+  [mutationIfAbsent]: readonly KeyMutation[],
+): void {
   const [kind, kindIfAbsent] = [mutation?.mutation.kind, mutationIfAbsent?.mutation.kind];
   if (kind !== 'delete' && !(kind === 'put' && kindIfAbsent === 'put')) throw createUnreadableError();
 }
@@ -389,14 +402,14 @@ function buildProposal(
   context: DecideContext,
 ): RoundProposal {
   const { dot, nodeContext } = context;
-  let used = 0;
+  let usedRecords = 0;
   let changedCount = 0;
   for (const { key } of context.roundRecords) {
     const { isUsed, isChanged } = states.get(key);
-    if (isUsed) used++;
+    if (isUsed) usedRecords++;
     if (isUsed && isChanged) changedCount++;
   }
-  const isTransaction = used > 1 && changedCount > 0;
+  const isTransaction = usedRecords > 1 && changedCount > 0;
   let roundRecords: DecidedRecord[] = [];
   for (const roundRecord of context.roundRecords) {
     const state = states.get(roundRecord.key);
@@ -408,20 +421,20 @@ function buildProposal(
     // If the value is unchanged, clients are given the base's dot. But if the base is itself a rewrite (the same value under a later
     // ballot), clients are given this round's ballot.
     const keepsDot =
-      isTransaction || (!isChanged && roundRecord.promised.newest?.history?.isRewrite !== true);
+      isTransaction || (!isChanged && roundRecord.prepareResult.newest?.history?.isRewrite !== true);
     if (!keepsDot && state.dot !== undefined && state.dot !== dot) replaceDot(updates, state.dot, dot);
     const transaction = isChanged && changedCount > 1 ? dot : undefined;
-    const { encode, pages: newPages } = state.encode(roundRecord.key, recordDot, nodeContext, transaction);
-    roundRecords = append(roundRecords, { roundRecord, isChanged, record: encode, newPages });
+    const { record, pages: newPages } = state.encode(roundRecord.key, recordDot, nodeContext, transaction);
+    roundRecords = append(roundRecords, { roundRecord, isChanged, record, newPages });
   }
   return { updates, roundRecords, isTransaction };
 }
 
-/** Replaces the dot `last` with `dot` in the outcomes, because the round stores that version under `dot`. */
-function replaceDot(updates: readonly DecidedUpdate[], last: Dot, dot: Dot): void {
-  for (const decided of updates) {
-    const { outcome } = decided;
-    if (outcome.kind === 'done' && outcome.dot === last) decided.outcome = { ...outcome, dot };
+/** Replaces the dot `oldDot` with `dot` in the outcomes, because the round stores that version under `dot`. */
+function replaceDot(updates: readonly DecidedUpdate[], oldDot: Dot, dot: Dot): void {
+  for (const decidedUpdate of updates) {
+    const { outcome } = decidedUpdate;
+    if (outcome.kind === 'done' && outcome.dot === oldDot) decidedUpdate.outcome = { ...outcome, dot };
   }
 }
 
@@ -430,15 +443,15 @@ function trackPages(
   updates: readonly PendingUpdate[],
   pages: PageLoader | undefined,
 ): PageLoader | undefined {
-  let all: Set<PageLoader> | undefined;
-  const first = pages === undefined ? undefined : [pages];
+  let loaders: Set<PageLoader> | undefined;
+  const currentLoaders = pages === undefined ? undefined : [pages];
   for (const update of updates) {
     const { earlierPages } = update;
-    for (const earlier of earlierPages) (all ??= new Set(first)).add(earlier);
-    if (first !== undefined)
-      update.earlierPages = earlierPages.length === 0 ? first : [...earlierPages, ...first];
+    for (const earlier of earlierPages) (loaders ??= new Set(currentLoaders)).add(earlier);
+    if (currentLoaders !== undefined)
+      update.earlierPages = earlierPages.length === 0 ? currentLoaders : [...earlierPages, ...currentLoaders];
   }
-  return all === undefined ? pages : DelegatingPageLoader.all([...all]);
+  return loaders === undefined ? pages : DelegatingPageLoader.all([...loaders]);
 }
 
 /** Combines the pages of several trees, so that they are loaded together. */
@@ -463,7 +476,7 @@ function validateSize(
   let bytes = 0;
   for (const { roundRecord, record, isChanged, newPages } of roundRecords) {
     const intentBytes = isTransaction
-      ? (roundRecord.promised.newest?.length ?? 0) + (isChanged ? record.length : 0)
+      ? (roundRecord.prepareResult.newest?.length ?? 0) + (isChanged ? record.length : 0)
       : 0;
     if (intentBytes > valueBytesMax) {
       const message = `in a multi-key transaction, the old and new values of a key must total at most ${valueBytesMax} bytes`;
@@ -492,7 +505,7 @@ export function assertProposal({ roundRecords, isTransaction }: RoundProposal, b
     'a round that changes one of several records must be a transaction',
   );
   for (const { roundRecord, record } of roundRecords) {
-    const base = roundRecord.promised.newest;
+    const base = roundRecord.prepareResult.newest;
     assert(
       record.isConsensus && base?.isIntent !== true,
       'a proposal must be a consensus version, and its base must not be an intent',
@@ -514,7 +527,7 @@ export function assertProposal({ roundRecords, isTransaction }: RoundProposal, b
  */
 export function needsCutoff({ roundRecords }: RoundProposal, updates: readonly PendingUpdate[]): boolean {
   for (const { roundRecord } of roundRecords) {
-    const { newest, cutoffMs = 0 } = roundRecord.promised;
+    const { newest, cutoffMs = 0 } = roundRecord.prepareResult;
     if (newest === undefined && (updates.some(isRewrite) || (roundRecords.length > 1 && cutoffMs > 0)))
       return true;
   }

@@ -20,7 +20,7 @@ export class KeyLeases {
   readonly #nodeContext: () => NodeContext;
   readonly #replicaSetOf: (token: Token) => ReplicaSet;
   /** Maps a record name to the monotonic time until which the record is considered contended. Entries are in ascending order of time. */
-  readonly #contended = new Map<string, number>();
+  readonly #contendedUntilMs = new Map<string, number>();
 
   constructor(nodeContext: () => NodeContext, replicaSetOf: (token: Token) => ReplicaSet) {
     this.#nodeContext = nodeContext;
@@ -30,16 +30,16 @@ export class KeyLeases {
   /** Marks a record as contended. */
   markContended({ name }: NamedKey): void {
     const nowMs = this.#nodeContext().clock.monotonicNow();
-    this.#contended.delete(name);
-    this.#contended.set(name, nowMs + replicaLimits.contentionMs);
-    for (const [oldest, untilMs] of this.#contended) {
+    this.#contendedUntilMs.delete(name);
+    this.#contendedUntilMs.set(name, nowMs + replicaLimits.contentionMs);
+    for (const [oldest, untilMs] of this.#contendedUntilMs) {
       if (untilMs > nowMs) break;
-      this.#contended.delete(oldest);
+      this.#contendedUntilMs.delete(oldest);
     }
   }
 
   readonly isContended = ({ name }: NamedKey): boolean => {
-    const untilMs = this.#contended.get(name);
+    const untilMs = this.#contendedUntilMs.get(name);
     return untilMs !== undefined && untilMs > this.#nodeContext().clock.monotonicNow();
   };
 
@@ -59,9 +59,10 @@ export class KeyLeases {
       );
       if (grantor === undefined) continue;
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
-      let grant: LeaseResult;
-      while ((grant = await requestLease(nodeContext, { grantor, key, timeoutMs })) === 'retry') onExtended();
-      if (grant === 'granted-after-wait') this.markContended(key);
+      let result: LeaseResult;
+      while ((result = await requestLease(nodeContext, { grantor, key, timeoutMs })) === 'retry')
+        onExtended();
+      if (result === 'granted-after-wait') this.markContended(key);
       leases.set(key.name, () => {
         if (grantor === config.id) nodeContext.leases.release(key, config.id);
         else calls.call([grantor], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
@@ -81,7 +82,7 @@ async function requestLease(
   const { calls, config, leases, clock } = nodeContext;
   if (grantor === config.id) return await leases.acquire(key, config.id);
   const call = calls.callOne(grantor, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
-  const result = await awaitUnlessSilent(nodeContext, grantor, call);
+  const result = await awaitReplyOrSilence(nodeContext, grantor, call);
   if (result.kind === 'turn') return result.isContended ? 'granted-after-wait' : 'granted';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'retry';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
@@ -94,7 +95,7 @@ async function requestLease(
  * Waits for the keeper's reply, which is delayed while another node holds the lease. Times out once the keeper has sent no traffic at all
  * for `keyLeaseMsMax`.
  */
-async function awaitUnlessSilent(
+async function awaitReplyOrSilence(
   { silentMs, clock }: NodeContext,
   grantor: NodeId,
   reply: Promise<CallResult>,

@@ -36,9 +36,9 @@ export class KeyQueues<Update extends QueuedUpdate> {
   /** The queues that are locked or not empty, by record name. */
   readonly #queues = new ShortLivedMap<string, Queue<Update>>();
   /** The queues to check at the end of this event loop iteration, because an update in them may be able to start. */
-  #due: Queue<Update>[] = [];
+  #scheduledQueues: Queue<Update>[] = [];
   /** Unlocked queues whose first update cannot start because it is waiting in another record's queue. */
-  readonly #blocked = new Set<Queue<Update>>();
+  readonly #blockedQueues = new Set<Queue<Update>>();
   readonly #host: BatchHost<Update>;
 
   /** `runBatch` is called to run each batch, and must eventually call the batch's `end`. */
@@ -73,17 +73,17 @@ export class KeyQueues<Update extends QueuedUpdate> {
   #schedule(queue: Queue<Update>): void {
     if (queue.batch !== undefined) return;
     if (queue.waiting.length > 0) {
-      if (this.#due.push(queue) === 1) this.#clock.setImmediate(this.#startDueBatches);
+      if (this.#scheduledQueues.push(queue) === 1) this.#clock.setImmediate(this.#startReadyBatches);
     } else if (this.#queues.get(queue.name) === queue) this.#queues.delete(queue.name);
   }
 
-  readonly #startDueBatches = (): void => {
-    const due = this.#due;
-    this.#due = [];
+  readonly #startReadyBatches = (): void => {
+    const scheduledQueues = this.#scheduledQueues;
+    this.#scheduledQueues = [];
     const nowMs = this.#clock.monotonicNow();
     const batches: Batch<Update>[] = [];
-    // `due` grows during the loop, because starting an update may unblock the next update in each of its other queues.
-    for (const queue of due) {
+    // `scheduledQueues` grows during the loop, because starting an update may unblock the next update in each of its other queues.
+    for (const queue of scheduledQueues) {
       for (
         let update = this.#findNextUpdate(queue, nowMs);
         update !== undefined;
@@ -92,10 +92,10 @@ export class KeyQueues<Update extends QueuedUpdate> {
         const queues = this.#findQueues(update, queue);
         if (!this.#isFirstInOthers(update, queues, queue, nowMs)) break;
         if (!this.#addToBatch(update, queues, batches)) break;
-        for (const other of queues) if (other !== queue) due.push(other);
+        for (const other of queues) if (other !== queue) scheduledQueues.push(other);
       }
     }
-    for (const queue of due) if (queue.batch === undefined) this.#markBlocked(queue);
+    for (const queue of scheduledQueues) if (queue.batch === undefined) this.#markBlocked(queue);
     for (const batch of batches) if (batch.start(nowMs)) this.#runBatch(batch);
   };
 
@@ -122,8 +122,8 @@ export class KeyQueues<Update extends QueuedUpdate> {
     if (queue.batch?.isStarted === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
     for (const update of queue.waiting) {
-      const isOvertaken = update.records.length > 1 && this.#waitsForSlowBatch(update, queue, nowMs);
-      if (!update.isSettled && !isOvertaken) return update;
+      const canBeOvertaken = update.records.length > 1 && this.#waitsForSlowBatch(update, queue, nowMs);
+      if (!update.isSettled && !canBeOvertaken) return update;
     }
     return undefined;
   }
@@ -148,13 +148,13 @@ export class KeyQueues<Update extends QueuedUpdate> {
    */
   #markBlocked(queue: Queue<Update>): void {
     if (queue.waiting.length === 0) return this.#schedule(queue);
-    if (this.#blocked.size === 0) {
+    if (this.#blockedQueues.size === 0) {
       this.#clock.startTimer(replicaLimits.keyLeaseMsMax, () => {
-        for (const blocked of this.#blocked) this.#schedule(blocked);
-        this.#blocked.clear();
+        for (const blocked of this.#blockedQueues) this.#schedule(blocked);
+        this.#blockedQueues.clear();
       });
     }
-    this.#blocked.add(queue);
+    this.#blockedQueues.add(queue);
   }
 }
 
@@ -202,20 +202,20 @@ export class Batch<Update extends QueuedUpdate> {
   tryAdd(update: Update, queues: readonly Queue<Update>[]): boolean {
     const others: Batch<Update>[] = [];
     let updateCount = this.#updates.length + 1;
-    let records = this.#queues.length;
+    let recordCount = this.#queues.length;
     for (const { batch } of queues) {
-      if (batch === undefined) records++;
+      if (batch === undefined) recordCount++;
       else if (batch !== this && !others.includes(batch)) {
         others.push(batch);
         updateCount += batch.#updates.length;
-        records += batch.#queues.length;
+        recordCount += batch.#queues.length;
       }
     }
     if (updateCount > 1) {
-      if (updateCount > replicaLimits.updatesPerRound || records > replicaLimits.recordsPerTransaction)
+      if (updateCount > replicaLimits.updatesPerRound || recordCount > replicaLimits.recordsPerTransaction)
         return false;
       const hasUnbatchable = (batch: Batch<Update>): boolean => batch.#updates.some(runsAlone);
-      if (records > 1 && (update.runsAlone || [this, ...others].some(hasUnbatchable))) return false;
+      if (recordCount > 1 && (update.runsAlone || [this, ...others].some(hasUnbatchable))) return false;
     }
     for (const other of others) {
       this.#updates.push(...other.#updates.splice(0));
@@ -247,14 +247,14 @@ export class Batch<Update extends QueuedUpdate> {
    * Adds queued updates to the running batch, unless they need other records or their own prepare phase. Returns true if any were added.
    */
   addQueued(): boolean {
-    const before = this.pending.length;
+    const previousCount = this.pending.length;
     const lockedQueues = new Map(this.#queues.map((queue) => [queue.name, queue]));
     for (const update of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
       const queues = update.records.flatMap(({ name }) => lockedQueues.get(name) ?? []);
       if (queues.length < update.records.length || update.needsPrepare || update.isSettled) continue;
       if (!this.tryAdd(update, queues)) break;
     }
-    return this.#updates.length > before;
+    return this.#updates.length > previousCount;
   }
 
   /** Called when a round has succeeded. Extends the timeouts of the queued updates. */

@@ -15,11 +15,11 @@ test('the rewrite of an absent key counts as written at the eviction cutoff, at 
   for (const level of [levelFor.recordFields - 1, latestLevel]) {
     const state = new KeyState({ newest: undefined, floorMs: 0, cutoffMs: 70 }, 100);
     const dot = { wallMs: 100, counter: 0, actor: 'n1.a' };
-    const { encode } = state.encode(key, dot, {
+    const { record } = state.encode(key, dot, {
       checksum: crc32,
       partitioner: murmur3,
       placement: { level },
     });
-    assert.deepEqual([encode.tombstone, lastWriteTime(encode)], [true, { wallMs: 70, counter: 0 }]);
+    assert.deepEqual([record.tombstone, lastWriteTime(record)], [true, { wallMs: 70, counter: 0 }]);
   }
 });

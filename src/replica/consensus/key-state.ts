@@ -102,7 +102,7 @@ export function createUnreadableError(): StoreError {
 }
 
 export class KeyState {
-  readonly promised: PrepareResult;
+  readonly prepareResult: PrepareResult;
   /** Whether an applied update reads or writes the key. If so, the round must write a new version of the key. */
   isUsed = false;
   /** See `Proposal.isContended`. */
@@ -121,14 +121,14 @@ export class KeyState {
   readonly #isPastExpiryHorizon: boolean;
   #isChanged = false;
   /** The value's original write time, if the last update was an import. */
-  #written: HlcTime | undefined;
+  #originalWriteTime: HlcTime | undefined;
   /** The time at which the value was written, if the last update changed only its expiry (W5). */
-  #valueWritten: HlcTime | undefined;
+  #valueWriteTime: HlcTime | undefined;
 
-  /** `pages` holds the pages of `promised.newest`, if its value is a B+tree. `horizonMs` is the expiry horizon. */
-  constructor(promised: PrepareResult, nowMs: number, pages?: TreePages, horizonMs = 0) {
-    const { newest, isUnreadable = false } = promised;
-    this.promised = promised;
+  /** `pages` holds the pages of `prepareResult.newest`, if its value is a B+tree. `horizonMs` is the expiry horizon. */
+  constructor(prepareResult: PrepareResult, nowMs: number, pages?: TreePages, horizonMs = 0) {
+    const { newest, isUnreadable = false } = prepareResult;
+    this.prepareResult = prepareResult;
     this.#treeOrigin = isUnreadable ? undefined : pages?.value.createdBy;
     this.#newest = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
@@ -158,35 +158,35 @@ export class KeyState {
    * The time at which a client last wrote or deleted the key. For an absent key, this is the cache's eviction cutoff, since any write up to
    * the cutoff may have been evicted.
    */
-  get #lastWritten(): HlcTime {
-    if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
+  get #lastWriteTime(): HlcTime {
+    if (this.#isChanged && this.#dot !== undefined) return this.#originalWriteTime ?? this.#dot;
     return this.#newest === undefined
-      ? { wallMs: this.promised.cutoffMs ?? 0, counter: 0 }
+      ? { wallMs: this.prepareResult.cutoffMs ?? 0, counter: 0 }
       : lastWriteTime(this.#newest);
   }
 
   get writeTimes(): WriteTimes {
-    const valueWritten = this.#isChanged ? this.#valueWritten : this.#newest?.history?.valueWritten;
-    return { written: this.#lastWritten, valueWritten };
+    const valueWritten = this.#isChanged ? this.#valueWriteTime : this.#newest?.history?.valueWritten;
+    return { written: this.#lastWriteTime, valueWritten };
   }
 
   /** Whether `mutation` restores a version older than the last write of the key. Such a change must have no effect. */
   supersedes(mutation: Mutation): boolean {
     if (mutation.kind === 'keep' || mutation.written === undefined || this.#dot === undefined) return false;
-    return compareTimes(this.#lastWritten, mutation.written) > 0;
+    return compareTimes(this.#lastWriteTime, mutation.written) > 0;
   }
 
   apply(mutation: Mutation, dot: Dot): void {
     if (mutation.kind === 'keep') return;
     const isExpiryOnly = mutation.kind !== 'delete' && mutation.isExpiryOnly === true;
     const valueWritten =
-      isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWritten;
-    this.#valueWritten = isExpiryOnly ? (valueWritten ?? this.#lastWritten) : undefined;
+      isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWriteTime;
+    this.#valueWriteTime = isExpiryOnly ? (valueWritten ?? this.#lastWriteTime) : undefined;
     this.#isChanged = true;
     this.#isUnreadable = false;
     this.#dot = dot;
     const { written } = mutation;
-    this.#written = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
+    this.#originalWriteTime = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
     if (mutation.kind === 'delete') {
       this.#current = this.#put = undefined;
       return;
@@ -208,7 +208,7 @@ export class KeyState {
     dot: Dot,
     format: RecordFormat,
     transaction?: HlcTime,
-  ): { readonly encode: StoredRecord; readonly pages: readonly RunPage[] } {
+  ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { placement } = format;
     const { content, pages } = this.buildContent(key.token, dot);
     const countMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
@@ -220,29 +220,30 @@ export class KeyState {
         : encodeLegacyFields(this.#buildHistory(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
-    const encode = encodeRecord(fields, format.checksum, key.token);
-    return { encode, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
+    const record = encodeRecord(fields, format.checksum, key.token);
+    return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
   }
 
   /** The shortcut for an update that sets no tagged field. */
   #copyHistory(limit: number | Proposal, transaction: HlcTime | undefined): History | undefined {
-    const isUntagged = this.#isChanged && (this.#written ?? this.#valueWritten ?? transaction) === undefined;
+    const isUntagged =
+      this.#isChanged && (this.#originalWriteTime ?? this.#valueWriteTime ?? transaction) === undefined;
     return isUntagged && this.#newest !== undefined ? copyHistoryAfter(this.#newest, limit) : undefined;
   }
 
   #buildHistory(limit: number | Proposal, transaction: HlcTime | undefined): History {
-    const base = this.promised.isUnreadable === true ? 'unreadable' : this.#newest;
+    const base = this.prepareResult.isUnreadable === true ? 'unreadable' : this.#newest;
     const history = nextHistory(base, !this.#isChanged, limit);
     // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
-    if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
-    const [written, valueWritten] = [this.#written, this.#valueWritten];
+    if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWriteTime } : history;
+    const [written, valueWritten] = [this.#originalWriteTime, this.#valueWriteTime];
     if (written === undefined && valueWritten === undefined && transaction === undefined) return history;
     return { ...history, written, valueWritten, lastTransaction: transaction ?? history.lastTransaction };
   }
 
   /**
    * Returns the next version's content and new pages; `dot` is its version id. If no update changed the key, the content is copied from
-   * `promised.newest`.
+   * `prepareResult.newest`.
    */
   buildContent(token: Token, dot: Dot): { readonly content: Content; readonly pages: readonly TreePage[] } {
     if (!this.isChanged && this.#newest !== undefined) {

@@ -14,27 +14,27 @@ import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 import type { NamedKey } from './pending-update.ts';
 
-/** Merges a late write into the base (`promised.newest`). Returns `promised` unchanged if the write is superseded. */
+/** Merges a late write into the base (`prepareResult.newest`). Returns `prepareResult` unchanged if the write is superseded. */
 export function applyLateWrite(
-  promised: PrepareResult,
-  late: StoredRecord,
+  prepareResult: PrepareResult,
+  lateWrite: StoredRecord,
   checksum: Checksum,
 ): PrepareResult {
-  const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
+  const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = prepareResult;
   // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/key-migration.ts
   // applies the write inside the group.
-  if (isUnreadable || (base !== undefined && isGroupRecord(base))) return promised;
-  const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
+  if (isUnreadable || (base !== undefined && isGroupRecord(base))) return prepareResult;
+  const { dot, value, contentType, expiresAtMs, tombstone } = lateWrite.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
-  if (adopted === undefined) return promised;
-  const written = lastWriteTime({ ...adopted.dot, history: adopted.history });
+  if (adopted === undefined) return prepareResult;
+  const writeTime = lastWriteTime({ ...adopted.dot, history: adopted.history });
   assert(
-    base === undefined || compareTimes(written, lastWriteTime(base)) >= 0,
+    base === undefined || compareTimes(writeTime, lastWriteTime(base)) >= 0,
     'the write time of a key must not decrease',
   );
-  const content = late.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };
-  const fields = { key: late.key, ...content, ...adopted };
-  return { ...promised, newest: encodeRecord(fields, checksum, late.token) };
+  const content = lateWrite.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };
+  const fields = { key: lateWrite.key, ...content, ...adopted };
+  return { ...prepareResult, newest: encodeRecord(fields, checksum, lateWrite.token) };
 }
 
 /**

@@ -30,9 +30,9 @@ const extensionFactor = 4;
 const retryReplyMs = 100;
 
 interface KeyLease {
-  readonly node: NodeId;
+  readonly holder: NodeId;
   /** The nodes waiting for the lease, in order of arrival. */
-  readonly waiting: Waiter[];
+  readonly waiters: Waiter[];
   readonly isExtended: boolean;
   readonly cancelExpiry: CancelTimer;
 }
@@ -60,25 +60,25 @@ export class LeaseKeeper {
 
   /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `none` if the node should retry. */
   acquire(key: KeyBytes, node: NodeId): Promise<LeaseResult> {
-    const name = keyToString(key);
-    const lease = this.#leases.get(name);
+    const keyId = keyToString(key);
+    const lease = this.#leases.get(keyId);
     if (lease === undefined) {
-      this.#grant(name, node, []);
+      this.#grant(keyId, node, []);
       return Promise.resolve('granted');
     }
-    if (lease.node === node) {
+    if (lease.holder === node) {
       lease.cancelExpiry();
-      for (const { resolve } of lease.waiting.splice(0)) resolve('retry');
-      this.#grant(name, node, lease.waiting, 'extended');
+      for (const { resolve } of lease.waiters.splice(0)) resolve('retry');
+      this.#grant(keyId, node, lease.waiters, 'extended');
       return Promise.resolve('granted');
     }
     return new Promise((resolve) => {
       const waiter = { node, resolve };
-      lease.waiting.push(waiter);
+      lease.waiters.push(waiter);
       if (!lease.isExtended) return;
       this.#clock.startTimer(retryReplyMs, () => {
-        const index = lease.waiting.indexOf(waiter);
-        if (index >= 0) lease.waiting.splice(index, 1);
+        const index = lease.waiters.indexOf(waiter);
+        if (index >= 0) lease.waiters.splice(index, 1);
         resolve('retry');
       });
     });
@@ -89,38 +89,38 @@ export class LeaseKeeper {
    * the node has either continued without the lease, or will request it again for another transaction.
    */
   release(key: KeyBytes, node: NodeId): void {
-    const name = keyToString(key);
-    const lease = this.#leases.get(name);
-    if (lease?.node === node) return this.#grantNext(name);
-    const index = lease?.waiting.findIndex((waiter) => waiter.node === node) ?? -1;
-    if (index >= 0) lease?.waiting.splice(index, 1)[0]?.resolve('retry');
+    const keyId = keyToString(key);
+    const lease = this.#leases.get(keyId);
+    if (lease?.holder === node) return this.#grantNext(keyId);
+    const index = lease?.waiters.findIndex((waiter) => waiter.node === node) ?? -1;
+    if (index >= 0) lease?.waiters.splice(index, 1)[0]?.resolve('retry');
   }
 
   /** Releases the leases of a node that is down. */
   onDown(node: NodeId): void {
-    for (const [name, lease] of [...this.#leases]) if (lease.node === node) this.#grantNext(name);
+    for (const [keyId, lease] of [...this.#leases]) if (lease.holder === node) this.#grantNext(keyId);
   }
 
-  #grantNext(name: string): void {
-    const lease = this.#leases.get(name);
+  #grantNext(keyId: string): void {
+    const lease = this.#leases.get(keyId);
     if (lease === undefined) return;
     lease.cancelExpiry();
-    this.#leases.delete(name);
+    this.#leases.delete(keyId);
     // Skip unresponsive nodes: such a node would hold the lease until it expires.
-    let next = lease.waiting.shift();
+    let next = lease.waiters.shift();
     while (next !== undefined && this.#silentMs(next.node) >= this.#keyLeaseMsMax) {
       next.resolve('retry');
-      next = lease.waiting.shift();
+      next = lease.waiters.shift();
     }
     if (next === undefined) return;
-    this.#grant(name, next.node, lease.waiting);
+    this.#grant(keyId, next.node, lease.waiters);
     next.resolve('granted-after-wait');
   }
 
-  #grant(name: string, node: NodeId, waiting: Waiter[], extension?: 'extended'): void {
+  #grant(keyId: string, holder: NodeId, waiters: Waiter[], extension?: 'extended'): void {
     const isExtended = extension !== undefined;
     const durationMs = isExtended ? extensionFactor * this.#keyLeaseMsMax : this.#keyLeaseMsMax;
-    const cancelExpiry = this.#clock.startTimer(durationMs, () => this.#grantNext(name));
-    this.#leases.set(name, { node, waiting, isExtended, cancelExpiry });
+    const cancelExpiry = this.#clock.startTimer(durationMs, () => this.#grantNext(keyId));
+    this.#leases.set(keyId, { holder, waiters, isExtended, cancelExpiry });
   }
 }

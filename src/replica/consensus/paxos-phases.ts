@@ -50,21 +50,21 @@ export function totalPageBytes(pages: readonly RunPage[]): number {
  */
 const unreachable = { kind: 'unreachable' } as const;
 
-interface Prepare {
+interface PendingPrepare {
   readonly record: StoredRecord;
   /** The tracing span of a request that is waiting for this prepare. */
   readonly span: Span | undefined;
   readonly replicaIds: readonly NodeId[];
-  /** Called once for each replica. `promised` is undefined if the replica did not promise. */
-  readonly onReply: (replicaId: NodeId, promised: PrepareResult | undefined, isRefused: boolean) => void;
+  /** Called once for each replica. `prepareResult` is undefined if the replica did not promise. */
+  readonly onReply: (replicaId: NodeId, prepareResult: PrepareResult | undefined, isRefused: boolean) => void;
 }
 
 /** A proposed version, with the replicas of its key. */
-export interface Accept extends ProposedVersion {
+export interface AcceptRequest extends ProposedVersion {
   readonly replicaSet: ReplicaSet;
 }
 
-type Path = AcceptBatchOptions['path'];
+type AcceptPath = AcceptBatchOptions['path'];
 type ResolveIntent = (intent: StoredRecord) => Promise<Resolution | undefined>;
 
 export class PaxosPhases {
@@ -72,8 +72,8 @@ export class PaxosPhases {
   readonly #resolveIntent: ResolveIntent;
   readonly quorums: QuorumSizes;
   /** The prepares and accepts that are queued to be sent in a batch. */
-  readonly #prepares: Prepare[] = [];
-  readonly #accepts: Record<Path, RouteBatches<ReplicaSet, ProposedVersion> | undefined> = {
+  readonly #prepares: PendingPrepare[] = [];
+  readonly #accepts: Record<AcceptPath, RouteBatches<ReplicaSet, ProposedVersion> | undefined> = {
     write: undefined,
     change: undefined,
   };
@@ -96,7 +96,7 @@ export class PaxosPhases {
     const pendingReplicas = new Set(replicaSet.replicaIds);
     let wasRefused = false;
     const promises = new AckTallies(replicaSet, this.quorums.prepare);
-    const readable = new AckTallies(replicaSet, this.quorums.prepare);
+    const readablePromises = new AckTallies(replicaSet, this.quorums.prepare);
     let newest: StoredRecord | undefined;
     let newestConsensus: StoredRecord | undefined;
     let intent: StoredRecord | undefined;
@@ -104,7 +104,7 @@ export class PaxosPhases {
     let cutoffMs = 0;
     return new Promise((resolve) => {
       const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, isRefused: boolean): void => {
-        if (readable.isSettled() && promises.isSettled()) return;
+        if (readablePromises.isSettled() && promises.isSettled()) return;
         pendingReplicas.delete(replicaId);
         wasRefused ||= isRefused;
         if (wasRefused)
@@ -131,25 +131,25 @@ export class PaxosPhases {
         }
         floorMs = Math.max(floorMs, promise?.floorMs ?? 0);
         cutoffMs = Math.max(cutoffMs, promise?.cutoffMs ?? 0);
-        const counts = voteWeight(replicaSet, replicaId);
-        promises.add(counts, promise !== undefined);
-        readable.add(counts, promise !== undefined && promise.isUnreadable !== true);
-        if (!readable.isMet() && !(readable.isSettled() && promises.isSettled())) return;
+        const weight = voteWeight(replicaSet, replicaId);
+        promises.add(weight, promise !== undefined);
+        readablePromises.add(weight, promise !== undefined && promise.isUnreadable !== true);
+        if (!readablePromises.isMet() && !(readablePromises.isSettled() && promises.isSettled())) return;
         // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted
           ? undefined
           : newest && toSingleValueRecord(newest, clock.wallNow(), checksum);
         const shadowedIntent = value?.isConsensus === true ? undefined : intent;
-        const promised = {
+        const prepareResult = {
           newest: value,
           floorMs,
           cutoffMs,
-          ...(readable.isMet() ? {} : { isUnreadable: true }),
+          ...(readablePromises.isMet() ? {} : { isUnreadable: true }),
           shadowedIntent,
         };
-        if (!readable.isMet() && !promises.isMet()) resolve(undefined);
-        else resolve(intent === undefined ? promised : this.#resolveIntents(promised));
+        if (!readablePromises.isMet() && !promises.isMet()) resolve(undefined);
+        else resolve(intent === undefined ? prepareResult : this.#resolveIntents(prepareResult));
       };
       if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onReply }) === 1)
         clock.setImmediate(() => this.nodeContext.calls.batch(() => this.#sendPrepares()));
@@ -160,10 +160,10 @@ export class PaxosPhases {
    * Replaces an intent with its before or after image. If the intent's transaction is undecided, aborts it first (T3). Resolves to
    * undefined if the transaction's state can't be determined.
    */
-  async #resolveIntents(promised: PrepareResult): Promise<PrepareResult | undefined> {
-    const { newest, shadowedIntent, ...rest } = promised;
+  async #resolveIntents(prepareResult: PrepareResult): Promise<PrepareResult | undefined> {
+    const { newest, shadowedIntent, ...rest } = prepareResult;
     const intent = newest?.isIntent === true ? newest : shadowedIntent;
-    if (intent === undefined) return promised;
+    if (intent === undefined) return prepareResult;
     const resolution = await this.#resolveIntent(intent);
     if (resolution === undefined) return undefined;
     return { ...rest, newest: intent === newest ? decodeIntent(intent)[resolution] : newest };
@@ -173,12 +173,12 @@ export class PaxosPhases {
    * Runs the accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the current
    * event-loop tick ends.
    */
-  accept(accept: Accept, path: Path): void {
+  accept(accept: AcceptRequest, path: AcceptPath): void {
     const batches = this.#accepts[path] ?? this.#startAcceptBatches(path);
     batches.add(accept.replicaSet, accept, accept.record.length + totalPageBytes(accept.pages));
   }
 
-  #startAcceptBatches(path: Path): RouteBatches<ReplicaSet, ProposedVersion> {
+  #startAcceptBatches(path: AcceptPath): RouteBatches<ReplicaSet, ProposedVersion> {
     const { nodeContext } = this;
     const quorumSize = this.quorums.accept;
     const { calls } = nodeContext;
@@ -199,14 +199,14 @@ export class PaxosPhases {
   async presendPages(pages: readonly RunPage[], { replicaIds }: ReplicaSet): Promise<readonly RunPage[]> {
     const { config, isUp } = this.nodeContext;
     const liveReplicas = replicaIds.filter((replicaId) => replicaId === config.id || isUp(replicaId));
-    let rest = pages;
-    while (totalPageBytes(rest) > config.valueBytesMax) {
-      const count = countFitting(rest, config.valueBytesMax, ({ record }) => record.length);
-      const run = buildRun([], this.nodeContext.checksum, rest.slice(0, count));
+    let remainingPages = pages;
+    while (totalPageBytes(remainingPages) > config.valueBytesMax) {
+      const count = countFitting(remainingPages, config.valueBytesMax, ({ record }) => record.length);
+      const run = buildRun([], this.nodeContext.checksum, remainingPages.slice(0, count));
       await Promise.all(liveReplicas.map((replicaId) => this.#sendPages(replicaId, run)));
-      rest = rest.slice(count);
+      remainingPages = remainingPages.slice(count);
     }
-    return rest;
+    return remainingPages;
   }
 
   async #sendPages(replicaId: NodeId, run: EntryRun): Promise<void> {
@@ -226,7 +226,7 @@ export class PaxosPhases {
   }
 
   #sendPrepares(): void {
-    const batches = new RouteBatches<readonly NodeId[], Prepare>((replicaIds, prepares) =>
+    const batches = new RouteBatches<readonly NodeId[], PendingPrepare>((replicaIds, prepares) =>
       this.#sendPrepareBatch(replicaIds, prepares),
     );
     for (const prepare of this.#prepares.splice(0))
@@ -234,7 +234,7 @@ export class PaxosPhases {
     batches.finish();
   }
 
-  #sendPrepareBatch(replicaIds: readonly NodeId[], prepares: readonly Prepare[]): void {
+  #sendPrepareBatch(replicaIds: readonly NodeId[], prepares: readonly PendingPrepare[]): void {
     const tracedSpan = prepares.find(({ span }) => span !== undefined)?.span;
     const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, tracedSpan);
     const { requestTimeoutMs: timeoutMs } = config.timing;
@@ -245,10 +245,10 @@ export class PaxosPhases {
     const onResult = (replicaId: NodeId, result: CallResult | PromiseReply): void => {
       const reply =
         result.kind === 'claimed' && result.records.length === prepares.length ? result : undefined;
-      const refused = new Set(reply?.refusals.map(({ index }) => index));
+      const refusedIndexes = new Set(reply?.refusals.map(({ index }) => index));
       for (const [index, prepare] of prepares.entries()) {
-        if (reply === undefined || refused.has(index))
-          prepare.onReply(replicaId, undefined, refused.has(index));
+        if (reply === undefined || refusedIndexes.has(index))
+          prepare.onReply(replicaId, undefined, refusedIndexes.has(index));
         else this.#onPromise(replicaId, prepare, reply, index);
       }
     };
@@ -261,7 +261,7 @@ export class PaxosPhases {
     void replica.prepare(run, { ageMsMax: timeoutMs }).then(onLocalReply);
   }
 
-  #onPromise(replicaId: NodeId, prepare: Prepare, reply: PromiseReply, index: number): void {
+  #onPromise(replicaId: NodeId, prepare: PendingPrepare, reply: PromiseReply, index: number): void {
     const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
     if (newest !== undefined || !reply.nonAuthoritative.has(index)) {
@@ -295,7 +295,11 @@ export class PaxosPhases {
    * Reports a replica's promise. The promise counts as a refusal if the returned record was corrupted in transit, or if that record's
    * version is not below the ballot.
    */
-  #reportPromise(replicaId: NodeId, { record: prepare, onReply }: Prepare, promise: PrepareResult): void {
+  #reportPromise(
+    replicaId: NodeId,
+    { record: prepare, onReply }: PendingPrepare,
+    promise: PrepareResult,
+  ): void {
     const { newest } = promise;
     const isValid =
       newest === undefined ||

@@ -24,7 +24,7 @@ for (const [behind, waitMs] of [
         clock,
         partitioner: murmur3,
         describeReplicas: () => 'n1',
-        silentReplicas: () => [],
+        findSilentReplicas: () => [],
         onQueueTimeout: () => timeouts++,
       },
     );

@@ -37,20 +37,20 @@ export interface NamedKey extends TokenKey {
  * - `resolve intent`: it resolves a transaction's intent.
  * - `settling`: it clears Paxos promises that other proposers abandoned, or applies a blind write that arrived late.
  */
-export type Purpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settling';
+export type UpdatePurpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settle';
 
 export interface UpdateOptions {
   /** The update to run. Its keys identify stored records, so a key in a key group is replaced by the key of the group's record. */
   readonly request: MultiKeyUpdateRequest<unknown>;
-  readonly purpose: Purpose;
+  readonly purpose: UpdatePurpose;
   readonly timeoutMs: number;
   /**
    * A blind write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
    * `settling`.
    */
   readonly lateWrite?: StoredRecord | undefined;
-  /** Called exactly once. `written` is the version that Paxos chose; it is passed only if the update succeeded in a single-record round. */
-  readonly onOutcome: (outcome: Outcome, written?: StoredRecord) => void;
+  /** Called exactly once. `chosenRecord` is the version that Paxos chose; it is passed only if the update succeeded in a single-record round. */
+  readonly onOutcome: (outcome: Outcome, chosenRecord?: StoredRecord) => void;
 }
 
 /**
@@ -74,16 +74,16 @@ export interface UpdateContext {
    * Returns the replicas of a key that are down or have been silent for at least `durationMs`. As a side effect, probes replicas that have not
    * been heard from recently.
    */
-  readonly silentReplicas: (key: TokenKey, durationMs: number) => readonly NodeId[];
+  readonly findSilentReplicas: (key: TokenKey, durationMs: number) => readonly NodeId[];
   /** Called when an update times out in a key's queue, to increment a metric. */
   readonly onQueueTimeout?: () => void;
 }
 
-const none: readonly never[] = [];
+const emptyList: readonly never[] = [];
 
 export class PendingUpdate {
   readonly request: MultiKeyUpdateRequest<unknown>;
-  readonly purpose: Purpose;
+  readonly purpose: UpdatePurpose;
   readonly lateWrite: StoredRecord | undefined;
   /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
@@ -94,7 +94,7 @@ export class PendingUpdate {
   missingKeys: Uint8Array[] = [];
   attempts: Attempt[] = [];
   /** The ids of the versions that the update wrote in a transaction whose commit is still unconfirmed. */
-  uncommittedDots: readonly Dot[] = none;
+  uncommittedDots: readonly Dot[] = emptyList;
   /** Whether the next round must run the prepare phase, for example to find out whether an earlier attempt was accepted. */
   needsPrepare: boolean;
   /** Whether the update must not be batched with updates of other records. */
@@ -103,7 +103,7 @@ export class PendingUpdate {
    * The page loaders of the update's earlier rounds. An update function may resume a run, or reuse a result, from such a round. The B+trees
    * of that run still report their missing pages to that round's loader.
    */
-  earlierPages: readonly PageLoader[] = none;
+  earlierPages: readonly PageLoader[] = emptyList;
   /** The number of failed rounds for this update. */
   failures = 0;
   isSettled = false;
@@ -111,7 +111,7 @@ export class PendingUpdate {
   readonly #timeoutMs: number;
   readonly #onOutcome: UpdateOptions['onOutcome'];
   readonly #context: UpdateContext;
-  #byName: ReadonlyMap<string, NamedKey> | undefined;
+  #recordsByName: ReadonlyMap<string, NamedKey> | undefined;
   /** When the update was created, in monotonic time. */
   readonly #startedAtMs: number;
   #deadlineMs: number;
@@ -120,26 +120,26 @@ export class PendingUpdate {
   #isQueueWaitExceeded = false;
   #cancelTimer: CancelTimer;
 
-  constructor(missingKeys: UpdateOptions, context: UpdateContext) {
-    const { request, purpose, timeoutMs } = missingKeys;
+  constructor(options: UpdateOptions, context: UpdateContext) {
+    const { request, purpose, timeoutMs } = options;
     this.request = request;
     this.purpose = purpose;
-    this.lateWrite = missingKeys.lateWrite;
+    this.lateWrite = options.lateWrite;
     this.#timeoutMs = timeoutMs;
-    this.#onOutcome = missingKeys.onOutcome;
+    this.#onOutcome = options.onOutcome;
     this.#context = context;
     this.records = [toNamedKey(request.key, context.partitioner)];
     if (request.keys !== undefined && request.keys.length > 0) this.addRecords(request.keys);
-    this.runsAlone = purpose === 'settling' || request.isLatest === true;
+    this.runsAlone = purpose === 'settle' || request.isLatest === true;
     this.needsPrepare = this.runsAlone || this.retryOf.length > 0;
     this.#startedAtMs = context.clock.monotonicNow();
     this.#deadlineMs = this.#startedAtMs + timeoutMs;
-    this.#cancelTimer = context.clock.startTimer(timeoutMs / 2, this.#onHalfTime.bind(this));
+    this.#cancelTimer = context.clock.startTimer(timeoutMs / 2, this.#onHalfTimeout.bind(this));
   }
 
   /** If the request is a retry, the version ids of the earlier attempts. */
   get retryOf(): readonly Dot[] {
-    return this.request.retryOf ?? none;
+    return this.request.retryOf ?? emptyList;
   }
 
   get wasAttempted(): boolean {
@@ -156,7 +156,7 @@ export class PendingUpdate {
       ...this.records,
       ...keys.map((key) => toNamedKey(key, this.#context.partitioner)),
     ]);
-    this.#byName = new Map(this.records.map((record) => [record.name, record]));
+    this.#recordsByName = new Map(this.records.map((record) => [record.name, record]));
     this.missingKeys = [];
   }
 
@@ -164,7 +164,7 @@ export class PendingUpdate {
   findOrRequestRecord(key: Uint8Array): NamedKey | undefined {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
-    const record = this.#byName?.get(keyToString(keyBytes(key)));
+    const record = this.#recordsByName?.get(keyToString(keyBytes(key)));
     if (record === undefined) this.missingKeys.push(copyKey(key));
     return record;
   }
@@ -173,11 +173,11 @@ export class PendingUpdate {
     this.attempts = append(this.attempts, attempt);
   }
 
-  settle(outcome: Outcome, written?: StoredRecord): void {
+  settle(outcome: Outcome, chosenRecord?: StoredRecord): void {
     if (this.isSettled) return;
     this.isSettled = true;
     this.#cancelTimer();
-    this.#onOutcome(outcome, written);
+    this.#onOutcome(outcome, chosenRecord);
   }
 
   fail(refusal: Refusal): void {
@@ -187,9 +187,9 @@ export class PendingUpdate {
   /**
    * Returns the outcome of a failed update: `refused` if no proposal was sent, otherwise `unknown`, since the proposal may still be chosen.
    */
-  toFailureOutcome({ code, message }: Refusal, silence?: QuorumFailure): Outcome {
+  toFailureOutcome({ code, message }: Refusal, quorumFailure?: QuorumFailure): Outcome {
     const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.uncommittedDots];
-    const cause = { code, ...(silence && { silence }) };
+    const cause = { code, ...(quorumFailure && { silence: quorumFailure }) };
     if (attempts.length === 0)
       return { kind: 'refused', ...cause, message: `${message}; nothing was changed` };
     return {
@@ -224,16 +224,16 @@ export class PendingUpdate {
   }
 
   /** Runs halfway through the timeout. Probes the replicas, so that a timeout error can name the unresponsive nodes. */
-  #onHalfTime(): void {
-    const { clock, silentReplicas } = this.#context;
-    for (const key of this.records) silentReplicas(key, 0);
+  #onHalfTimeout(): void {
+    const { clock, findSilentReplicas } = this.#context;
+    for (const key of this.records) findSilentReplicas(key, 0);
     this.#cancelTimer = clock.startTimer(Math.max(0, this.remainingMs(clock.monotonicNow())), () =>
       this.#onTimer(),
     );
   }
 
   #onTimer(): void {
-    const { clock, describeReplicas, silentReplicas } = this.#context;
+    const { clock, describeReplicas, findSilentReplicas } = this.#context;
     const nowMs = clock.monotonicNow();
     if (
       this.remainingMs(nowMs) < 1 &&
@@ -253,12 +253,14 @@ export class PendingUpdate {
     const replicaList = [...new Set(this.records.map(describeReplicas))].join(' and ');
     const elapsedMs = nowMs - this.#startedAtMs;
     if (this.#isQueueWaitExceeded) this.#context.onQueueTimeout?.();
-    const replicas = [...new Set(this.records.flatMap((key) => silentReplicas(key, elapsedMs)))].toSorted();
-    const silent = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;
+    const replicas = [
+      ...new Set(this.records.flatMap((key) => findSilentReplicas(key, elapsedMs))),
+    ].toSorted();
+    const silentReplicasText = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;
     const cause = this.#isQueueWaitExceeded
       ? 'while queued behind other updates of the same keys'
       : 'without a quorum';
-    const message = `timed out after ${Math.round(elapsedMs)} ms ${cause} (${silent}replicas ${replicaList})`;
+    const message = `timed out after ${Math.round(elapsedMs)} ms ${cause} (${silentReplicasText}replicas ${replicaList})`;
     this.settle(this.toFailureOutcome({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
   }
 }

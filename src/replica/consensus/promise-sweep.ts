@@ -55,23 +55,23 @@ export class PromiseSweep {
   async #sweep(signal: AbortSignal): Promise<number> {
     const { clock, config, observer, consensus, replica, siblingKeys, homes } = this.#nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
-    const found = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
-    const isBinding = (promise: StoredRecord): boolean =>
+    const storedPromises = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
+    const isRelevant = (promise: StoredRecord): boolean =>
       homes?.runsConsensusFor(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
-    const promises = found.filter(isBinding);
-    const obsolete = found.filter((promise) => !promises.includes(promise));
-    await Promise.all(obsolete.map((promise) => this.#store.removePromise(promise)));
+    const promises = storedPromises.filter(isRelevant);
+    const obsoletePromises = storedPromises.filter((promise) => !promises.includes(promise));
+    await Promise.all(obsoletePromises.map((promise) => this.#store.removePromise(promise)));
     const nowMs = clock.monotonicNow();
     this.#firstSeenMs = new Map(
       promises.map((promise) => [promiseId(promise), this.#firstSeenMs.get(promiseId(promise)) ?? nowMs]),
     );
-    const due = promises.filter((promise) =>
+    const overduePromises = promises.filter((promise) =>
       this.#isDue(promise, nowMs - (this.#firstSeenMs.get(promiseId(promise)) ?? nowMs)),
     );
-    if (due.length > 0) observer.count('agreement.claims-abandoned', due.length);
-    await Promise.all(due.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
+    if (overduePromises.length > 0) observer.count('agreement.claims-abandoned', overduePromises.length);
+    await Promise.all(overduePromises.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
-    const isComplete = found.length < replicaLimits.promisesPerSweep;
+    const isComplete = storedPromises.length < replicaLimits.promisesPerSweep;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
     // hints must have been delivered.
     const hasNoPendingHints =

@@ -29,7 +29,7 @@ import type { TreePages } from '../pages/tree-pages.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
 import { KeyLeases } from './key-leases.ts';
-import type { PrepareResult, PaxosPhases, Accept } from './paxos-phases.ts';
+import type { PrepareResult, PaxosPhases, AcceptRequest } from './paxos-phases.ts';
 import { PendingUpdate, type UpdateOptions } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
 import { BatchRounds } from './batch-rounds.ts';
@@ -105,7 +105,7 @@ class ScriptedReplicas {
         return Promise.resolve({ newest: this.newest, floorMs: this.floorMs });
       },
       presendPages: (pages: unknown) => Promise.resolve(pages),
-      accept: ({ record, onResult }: Accept): void => {
+      accept: ({ record, onResult }: AcceptRequest): void => {
         const fate = this.fates.shift() ?? 'chosen';
         if (fate !== 'lost') this.versions.push(record);
         onResult(fate === 'chosen' ? 'chosen' : 'missed');
@@ -172,7 +172,7 @@ class ScriptedReplicas {
         clock: this.clock,
         partitioner: murmur3,
         describeReplicas: replicasOf,
-        silentReplicas: () => [],
+        findSilentReplicas: () => [],
       }),
     );
   }
@@ -184,7 +184,7 @@ class ScriptedReplicas {
         clock: this.clock,
         partitioner: murmur3,
         describeReplicas: replicasOf,
-        silentReplicas: () => [],
+        findSilentReplicas: () => [],
       }),
     );
   }

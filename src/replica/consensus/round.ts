@@ -127,7 +127,7 @@ export class Round {
    * Records for which this node must write its promise to disk (F6). Otherwise, after a crash, nothing in their local copies would make
    * this replica refuse plain writes.
    */
-  #unguarded: NamedKey[] | undefined;
+  #keysNeedingDurablePromise: NamedKey[] | undefined;
   #ballot: Ballot | undefined;
 
   constructor(options: RoundOptions, batch: Batch<PendingUpdate>, listener: RoundListener) {
@@ -160,7 +160,7 @@ export class Round {
   }
 
   #fail(error: unknown): RoundResult {
-    if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
+    if (errorCodeOf(error) === 'INTERNAL') this.#onInternalError(error);
     for (const update of this.#batch.pending) update.fail(toRefusal(error));
     return 'done';
   }
@@ -215,7 +215,7 @@ export class Round {
   }
 
   /** Reports a violated invariant. The round then sends nothing more. In the simulator, any increment of `agreement.bugs` fails the run. */
-  #onBug(error: unknown): void {
+  #onInternalError(error: unknown): void {
     const { observer } = this.#nodeContext;
     observer.count('agreement.bugs');
     observer.log(
@@ -278,7 +278,7 @@ export class Round {
       // group.
       if (copy?.isConsensus === false && groupKeys.has(key)) return undefined;
       this.#hasIntentCopy ||= copy !== newest;
-      if (!this.#blocksPlainWrites(stored.records[index])) (this.#unguarded ??= []).push(key);
+      if (!this.#blocksPlainWrites(stored.records[index])) (this.#keysNeedingDurablePromise ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
       roundRecords = append(roundRecords, this.#toRoundRecord(key, { newest, floorMs: 0, cutoffMs }));
     }
@@ -313,11 +313,13 @@ export class Round {
     });
   }
 
-  #toRoundRecord(key: NamedKey, promised: PrepareResult): RoundRecord {
+  #toRoundRecord(key: NamedKey, prepareResult: PrepareResult): RoundRecord {
     return {
       key,
-      promised,
-      pages: this.#nodeContext.pages.pagesOf(promised.isUnreadable === true ? undefined : promised.newest),
+      prepareResult,
+      pages: this.#nodeContext.pages.pagesOf(
+        prepareResult.isUnreadable === true ? undefined : prepareResult.newest,
+      ),
     };
   }
 
@@ -359,18 +361,18 @@ export class Round {
     const span = this.#span;
     const prepares = records.map(async (key): Promise<readonly RoundRecord[]> => {
       const prepare = encodeRecord({ key: key.source, dot }, checksum, key.token);
-      const promised = await this.#phases.prepare(prepare, replicaSetOf(key.token), span);
-      if (promised === undefined) {
+      const prepareResult = await this.#phases.prepare(prepare, replicaSetOf(key.token), span);
+      if (prepareResult === undefined) {
         this.#onPrepareFailed(key);
         return [];
       }
-      const { newest } = promised;
+      const { newest } = prepareResult;
       // Aborting a transaction is expensive. So if another node wrote the key recently, mark the key as contended. Later rounds will then
       // take a lease on it.
       const isForeignWrite = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
       if (isForeignWrite && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs)
         leases.markContended(key);
-      return [this.#toRoundRecord(key, promised)];
+      return [this.#toRoundRecord(key, prepareResult)];
     });
     const roundRecords = (await Promise.all(prepares)).flat();
     if (roundRecords.length < records.length) observer.count('agreement.claims-refused');
@@ -396,21 +398,22 @@ export class Round {
 
   #applyUpdates(ballot: Ballot, roundRecords: readonly RoundRecord[]): StageResult {
     const isPrepared = ballot.mode === 'prepared';
-    const updates = isPrepared ? this.#filterPromised(roundRecords) : this.#batch.pending;
+    const updates = isPrepared ? this.#filterPreparedUpdates(roundRecords) : this.#batch.pending;
     if (updates.length === 0) return failureOf(ballot);
     // Each update gets its own dot, and even the lowest of these must be later than every base.
     const { wallMs, counter, actor } = ballot.dot;
     const first =
       updates.length === 1 ? ballot.dot : { wallMs, counter: counter - updates.length + 1, actor };
-    for (const { promised } of roundRecords)
-      if (promised.newest !== undefined && compareDots(first, promised.newest) <= 0) return failureOf(ballot);
-    const decided = this.#decide(
+    for (const { prepareResult } of roundRecords)
+      if (prepareResult.newest !== undefined && compareDots(first, prepareResult.newest) <= 0)
+        return failureOf(ballot);
+    const proposal = this.#decide(
       updates,
       isPrepared ? this.#applyLateWrites(roundRecords, updates) : roundRecords,
       ballot,
     );
-    if (decided instanceof Promise) return decided.then(this.#onDecided.bind(this, ballot, updates));
-    return this.#onDecided(ballot, updates, decided);
+    if (proposal instanceof Promise) return proposal.then(this.#onDecided.bind(this, ballot, updates));
+    return this.#onDecided(ballot, updates, proposal);
   }
 
   #onDecided(ballot: Ballot, updates: readonly PendingUpdate[], decided: DecideResult): StageResult {
@@ -421,35 +424,37 @@ export class Round {
     if (decided === 'unfinished') return decided;
     if (decided === undefined) this.#nodeContext.observer.count('agreement.pages-missed');
     if (decided === undefined) return failed;
-    const only = decided.roundRecords[0];
-    if (only === undefined) return 'done';
+    const firstRecord = decided.roundRecords[0];
+    if (firstRecord === undefined) return 'done';
     if (!isPrepared && needsCutoff(decided, updates)) return failed;
-    if (decided.roundRecords.length === 1 && !only.isChanged) {
+    if (decided.roundRecords.length === 1 && !firstRecord.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
-      if (only.roundRecord.promised.isUnreadable === true) return this.#settle(decided, ballot);
+      if (firstRecord.roundRecord.prepareResult.isUnreadable === true) return this.#settle(decided, ballot);
       if (!isPrepared && !this.#hasIntentCopy && !updates.some(isRewrite))
-        return this.#confirmNoOp(decided, only.roundRecord, ballot);
+        return this.#confirmNoOp(decided, firstRecord.roundRecord, ballot);
     }
     assertProposal(decided, ballot.dot);
     const ledger = decided.isTransaction
-      ? this.#options.ledgers.chooseLedger(only.roundRecord.key.token)
+      ? this.#options.ledgers.chooseLedger(firstRecord.roundRecord.key.token)
       : undefined;
     if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
-    const proposal = { decided, ballot, ledger, pages: undefined };
+    const proposal = { proposal: decided, ballot, ledger, pages: undefined };
     const isSmall = pagesFitInAccepts(decided, this.#nodeContext.config.valueBytesMax);
     return isSmall ? this.#propose(proposal) : this.#presendPages(proposal).then(this.#propose.bind(this));
   }
 
   #propose(proposal: Proposal): StageResult {
-    const { decided, ballot } = proposal;
+    const { proposal: decided, ballot } = proposal;
     if (ballot.mode !== 'prepared' && !this.#promiseLocally(decided.roundRecords, ballot))
       return failureOf(ballot);
-    if (this.#unguarded === undefined) return this.#send(proposal);
-    return this.#persistPromise(this.#unguarded, ballot).then(this.#send.bind(this, proposal));
+    if (this.#keysNeedingDurablePromise === undefined) return this.#send(proposal);
+    return this.#persistPromise(this.#keysNeedingDurablePromise, ballot).then(
+      this.#send.bind(this, proposal),
+    );
   }
 
   #send(proposal: Proposal, isPromiseKept = true): StageResult {
-    const { decided, ballot, ledger } = proposal;
+    const { proposal: decided, ballot, ledger } = proposal;
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
     if (!isPromiseKept || !this.#isValid(ballot) || decided.updates.some(isSettled))
@@ -457,7 +462,7 @@ export class Round {
     return ledger === undefined ? this.#acceptRecords(proposal) : this.#runTransaction(proposal, ledger);
   }
 
-  #withdraw({ decided: { roundRecords }, ballot }: Proposal): RoundResult {
+  #withdraw({ proposal: { roundRecords }, ballot }: Proposal): RoundResult {
     if (ballot.mode === 'prepared') return 'failed';
     for (const { roundRecord } of roundRecords)
       this.#nodeContext.replica.promises.releasePromise(roundRecord.key, ballot.dot, false);
@@ -483,22 +488,24 @@ export class Round {
     const [roundRecord] = roundRecords;
     if (roundRecord === undefined || writes.length === 0) return roundRecords;
     assert(roundRecords.length === 1, 'a round with a late write must have exactly one record');
-    const promised = writes.reduce(
-      (before, lateWrite) => applyLateWrite(before, lateWrite, checksum),
-      roundRecord.promised,
+    const prepareResult = writes.reduce(
+      (result, lateWrite) => applyLateWrite(result, lateWrite, checksum),
+      roundRecord.prepareResult,
     );
-    if (promised === roundRecord.promised) return roundRecords;
+    if (prepareResult === roundRecord.prepareResult) return roundRecords;
     observer.count('hints.adopted');
-    return [this.#toRoundRecord(roundRecord.key, promised)];
+    return [this.#toRoundRecord(roundRecord.key, prepareResult)];
   }
 
   /** Returns the updates that have a prepare quorum for all of their records. */
-  #filterPromised(roundRecords: readonly RoundRecord[]): readonly PendingUpdate[] {
-    const promisedByName = new Map(roundRecords.map(({ key, promised }) => [key.name, promised]));
+  #filterPreparedUpdates(roundRecords: readonly RoundRecord[]): readonly PendingUpdate[] {
+    const prepareResultsByName = new Map(
+      roundRecords.map(({ key, prepareResult }) => [key.name, prepareResult]),
+    );
     return this.#batch.pending.filter((update) => {
-      const promises = update.records.map(({ name }) => promisedByName.get(name));
+      const promises = update.records.map(({ name }) => prepareResultsByName.get(name));
       if (promises.includes(undefined)) return false;
-      if (!promises.some((promised) => promised?.isUnreadable === true)) return true;
+      if (!promises.some((prepareResult) => prepareResult?.isUnreadable === true)) return true;
       // An intent must store the key's old value, so a transaction can't use a key whose value is unreadable.
       if (promises.length > 1) update.fail(createUnreadableError());
       update.runsAlone = true;
@@ -533,38 +540,38 @@ export class Round {
    * the updates if they leave that version unchanged too.
    */
   async #confirmNoOp(
-    decided: RoundProposal,
-    { key, promised: { newest } }: RoundRecord,
+    proposal: RoundProposal,
+    { key, prepareResult: { newest } }: RoundRecord,
     ballot: Ballot,
   ): Promise<RoundResult> {
     const { clock, checksum } = this.#nodeContext;
     // Unlock the key's queue first, because the read may need its own Paxos round to clear an outstanding promise (P5).
     this.#batch.unlock();
-    const read = await this.#options.read(key);
-    if (read.kind === 'unavailable') return 'needs prepare';
-    const chosen = read.record && toSingleValueRecord(read.record, clock.wallNow(), checksum);
+    const readOutcome = await this.#options.read(key);
+    if (readOutcome.kind === 'unavailable') return 'needs prepare';
+    const chosen = readOutcome.record && toSingleValueRecord(readOutcome.record, clock.wallNow(), checksum);
     const isSame =
       chosen === undefined || newest === undefined ? chosen === newest : compareDots(chosen, newest) === 0;
-    const updates = decided.updates.map(({ update }) => update);
-    const redecided = isSame
-      ? decided
+    const updates = proposal.updates.map(({ update }) => update);
+    const newProposal = isSame
+      ? proposal
       : await this.#decide(updates, [this.#toRoundRecord(key, { newest: chosen, floorMs: 0 })], ballot);
     if (
-      redecided === undefined ||
-      redecided === 'unfinished' ||
-      redecided.roundRecords.some(({ isChanged }) => isChanged)
+      newProposal === undefined ||
+      newProposal === 'unfinished' ||
+      newProposal.roundRecords.some(({ isChanged }) => isChanged)
     )
       return 'needs prepare';
     // Nothing was written, so report the dot of the version that was read, not the ballot.
     const dot = chosen?.version.dot;
-    for (const { update, outcome } of redecided.updates)
+    for (const { update, outcome } of newProposal.updates)
       update.settle(outcome.kind === 'done' ? { ...outcome, dot } : outcome);
     return 'done';
   }
 
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
   async #presendPages(proposal: Proposal): Promise<Proposal> {
-    const sent = proposal.decided.roundRecords.map(({ roundRecord, newPages }) =>
+    const sent = proposal.proposal.roundRecords.map(({ roundRecord, newPages }) =>
       this.#phases.presendPages(newPages, this.#options.replicaSetOf(roundRecord.key.token)),
     );
     return { ...proposal, pages: await Promise.all(sent) };
@@ -578,7 +585,7 @@ export class Round {
     const { promises } = this.#nodeContext.replica;
     if (mode !== 'fast') return false;
     for (const { roundRecord } of roundRecords)
-      if (!promises.isNewest(roundRecord.key, roundRecord.promised.newest?.version.dot)) return false;
+      if (!promises.isNewest(roundRecord.key, roundRecord.prepareResult.newest?.version.dot)) return false;
     for (const { roundRecord } of roundRecords) promises.promiseInMemory(roundRecord.key, dot);
     return true;
   }
@@ -598,7 +605,7 @@ export class Round {
 
   /** Runs the accept phase outside a transaction: for one changed record, or for any number of unchanged records. */
   #acceptRecords(proposal: Proposal): 'accepting' {
-    const { decided, ballot } = proposal;
+    const { proposal: decided, ballot } = proposal;
     for (const { update, outcome, writtenKeys } of decided.updates) {
       const key = writtenKeys[0];
       if (key !== undefined) update.addAttempt({ key, dot: ballot.dot, outcome, isRefused: false });
@@ -607,13 +614,13 @@ export class Round {
     return 'accepting';
   }
 
-  #onAccepted({ decided, ballot }: Proposal, result: AcceptResult): RoundResult {
+  #onAccepted({ proposal, ballot }: Proposal, result: AcceptResult): RoundResult {
     try {
-      if (result === 'chosen') return this.#settle(decided, ballot);
+      if (result === 'chosen') return this.#settle(proposal, ballot);
     } catch (error) {
       return this.#fail(error);
     }
-    for (const { update } of decided.updates) {
+    for (const { update } of proposal.updates) {
       const attempt = update.attempts.at(-1);
       if (attempt?.dot === ballot.dot) attempt.isRefused = result === 'refused';
     }
@@ -622,7 +629,7 @@ export class Round {
 
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
   async #runTransaction(proposal: Proposal, ledger: Uint8Array): Promise<RoundResult> {
-    const { decided, ballot } = proposal;
+    const { proposal: decided, ballot } = proposal;
     const { clock, config, observer } = this.#nodeContext;
     const { ledgers } = this.#options;
     const { updates, roundRecords } = decided;
@@ -649,33 +656,35 @@ export class Round {
       ),
     });
     if (isCommitted === true) {
-      const transactions = updates.filter(({ update }) => update.isMultiRecord).length;
-      observer.count('steps.done', transactions);
-      if (transactions > 1) observer.count('steps.shared', transactions);
+      const transactionCount = updates.filter(({ update }) => update.isMultiRecord).length;
+      observer.count('steps.done', transactionCount);
+      if (transactionCount > 1) observer.count('steps.shared', transactionCount);
       void ledgers.rollForward(transaction);
       return this.#settle(decided, ballot);
     }
     for (const { update } of updates) {
       // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
       // records' versions. Read-only updates run again.
-      if (isCommitted === undefined && update.uncommittedDots.length > 0) update.fail(commitUnconfirmed);
+      if (isCommitted === undefined && update.uncommittedDots.length > 0)
+        update.fail(commitUnconfirmedRefusal);
       update.uncommittedDots = [];
     }
     return 'failed';
   }
 
   /** Sends the accepts, and calls `onAll` once each has a result. With a `ledger`, the records are sent as intents. */
-  #accept({ decided, ballot, ledger, pages }: Proposal, onAll: (result: AcceptResult) => void): void {
+  #accept({ proposal, ballot, ledger, pages }: Proposal, onAll: (result: AcceptResult) => void): void {
     const { checksum } = this.#nodeContext;
     const { dot, mode } = ballot;
     assert(mode !== 'read-only', 'a ballot must be prepared or promised before it is proposed');
     const span = this.#span;
     let overallResult: AcceptResult = 'chosen';
-    let pendingCount = decided.roundRecords.length;
+    let pendingCount = proposal.roundRecords.length;
     let index = 0;
-    for (const { roundRecord, record, isChanged, newPages } of decided.roundRecords) {
-      const { key, promised } = roundRecord;
-      const before = ledger && (promised.newest ?? createCutoffTombstone(key, promised, dot, checksum));
+    for (const { roundRecord, record, isChanged, newPages } of proposal.roundRecords) {
+      const { key, prepareResult } = roundRecord;
+      const before =
+        ledger && (prepareResult.newest ?? createCutoffTombstone(key, prepareResult, dot, checksum));
       const after = isChanged ? record : before;
       const intent =
         ledger &&
@@ -703,8 +712,9 @@ export class Round {
   #settle({ updates, roundRecords }: RoundProposal, { mode }: Ballot): RoundResult {
     if (mode !== 'prepared') this.#nodeContext.observer.count('agreement.quick', updates.length);
     for (const { roundRecord, newPages } of roundRecords) roundRecord.pages?.cacheWritten(newPages);
-    const written: StoredRecord | undefined = roundRecords.length === 1 ? roundRecords[0]?.record : undefined;
-    for (const { update, outcome } of updates) update.settle(outcome, written);
+    const chosenRecord: StoredRecord | undefined =
+      roundRecords.length === 1 ? roundRecords[0]?.record : undefined;
+    for (const { update, outcome } of updates) update.settle(outcome, chosenRecord);
     return 'done';
   }
 }
@@ -712,18 +722,18 @@ export class Round {
 type Records = readonly NamedKey[];
 
 /** For each record, the pages that are sent with its accept. */
-type Pages = readonly (readonly RunPage[])[];
+type PagesByRecord = readonly (readonly RunPage[])[];
 
 interface Proposal {
-  readonly decided: RoundProposal;
+  readonly proposal: RoundProposal;
   readonly ballot: Ballot;
   /** The key of the ledger, if the round is a transaction. */
   readonly ledger: Uint8Array | undefined;
   /** Undefined if no page was sent ahead. */
-  readonly pages: Pages | undefined;
+  readonly pages: PagesByRecord | undefined;
 }
 
-const commitUnconfirmed = {
+const commitUnconfirmedRefusal = {
   code: 'QUORUM_NOT_MET',
   message: 'the commit of the transaction was not confirmed',
 } as const;

@@ -240,7 +240,7 @@ export class TransactionLedgers {
       intent,
       dot,
       nodeContext,
-    ).encode;
+    ).record;
   }
 
   /**

@@ -122,7 +122,7 @@ function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath
       return checkFastAccept(state, {
         ballot: dot,
         base: baseOf(record),
-        mayKeepAbsent: record.isIntent || (record.tombstone && record.history?.written !== undefined),
+        mayLeaveKeyAbsent: record.isIntent || (record.tombstone && record.history?.written !== undefined),
       });
     case 'read':
       return checkWriteBack(state, { dot, isConsensus });
