@@ -77,7 +77,7 @@ export const interactionMutations: readonly Mutation[] = [
     guarantee: 'a transaction does not depend on nodes that hold none of its keys',
     file: 'src/replica/transactions/transaction-ledgers.ts',
     find: 'return ledgers.find(hasQuorum)?.key;',
-    replace: 'return ledgers.some(hasQuorum) ? this.#keys?.[0] : undefined;',
+    replace: 'return ledgers.some(hasQuorum) ? this.#ledgerKeys?.[0] : undefined;',
     tests: contention,
   },
   {

@@ -22,11 +22,11 @@ export class LedgerFreeze {
   /** The number of ledger writes in flight. */
   #inFlight = 0;
   #onIdle: () => void = () => undefined;
-  #frozen: Promise<void> | undefined;
+  #activeFreeze: Promise<void> | undefined;
 
   /** Runs a ledger write. During a freeze it waits until the freeze is lifted. */
   async runWrite<Result>(work: () => Promise<Result>): Promise<Result> {
-    while (this.#frozen !== undefined) await this.#frozen;
+    while (this.#activeFreeze !== undefined) await this.#activeFreeze;
     this.#inFlight++;
     try {
       return await work();
@@ -40,14 +40,14 @@ export class LedgerFreeze {
    * returns false if the freeze had already expired.
    */
   async freeze(clock: Pick<Clock, 'startTimer'>, durationMsMax: number): Promise<() => boolean> {
-    while (this.#frozen !== undefined) await this.#frozen;
+    while (this.#activeFreeze !== undefined) await this.#activeFreeze;
     let isFrozen = true;
     let onUnfrozen = (): void => undefined;
-    this.#frozen = new Promise((resolve) => (onUnfrozen = resolve));
+    this.#activeFreeze = new Promise((resolve) => (onUnfrozen = resolve));
     const unfreeze = (): boolean => {
       const wasFrozen = isFrozen;
       isFrozen = false;
-      if (wasFrozen) this.#frozen = undefined;
+      if (wasFrozen) this.#activeFreeze = undefined;
       onUnfrozen();
       cancel();
       return wasFrozen;

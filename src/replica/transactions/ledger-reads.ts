@@ -81,7 +81,7 @@ export async function readIntent(
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
   if (read.entry?.isCommitted === true) return toOutcome(after);
-  const reread = await readMajority(nodeContext, intent, deadlineMs);
-  if (reread.kind === 'unavailable' || reread.record?.isIntent !== true) return reread;
-  return toOutcome(decodeIntent(reread.record).before);
+  const secondRead = await readMajority(nodeContext, intent, deadlineMs);
+  if (secondRead.kind === 'unavailable' || secondRead.record?.isIntent !== true) return secondRead;
+  return toOutcome(decodeIntent(secondRead.record).before);
 }

@@ -75,15 +75,18 @@ export interface CommittingTransaction extends Transaction {
 }
 
 /** Inspects the transaction records of a ledger, and may add a record. It may run several times, and only the last run takes effect. */
-type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly result: unknown };
+type LedgerEdit = (entries: readonly LedgerEntry[]) => {
+  readonly newEntry?: LedgerEntry;
+  readonly result: unknown;
+};
 
-interface PlacedLedger {
+interface LedgerPlacement {
   readonly key: Uint8Array;
   readonly replicaSet: ReplicaSet;
 }
 
 interface BatchedUpdate {
-  readonly edits: Edit[];
+  readonly edits: LedgerEdit[];
   readonly graceMs: number;
   /** Resolves to the result of each edit, in order. */
   readonly outcome: Promise<UpdateOutcome<readonly unknown[]>>;
@@ -97,11 +100,11 @@ export class TransactionLedgers {
    */
   readonly #states = new Map<string, TransactionState>();
   /** Ledgers for which a cleanup is scheduled. */
-  readonly #cleaning = new Set<string>();
+  readonly #scheduledCleanups = new Set<string>();
   /** Pending ledger updates that still accept more edits, by ledger name. */
   readonly #batches = new Map<string, BatchedUpdate>();
-  #keys: readonly Uint8Array[] | undefined;
-  readonly #ledgersByReplicaSet = new WeakMap<ReplicaSet, readonly PlacedLedger[]>();
+  #ledgerKeys: readonly Uint8Array[] | undefined;
+  readonly #ledgersByReplicaSet = new WeakMap<ReplicaSet, readonly LedgerPlacement[]>();
 
   constructor(options: TransactionLedgersOptions) {
     this.#options = options;
@@ -115,26 +118,26 @@ export class TransactionLedgers {
     const { config, isUp } = this.#options.nodeContext();
     const { prepare, accept } = quorumSizes(config.quorum);
     const ledgers = this.#rankLedgers(this.#options.replicaSetOf(token));
-    const hasQuorum = ({ replicaSet }: PlacedLedger): boolean =>
+    const hasQuorum = ({ replicaSet }: LedgerPlacement): boolean =>
       countJointly(replicaSet, isUp) >= Math.max(prepare, accept);
     return ledgers.find(hasQuorum)?.key;
   }
 
   /** This node's ledgers, ordered by the number of replicas that they share with `target`. */
-  #rankLedgers(target: ReplicaSet): readonly PlacedLedger[] {
+  #rankLedgers(target: ReplicaSet): readonly LedgerPlacement[] {
     let ledgers = this.#ledgersByReplicaSet.get(target);
     if (ledgers === undefined) {
       const { replicaSetOf, nodeContext } = this.#options;
-      const countShared = ({ replicaSet }: PlacedLedger): number =>
+      const countShared = ({ replicaSet }: LedgerPlacement): number =>
         replicaSet === target
           ? Infinity
           : replicaSet.replicaIds.filter((replicaId) => target.replicaIds.includes(replicaId)).length;
-      this.#keys ??= Array.from({ length: replicaLimits.ledgersPerNode }, (_, number) =>
-        ledgerKey(nodeContext().config.id, number),
+      this.#ledgerKeys ??= Array.from({ length: replicaLimits.ledgersPerNode }, (_, index) =>
+        ledgerKey(nodeContext().config.id, index),
       );
-      ledgers = this.#keys
+      ledgers = this.#ledgerKeys
         .map((key) => ({ key, replicaSet: replicaSetOf(nodeContext().partitioner.tokenOf(key)) }))
-        .toSorted((retained, right) => countShared(right) - countShared(retained) || 0);
+        .toSorted((left, right) => countShared(right) - countShared(left) || 0);
       this.#ledgersByReplicaSet.set(target, ledgers);
     }
     return ledgers;
@@ -171,7 +174,7 @@ export class TransactionLedgers {
     const abortWrite = this.#update(ledger, (entries) => {
       const isKnown = entries.some((entry) => compareDots(entry.dot, dot) === 0);
       if (isKnown || this.#states.get(name) !== 'aborting') return { result: undefined };
-      return { added: { dot, isCommitted: false, keys: [] }, result: undefined };
+      return { newEntry: { dot, isCommitted: false, keys: [] }, result: undefined };
     });
     await this.#replaceIntents(keys);
     this.markAborted(dot);
@@ -187,7 +190,7 @@ export class TransactionLedgers {
         const existing = entries.find((entry) => compareDots(entry.dot, dot) === 0);
         if (existing !== undefined) return { result: existing.isCommitted };
         if (!isValid()) return { result: false };
-        return { added: { dot, isCommitted: true, keys }, result: true };
+        return { newEntry: { dot, isCommitted: true, keys }, result: true };
       },
       graceMs,
     );
@@ -211,8 +214,8 @@ export class TransactionLedgers {
     const state = this.#states.get(name);
     assert(state !== 'aborting' && state !== 'aborted', 'an aborted transaction must not be rolled forward');
     this.#states.set(name, 'committed');
-    const resolved = await this.#replaceIntents(keys);
-    if (!resolved.every(Boolean)) {
+    const results = await this.#replaceIntents(keys);
+    if (!results.every(Boolean)) {
       // The next update of the ledger finds the commit record, and retries the roll-forward.
       this.#states.delete(name);
       return;
@@ -257,8 +260,8 @@ export class TransactionLedgers {
     const startedAtMs = clock.monotonicNow();
     const deadlineMs = startedAtMs + config.timing.requestTimeoutMs;
     const graceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
-    const name = parseLedgerNode(keyBytes(ledger));
-    const coordinator = config.members.find(({ id }) => id === name)?.id;
+    const nodeName = parseLedgerNode(keyBytes(ledger));
+    const coordinator = config.members.find(({ id }) => id === nodeName)?.id;
     for (;;) {
       const read = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
       if (read === undefined) return undefined;
@@ -273,7 +276,7 @@ export class TransactionLedgers {
     const outcome = await this.#update<Resolution>(ledger, (entries) => {
       const existing = entries.find((entry) => compareDots(entry.dot, dot) === 0);
       if (existing !== undefined) return { result: existing.isCommitted ? 'after' : 'before' };
-      return { added: { dot, isCommitted: false, keys: [] }, result: 'before' };
+      return { newEntry: { dot, isCommitted: false, keys: [] }, result: 'before' };
     });
     return outcome.kind === 'done' ? outcome.result : undefined;
   }
@@ -284,12 +287,12 @@ export class TransactionLedgers {
    */
   async #update<Result>(
     ledger: Uint8Array,
-    decide: (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly result: Result },
+    decide: (entries: readonly LedgerEntry[]) => { readonly newEntry?: LedgerEntry; readonly result: Result },
     graceMs = 0,
   ): Promise<{ readonly kind: 'done'; readonly result: Result } | { readonly kind: 'unknown' | 'refused' }> {
     const name = keyToString(keyBytes(ledger));
     let batch = this.#batches.get(name);
-    const edit: Edit = decide;
+    const edit: LedgerEdit = decide;
     if (batch === undefined || batch.graceMs < graceMs) {
       const edits = [edit];
       const onRead = (): void => {
@@ -310,31 +313,32 @@ export class TransactionLedgers {
     { edits, graceMs, onRead }: Omit<BatchedUpdate, 'outcome'> & { readonly onRead: () => void },
   ): BatchedUpdate['outcome'] {
     const isLocal = this.#isLocalLedger(ledger);
-    let retained: LedgerEntry[] = [];
-    let obsolete: LedgerEntry[] = [];
+    let retainedEntries: LedgerEntry[] = [];
+    let obsoleteEntries: LedgerEntry[] = [];
     const decide = (current: CurrentValue | undefined): Decision<readonly unknown[]> => {
       onRead();
       const entries = [...decodeLedger(current?.value)];
       const countBefore = entries.length;
-      [retained, obsolete] = [[], []];
-      for (const entry of entries) (!isLocal || this.#isNeeded(entry) ? retained : obsolete).push(entry);
+      [retainedEntries, obsoleteEntries] = [[], []];
+      for (const entry of entries)
+        (!isLocal || this.#isNeeded(entry) ? retainedEntries : obsoleteEntries).push(entry);
       const result = edits.map((edit) => {
-        const { added, result: editResult } = edit(entries);
-        if (added !== undefined) entries.push(added);
+        const { newEntry, result: editResult } = edit(entries);
+        if (newEntry !== undefined) entries.push(newEntry);
         return editResult;
       });
-      if (entries.length === countBefore && obsolete.length === 0)
+      if (entries.length === countBefore && obsoleteEntries.length === 0)
         return { mutation: { kind: 'keep' }, result };
       return {
-        mutation: { kind: 'put', value: encodeLedger([...retained, ...entries.slice(countBefore)]) },
+        mutation: { kind: 'put', value: encodeLedger([...retainedEntries, ...entries.slice(countBefore)]) },
         result,
       };
     };
     const outcome = await this.#options.update(ledger, decide, graceMs);
     onRead();
     if (!isLocal || outcome.kind !== 'done') return outcome;
-    for (const { dot, isCommitted } of obsolete) if (isCommitted) this.#states.delete(formatDot(dot));
-    this.#recoverCommitted(ledger, retained);
+    for (const { dot, isCommitted } of obsoleteEntries) if (isCommitted) this.#states.delete(formatDot(dot));
+    this.#recoverCommitted(ledger, retainedEntries);
     return outcome;
   }
 
@@ -365,11 +369,11 @@ export class TransactionLedgers {
   /** Schedules the removal of obsolete transaction records, in case the ledger becomes idle. On a busy ledger, each commit removes them. */
   async #scheduleCleanup(ledger: Uint8Array): Promise<void> {
     const name = keyToString(keyBytes(ledger));
-    if (this.#cleaning.has(name)) return;
-    this.#cleaning.add(name);
+    if (this.#scheduledCleanups.has(name)) return;
+    this.#scheduledCleanups.add(name);
     const { clock } = this.#options.nodeContext();
     await sleep(clock, replicaLimits.ledgerIdleMs);
-    this.#cleaning.delete(name);
+    this.#scheduledCleanups.delete(name);
     await this.#update(ledger, () => ({ result: undefined }));
   }
 }
