@@ -53,7 +53,7 @@ export interface ClientRequests {
 
 export type KeyRequest = RequestOptions & Pick<PutRequest, 'key'>;
 
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 
 /** Creates a read request for a caller that has no request object of its own. */
 export function createRead(
@@ -114,7 +114,7 @@ export function createDelete(
   request: KeyRequest,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
-  return { ...createWrite(partitioner, { ...request, value: noValue }, onOutcome), tombstone: true };
+  return { ...createWrite(partitioner, { ...request, value: emptyValue }, onOutcome), tombstone: true };
 }
 
 /**

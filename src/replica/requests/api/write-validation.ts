@@ -50,10 +50,10 @@ export function validateMutation(
   mutation: Mutation,
 ): Refusal | undefined {
   if (mutation.kind === 'keep' || mutation.kind === 'delete') return undefined;
-  return validateVersion(config, mutation.kind === 'put' ? mutation : { ...mutation, value: noValue });
+  return validateVersion(config, mutation.kind === 'put' ? mutation : { ...mutation, value: emptyValue });
 }
 
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 
 export const siblingsRefusal: Refusal = {
   code: 'BAD_REQUEST',
