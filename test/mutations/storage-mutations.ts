@@ -368,7 +368,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'floors-durable-first',
     guarantee: 'nothing is forgotten before the floor that refuses what is older is on the disk',
     file: 'src/storage/floor/tombstone-collector.ts',
-    find: 'await publishFloors({ ...this.#options, raises });',
+    find: 'await saveFloors({ ...this.#options, raises });',
     replace: '',
     tests: ['src/storage/floor/floor-crash.test.ts'],
   },

@@ -37,9 +37,9 @@ export function computeFloorTarget(replies: readonly MemberReply[]): FloorTarget
   let limitedBy = '';
   for (const reply of replies) {
     if (reply.closedTimestampMs === undefined) {
-      const silence =
+      const downStatus =
         reply.silentMs === undefined ? 'not heard yet' : `down ${formatRoughDuration(reply.silentMs)}`;
-      return { kind: 'blocked', reason: `blocked by ${reply.node}: ${silence}` };
+      return { kind: 'blocked', reason: `blocked by ${reply.node}: ${downStatus}` };
     }
     if (reply.closedTimestampMs < floorMs) {
       floorMs = reply.closedTimestampMs;

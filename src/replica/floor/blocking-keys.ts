@@ -51,14 +51,14 @@ export class BlockingKeys {
   /** Records a refusal. Returns whether the record's key has been refused for long enough to count as blocking. */
   onRefused({ kind, peer }: RecordTransfer, record: StoredRecord, code: ErrorCode): boolean {
     const nowMs = this.#clock.monotonicNow();
-    const name = transferId({ kind, peer }, record);
-    const previous = this.#refusals.get(name);
+    const id = transferId({ kind, peer }, record);
+    const previous = this.#refusals.get(id);
     if (previous === undefined && this.#refusals.size >= keysMax) this.#removeExpired(nowMs);
     if (previous === undefined && this.#refusals.size >= keysMax) return false;
     const firstAtMs =
       previous !== undefined && nowMs - previous.lastAtMs < expireAfterMs ? previous.firstAtMs : nowMs;
     const key = previous?.key ?? copyKey(record.key);
-    this.#refusals.set(name, { kind, peer, key, code, firstAtMs, lastAtMs: nowMs });
+    this.#refusals.set(id, { kind, peer, key, code, firstAtMs, lastAtMs: nowMs });
     return nowMs - firstAtMs >= blockingAfterMs;
   }
 
@@ -77,8 +77,8 @@ export class BlockingKeys {
   }
 
   #removeExpired(nowMs: number): void {
-    for (const [name, { lastAtMs }] of this.#refusals) {
-      if (nowMs - lastAtMs >= expireAfterMs) this.#refusals.delete(name);
+    for (const [id, { lastAtMs }] of this.#refusals) {
+      if (nowMs - lastAtMs >= expireAfterMs) this.#refusals.delete(id);
     }
   }
 }

@@ -24,11 +24,11 @@ export async function adoptFloors(
   floors: readonly PartitionFloor[],
 ): Promise<FloorResult> {
   const { store, observer } = dependencies;
-  const higher = floors.filter(({ partition, floorMs }) => floorMs > store.floorOf(partition));
-  if (higher.length === 0) return { dropped: 0, droppedBytes: 0 };
+  const raisedFloors = floors.filter(({ partition, floorMs }) => floorMs > store.floorOf(partition));
+  if (raisedFloors.length === 0) return { dropped: 0, droppedBytes: 0 };
   try {
-    const result = await store.raiseFloors(higher);
-    observer.count('floor.raised', higher.length);
+    const result = await store.raiseFloors(raisedFloors);
+    observer.count('floor.raised', raisedFloors.length);
     if (result.dropped > 0) observer.count('floor.forgotten', result.dropped);
     return result;
   } catch (error) {
@@ -59,7 +59,7 @@ export async function dropStrays(options: {
   const [remoteHash] = await client.fetchRangeHashes([partitionRange], floorMs);
   const [localHash] = await store.hashRanges([partitionRange], floorMs);
   if (remoteHash !== undefined && localHash !== undefined && equalHashes(localHash, remoteHash)) return 0;
-  let dropped = 0;
+  let droppedCount = 0;
   let range: TokenRange | undefined = partitionRange;
   while (range !== undefined) {
     const listing = await store.listVersions(range, limits.merkleVersionsPerReply / 2);
@@ -67,23 +67,23 @@ export async function dropStrays(options: {
     const belowFloor = listing.versions.filter(({ wallMs }) => wallMs <= floorMs);
     if (belowFloor.length > 0) {
       const remoteIds = await fetchVersionIds(client, { first: range.first, last: end });
-      dropped += await store.dropStrays(
+      droppedCount += await store.dropStrays(
         partition,
         belowFloor.filter((version) => !remoteIds.has(versionId(version))),
       );
     }
     range = listing.next === undefined ? undefined : { first: listing.next, last: partitionRange.last };
   }
-  return dropped;
+  return droppedCount;
 }
 
 async function fetchVersionIds(client: AntiEntropyClient, range: TokenRange): Promise<ReadonlySet<string>> {
   const ids = new Set<string>();
-  let rest: TokenRange | undefined = range;
-  while (rest !== undefined) {
-    const { versions, next } = await client.listVersions([rest]);
+  let remainingRange: TokenRange | undefined = range;
+  while (remainingRange !== undefined) {
+    const { versions, next } = await client.listVersions([remainingRange]);
     for (const version of versions) ids.add(versionId(version));
-    rest =
+    remainingRange =
       next === undefined || compareTokens(next, range.last) > 0
         ? undefined
         : { first: next, last: range.last };

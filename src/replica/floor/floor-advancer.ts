@@ -66,11 +66,11 @@ export class FloorAdvancer {
   /** All nodes in this region that could deliver older versions: the current and the removed members. */
   readonly #members: readonly NodeId[];
   readonly #ownedPartitions: readonly number[];
-  readonly #ledPartitions: readonly number[];
+  readonly #leaderPartitions: readonly number[];
   /** The partitions for which this node is not a replica. */
   readonly #foreignPartitions: readonly number[];
   /** For each partition that this node leads, why its floor was blocked at the last attempt. */
-  readonly #reasons = new Map<number, string>();
+  readonly #blockReasons = new Map<number, string>();
   /**
    * The other regions, as known when the current attempt to raise the floors began. If a region becomes unreachable during the attempt, its
    * replies are still required.
@@ -82,14 +82,14 @@ export class FloorAdvancer {
     const { config, placement, clock, observer } = options.nodeContext;
     this.#members = [...config.members.map(({ id }) => id), ...options.removed];
     this.#ownedPartitions = ownedPartitions(placement, config.id).map(({ partition }) => partition);
-    this.#ledPartitions = this.#ownedPartitions.filter(
+    this.#leaderPartitions = this.#ownedPartitions.filter(
       (partition) => placement.replicaIds(partition)[0] === config.id,
     );
-    const owned = new Set(this.#ownedPartitions);
+    const ownedSet = new Set(this.#ownedPartitions);
     this.#foreignPartitions = Array.from(
       { length: placement.partitions },
       (_, partition) => partition,
-    ).filter((partition) => !owned.has(partition));
+    ).filter((partition) => !ownedSet.has(partition));
     const { floorMs, peerDownAfterMs } = config.timing;
     this.task = new BackgroundTask({
       name: 'stability-floor',
@@ -106,7 +106,7 @@ export class FloorAdvancer {
   /** Serves a floor leader's request. Never throws. */
   async handle(request: FloorRequest): Promise<Reply> {
     try {
-      if (request.kind === 'floor-report') return await this.#report();
+      if (request.kind === 'floor-report') return await this.#buildReport();
       const { dropped } = await this.#adopt(request.floors);
       return { kind: 'floors-raised', dropped };
     } catch (error) {
@@ -142,7 +142,8 @@ export class FloorAdvancer {
   #describeBlocker(partition: number): string {
     const { nodeContext, silentMs } = this.#options;
     const [leader = nodeContext.config.id] = nodeContext.placement.replicaIds(partition);
-    if (leader === nodeContext.config.id) return this.task.lastError || (this.#reasons.get(partition) ?? '');
+    if (leader === nodeContext.config.id)
+      return this.task.lastError || (this.#blockReasons.get(partition) ?? '');
     if (nodeContext.isUp(leader)) return '';
     const target = computeFloorTarget([
       { node: leader, closedTimestampMs: undefined, silentMs: silentMs(leader) },
@@ -152,15 +153,15 @@ export class FloorAdvancer {
 
   async #iterate(signal: AbortSignal): Promise<number> {
     const { floorMs, peerDownAfterMs } = this.#options.nodeContext.config.timing;
-    if (this.#ledPartitions.length === 0) return floorMs;
+    if (this.#leaderPartitions.length === 0) return floorMs;
     const reason = this.#describeUnreachable();
     if (reason === undefined) {
-      await this.#raiseLedFloors(signal);
+      await this.#raiseLeaderFloors(signal);
       return floorMs;
     }
     // One unreachable node blocks all floors, so there is no point in querying the other nodes. Retry after a short delay, so that the
     // floors advance soon after the node is back.
-    this.#setBlockReason(this.#ledPartitions, reason);
+    this.#setBlockReason(this.#leaderPartitions, reason);
     return Math.min(floorMs, 2 * peerDownAfterMs);
   }
 
@@ -174,12 +175,12 @@ export class FloorAdvancer {
       return `blocked by region ${region?.name}: ${region?.problem}`;
     }
     this.#regions = regions;
-    const unreachable =
+    const unreachableNode =
       this.#members.find((id) => id !== config.id && !isUp(id)) ??
       this.#remoteNodes.find((id) => remoteRegions?.isUp(id) !== true);
-    if (unreachable === undefined) return undefined;
+    if (unreachableNode === undefined) return undefined;
     const target = computeFloorTarget([
-      { node: unreachable, closedTimestampMs: undefined, silentMs: this.#silentMs(unreachable) },
+      { node: unreachableNode, closedTimestampMs: undefined, silentMs: this.#silentMs(unreachableNode) },
     ]);
     return target.kind === 'blocked' ? target.reason : undefined;
   }
@@ -211,34 +212,38 @@ export class FloorAdvancer {
     return callUntilAborted(region?.calls ?? this.#options.nodeContext.calls, id, request, signal);
   }
 
-  async #raiseLedFloors(signal: AbortSignal): Promise<void> {
+  async #raiseLeaderFloors(signal: AbortSignal): Promise<void> {
     const { store } = this.#options;
-    const members = await this.#fetchReports(signal);
-    const target = computeFloorTarget(members);
-    if (target.kind === 'blocked') return this.#setBlockReason(this.#ledPartitions, target.reason);
+    const reports = await this.#fetchReports(signal);
+    const target = computeFloorTarget(reports);
+    if (target.kind === 'blocked') return this.#setBlockReason(this.#leaderPartitions, target.reason);
     const { floorMs, limitedBy } = target;
-    const higher = this.#ledPartitions.filter((partition) => floorMs > store.floorOf(partition));
-    const stuck = this.#ledPartitions.filter((partition) => !higher.includes(partition));
-    this.#setBlockReason(stuck, `held back by ${limitedBy}`);
-    const raisable: PartitionFloor[] = [];
+    const advancingPartitions = this.#leaderPartitions.filter(
+      (partition) => floorMs > store.floorOf(partition),
+    );
+    const stuckPartitions = this.#leaderPartitions.filter(
+      (partition) => !advancingPartitions.includes(partition),
+    );
+    this.#setBlockReason(stuckPartitions, `held back by ${limitedBy}`);
+    const newFloors: PartitionFloor[] = [];
     for (
-      let from = 0;
-      from < higher.length && !signal.aborted;
-      from += replicaLimits.floorPartitionsPerRequest
+      let start = 0;
+      start < advancingPartitions.length && !signal.aborted;
+      start += replicaLimits.floorPartitionsPerRequest
     ) {
-      const batch = higher.slice(from, from + replicaLimits.floorPartitionsPerRequest);
+      const batch = advancingPartitions.slice(start, start + replicaLimits.floorPartitionsPerRequest);
       const statesByReplica = await this.#fetchPartitionStates(batch, floorMs, signal);
       for (const partition of batch) {
         const replies = this.#replicasOf(partition).map((node) => ({
           node,
           state: toReplicaState(statesByReplica.get(node)?.get(partition)),
         }));
-        const reason = describeForeignRecords(members, partition) || describeDivergence(replies);
+        const reason = describeForeignRecords(reports, partition) || describeDivergence(replies);
         this.#setBlockReason([partition], reason);
-        if (reason === '') raisable.push({ partition, floorMs });
+        if (reason === '') newFloors.push({ partition, floorMs });
       }
     }
-    if (raisable.length > 0 && !signal.aborted) await this.#broadcastFloors(raisable, signal);
+    if (newFloors.length > 0 && !signal.aborted) await this.#broadcastFloors(newFloors, signal);
   }
 
   async #fetchReports(signal: AbortSignal): Promise<MemberReply[]> {
@@ -273,15 +278,18 @@ export class FloorAdvancer {
     const replicaIds = new Set([...replicasByPartition.values()].flat());
     const states = new Map<NodeId, PartitionStates>();
     const calls = [...replicaIds].map(async (replicaId) => {
-      const shared = partitions.filter((partition) =>
+      const sharedPartitions = partitions.filter((partition) =>
         replicasByPartition.get(partition)?.includes(replicaId),
       );
-      const floors = shared.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
+      const floors = sharedPartitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
       const reply: CallResult | AntiEntropyReply =
         replicaId === config.id ? await merkle.handle(request) : await this.#call(replicaId, request, signal);
-      if (reply.kind !== 'partition-sums' || reply.states.length !== shared.length) return;
-      states.set(replicaId, new Map(reply.states.map((state, index) => [shared[index] ?? -1, state])));
+      if (reply.kind !== 'partition-sums' || reply.states.length !== sharedPartitions.length) return;
+      states.set(
+        replicaId,
+        new Map(reply.states.map((state, index) => [sharedPartitions[index] ?? -1, state])),
+      );
     });
     await Promise.all(calls);
     return states;
@@ -295,8 +303,8 @@ export class FloorAdvancer {
     const { config, calls } = this.#options.nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
     const peers = config.members.map((member) => member.id).filter((id) => id !== config.id);
-    for (let from = 0; from < floors.length; from += limits.floorsPerMessage) {
-      const batch = floors.slice(from, from + limits.floorsPerMessage);
+    for (let start = 0; start < floors.length; start += limits.floorsPerMessage) {
+      const batch = floors.slice(start, start + limits.floorsPerMessage);
       const request = { kind: 'raise-floors', timeoutMs, floors: batch } as const;
       await Promise.all([
         this.#adopt(batch),
@@ -310,7 +318,7 @@ export class FloorAdvancer {
     return await adoptFloors({ store, observer: nodeContext.observer }, floors);
   }
 
-  async #report(): Promise<FloorReport> {
+  async #buildReport(): Promise<FloorReport> {
     const { store, closedTimestamp } = this.#options;
     const closedTimestampMs = await closedTimestamp.advance();
     // Sync first, because a hint that was accepted before the closed timestamp advanced may not be in the store yet.
@@ -328,7 +336,7 @@ export class FloorAdvancer {
 
   #setBlockReason(partitions: readonly number[], reason: string): void {
     const { observer } = this.#options.nodeContext;
-    for (const partition of partitions) this.#reasons.set(partition, reason);
+    for (const partition of partitions) this.#blockReasons.set(partition, reason);
     if (reason !== '' && partitions.length > 0) observer.count('floor.blocked', partitions.length);
   }
 }

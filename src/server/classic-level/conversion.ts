@@ -24,7 +24,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import {
   floorFileName,
   loadFloors,
-  publishFloors,
+  saveFloors,
   TombstoneFloors,
 } from '../../storage/floor/tombstone-floors.ts';
 import { openLogStore, type LogStore, type LogStoreOptions } from '../../storage/log-store.ts';
@@ -139,9 +139,9 @@ class Conversion {
     const logFloors = hasFloors ? await loadFloors({ ...this.#options, quarantine }) : floors;
     const raises = Array.from({ length: partitions }, (_, partition) => ({
       partition,
-      floorMs: Math.min(floors.floorOf(partition), logFloors.floorOf(partition)),
+      floorMs: Math.min(floors.partitionFloor(partition), logFloors.partitionFloor(partition)),
     }));
-    await publishFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises });
+    await saveFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises });
   }
 
   async #mergeLossReason(store: LogStore, legacyReason: false | LossReason): Promise<void> {

@@ -22,7 +22,7 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { LogIndex } from '../index/log-index.ts';
-import { publishFloors, TombstoneFloors, type FloorRaise } from './tombstone-floors.ts';
+import { saveFloors, TombstoneFloors, type FloorRaise } from './tombstone-floors.ts';
 import { isCollectable, noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
@@ -37,7 +37,7 @@ export interface TombstoneCollectorOptions {
   readonly flush: () => Promise<void>;
 }
 
-const nothingDropped: SweepResult = { dropped: 0, droppedBytes: 0 };
+const emptySweepResult: SweepResult = { dropped: 0, droppedBytes: 0 };
 
 export class TombstoneCollector {
   readonly #options: TombstoneCollectorOptions;
@@ -84,7 +84,7 @@ export class TombstoneCollector {
     const result = this.#queue.then(async () => {
       const { floors } = this.#options;
       const empty = new TombstoneFloors({ partitions: floors.partitions });
-      await publishFloors({ ...this.#options, floors: empty, raises: [] });
+      await saveFloors({ ...this.#options, floors: empty, raises: [] });
       floors.reset();
     });
     this.#queue = result.catch(() => undefined);
@@ -101,11 +101,11 @@ export class TombstoneCollector {
     await this.#queue;
   }
 
-  async #raise(requested: readonly FloorRaise[]): Promise<SweepResult> {
+  async #raise(requestedRaises: readonly FloorRaise[]): Promise<SweepResult> {
     const { floors, flush } = this.#options;
-    const raises = floors.filterHigher(requested);
-    if (raises.length === 0 || this.#stop.signal.aborted) return nothingDropped;
-    await publishFloors({ ...this.#options, raises });
+    const raises = floors.filterHigher(requestedRaises);
+    if (raises.length === 0 || this.#stop.signal.aborted) return emptySweepResult;
+    await saveFloors({ ...this.#options, raises });
     floors.raise(raises);
     const partitions = raises.map(({ partition }) => partition);
     await flush();
@@ -133,7 +133,7 @@ interface SweepOptions {
 class FloorSweep {
   readonly #index: LogIndex;
   readonly #floors: TombstoneFloors;
-  readonly #walk: SlotWalk;
+  readonly #slotIterator: SlotWalk;
   #collectedKeys = 0;
   #expiredKeys = 0;
 
@@ -144,7 +144,7 @@ class FloorSweep {
   }) {
     this.#index = options.index;
     this.#floors = options.floors;
-    this.#walk = new SlotWalk(options.clock);
+    this.#slotIterator = new SlotWalk(options.clock);
   }
 
   /** The number of keys purged since start-up. */
@@ -175,8 +175,8 @@ class FloorSweep {
     let droppedBytes = 0;
     for (const partition of partitions) {
       const table = this.#index.ownSpace.tables[partition];
-      if (table === undefined || this.#floors.floorOf(partition) === noFloorMs) continue;
-      const result = await this.#sweepTable(table, this.#floors.floorOf(partition), options);
+      if (table === undefined || this.#floors.partitionFloor(partition) === noFloorMs) continue;
+      const result = await this.#sweepTable(table, this.#floors.partitionFloor(partition), options);
       dropped += result.dropped;
       droppedBytes += result.droppedBytes;
     }
@@ -196,7 +196,7 @@ class FloorSweep {
         const token = table.tokenAt(slot);
         const recordSlot = ownSpace.table(token).find(token);
         const isIntent = recordSlot >= 0 && ownSpace.table(token).isIntentAt(recordSlot);
-        const isObsolete = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
+        const isObsolete = !isIntent && table.wallMsAt(slot) <= this.#floors.tokenFloor(token);
         if (isObsolete) this.#index.removeSlot(storedPromises, table, slot);
         // Removing a slot shifts the following entries back by one, so examine the same slot again.
         slot = table.slotAfter(isObsolete ? slot - 1 : slot);
@@ -214,7 +214,7 @@ class FloorSweep {
     const purge = (slot: number): boolean => {
       const wallMs = table.wallMsAt(slot);
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
-        this.#walk.countRead();
+        this.#slotIterator.countRead();
         // Loads the expiry into the slot. An unreadable record is marked as corrupt, and cannot be purged until it has been repaired.
         this.#index.loadExpiry(this.#index.ownSpace, table, slot);
       }
@@ -232,7 +232,9 @@ class FloorSweep {
       droppedBytes += length;
       return true;
     };
-    await this.#walk.visit(table, signal, purge, (from, to) => table.findCollectable(from, to, floorMs));
+    await this.#slotIterator.visit(table, signal, purge, (from, to) =>
+      table.findCollectable(from, to, floorMs),
+    );
     return { dropped, droppedBytes };
   }
 }

@@ -31,7 +31,7 @@ export interface FloorRaise {
   readonly floorMs: number;
 }
 
-interface FloorExtremes {
+interface FloorRange {
   readonly floorMinMs: number;
   readonly floorMaxMs: number;
 }
@@ -44,8 +44,8 @@ export class TombstoneFloors {
   readonly #floors: Float64Array;
   /** One flag per partition: 1 if the node is not authoritative for that partition. */
   readonly #nonAuthoritative: Uint8Array;
-  /** The result of `extremes`, cached because every heartbeat reads it. Undefined after a floor has changed. */
-  #extremes: FloorExtremes | undefined;
+  /** The result of `range`, cached because every heartbeat reads it. Undefined after a floor has changed. */
+  #range: FloorRange | undefined;
 
   constructor(options: { readonly partitions: number }) {
     this.#floors = new Float64Array(options.partitions);
@@ -57,19 +57,19 @@ export class TombstoneFloors {
   }
 
   /** The lowest and the highest floor. */
-  get extremes(): FloorExtremes {
-    return (this.#extremes ??= {
+  get range(): FloorRange {
+    return (this.#range ??= {
       floorMinMs: this.#floors.reduce(min),
       floorMaxMs: this.#floors.reduce(max),
     });
   }
 
-  floorOf(partition: number): number {
+  partitionFloor(partition: number): number {
     return this.#floors[partition] ?? noFloorMs;
   }
 
-  floorFor(token: Token): number {
-    return this.floorOf(partitionOf(token, this.#floors.length));
+  tokenFloor(token: Token): number {
+    return this.partitionFloor(partitionOf(token, this.#floors.length));
   }
 
   isAuthoritative(partition: number): boolean {
@@ -89,22 +89,22 @@ export class TombstoneFloors {
         throw badRequest(`${floorMs} is not a valid tombstone floor for partition ${partition}`);
       }
     }
-    return raises.filter(({ partition, floorMs }) => floorMs > this.floorOf(partition));
+    return raises.filter(({ partition, floorMs }) => floorMs > this.partitionFloor(partition));
   }
 
   raise(raises: readonly FloorRaise[]): void {
     applyRaises(this.#floors, this.filterHigher(raises));
-    this.#extremes = undefined;
+    this.#range = undefined;
   }
 
   reset(): void {
     this.#floors.fill(noFloorMs);
-    this.#extremes = undefined;
+    this.#range = undefined;
   }
 
   /** Whether a record is above the floor of its partition, so that `admit` would store it. */
-  isAbove(record: StoredRecord): boolean {
-    return record.wallMs > this.floorFor(record.token);
+  isAboveFloor(record: StoredRecord): boolean {
+    return record.wallMs > this.tokenFloor(record.token);
   }
 
   /**
@@ -117,7 +117,7 @@ export class TombstoneFloors {
    */
   admit(record: StoredRecord, isStored: boolean, path: MergePath): 'stored' | 'purged' {
     const partition = partitionOf(record.token, this.#floors.length);
-    const floorMs = this.floorOf(partition);
+    const floorMs = this.partitionFloor(partition);
     // Nearly all records are above the floor. Check that first, to avoid decoding their versions.
     if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';
     if (isCollectable(record.version, floorMs)) {
@@ -131,7 +131,7 @@ export class TombstoneFloors {
   /** Throws `STALE_VERSION` for a hint at or below the floor, since the target node would refuse the write or purge it immediately. */
   checkHint(record: StoredRecord): void {
     const partition = partitionOf(record.token, this.#floors.length);
-    const floorMs = this.floorOf(partition);
+    const floorMs = this.partitionFloor(partition);
     if (floorMs !== noFloorMs && isBelowFloor(record.version, floorMs)) {
       throw staleVersionError(record, partition, floorMs);
     }
@@ -139,14 +139,14 @@ export class TombstoneFloors {
 
   /** Encodes the floors as they will be after `raises`, without modifying this object. */
   encode(raises: readonly FloorRaise[], checksum: Checksum): Uint8Array {
-    const raised = this.#floors.slice();
-    applyRaises(raised, raises);
-    const end = headerBytes + raised.length * 6;
+    const newFloors = this.#floors.slice();
+    applyRaises(newFloors, raises);
+    const end = headerBytes + newFloors.length * 6;
     const bytes = new Uint8Array(end + 4);
     writeUint32(bytes, 0, magic);
     writeUint16(bytes, 4, floorsFormat);
-    writeUint32(bytes, 8, raised.length);
-    for (const [partition, floorMs] of raised.entries()) {
+    writeUint32(bytes, 8, newFloors.length);
+    for (const [partition, floorMs] of newFloors.entries()) {
       writeUint48(bytes, headerBytes + partition * 6, floorMs);
     }
     writeUint32(bytes, end, checksum(bytes, 0, 0, end));
@@ -168,7 +168,7 @@ export class TombstoneFloors {
     for (let partition = 0; partition < partitions; partition++) {
       this.#floors[partition] = readUint48(bytes, headerBytes + partition * 6);
     }
-    this.#extremes = undefined;
+    this.#range = undefined;
     return undefined;
   }
 }
@@ -230,7 +230,7 @@ export async function loadFloors(options: {
 }
 
 /** Writes the floors file with `raises` applied. Resolves once the file is durable. */
-export async function publishFloors(options: {
+export async function saveFloors(options: {
   readonly disk: Disk;
   readonly checksum: Checksum;
   readonly floors: TombstoneFloors;
@@ -252,8 +252,8 @@ async function readFloors(
     const file = await disk.open(floorFileName, 'read');
     try {
       const bytes = new Uint8Array(floorsBytes(floors.partitions) + 1);
-      const read = await file.read(bytes, 0);
-      return floors.decode(bytes.subarray(0, read), checksum);
+      const bytesRead = await file.read(bytes, 0);
+      return floors.decode(bytes.subarray(0, bytesRead), checksum);
     } finally {
       await file.close();
     }

@@ -42,7 +42,7 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   const { disk, path, segments, checkpointNumber, checksum, beforeFinish } = options;
   await checkTarget(disk, path);
   // Capture the tombstone GC watermarks first. Later values might exceed the timestamps of records that the backup lacks.
-  const floors = options.floors.extremes.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
+  const floors = options.floors.range.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cutoffs.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);

@@ -268,7 +268,7 @@ class Compaction {
     const { key, token, version } = record;
     // If this version was evicted from a cache, so were all versions that it superseded.
     if (index.cutoffs.isEvicted(record)) return false;
-    if (!isCollectable(version, floors.floorFor(token))) return false;
+    if (!isCollectable(version, floors.tokenFloor(token))) return false;
     // The entry is not needed if the key has a newer, intact version, which supersedes everything that this entry superseded.
     const slot = index.find(index.ownSpace, key, token);
     return slot < 0 || index.ownSpace.table(token).isCorruptAt(slot);

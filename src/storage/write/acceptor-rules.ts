@@ -82,7 +82,7 @@ export class AcceptorRules {
       promised: this.#highestPromise(key),
       lostPromisesMs: isRebuilding ? 0 : this.promises.lostPromisesMs,
       isRebuilding,
-      floorMs: floors.floorOf(partition),
+      floorMs: floors.partitionFloor(partition),
       cutoffMs: index.cutoffs.cutoffFor(key),
     };
   }

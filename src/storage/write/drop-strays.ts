@@ -44,7 +44,7 @@ async function dropStray(
     const dot = index.dotOf(table, slot);
     const isSame = dot.wallMs === stray.wallMs && dot.counter === stray.counter;
     if (!isSame || table.checksumAt(slot) !== stray.checksum) continue;
-    if (!isBelowFloor({ dot }, floors.floorOf(partition))) return false;
+    if (!isBelowFloor({ dot }, floors.partitionFloor(partition))) return false;
     const key = entries.readKeySync(index.locationOf(table, slot), 0, token);
     if (key === undefined) return false;
     await appender.drop(index.ownSpace, { ...keyBytes(key), token, ...dot });

@@ -42,7 +42,7 @@ export async function replaceCorrupt(
     return false;
   const slot = findCorruptSlot(table, corrupt);
   if (slot < 0 || index.recoveries !== corrupt.recoveries) return false;
-  const floorMs = floors.floorFor(token);
+  const floorMs = floors.tokenFloor(token);
   // A tombstone or expired value below the GC watermark reads like an absent key, so it need not be restored.
   const candidates = records.filter(
     (record) => compareTokens(record.token, token) === 0 && !isCollectable(record.version, floorMs),

@@ -78,7 +78,7 @@ export class SiblingMerger {
     if (hasNoStoredSiblings && !keepsSiblings)
       return await appender.merge(space, this.#withJoinedDot(record), path);
     const sinceMs = keys.lwwCutoffMs(record);
-    const floorMs = floors.floorFor(record.token);
+    const floorMs = floors.tokenFloor(record.token);
     const isBelowFloor = found !== undefined && found.wallMs <= floorMs;
     // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
     // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
