@@ -26,7 +26,7 @@ export const clusterIdMutations: readonly Mutation[] = [
     name: 'cluster-id-both-directions',
     guarantee: 'a node with an empty disk does not join a cluster that reaches it by a stale address',
     file: 'src/replica/peers/identity/cluster-identity.ts',
-    find: 'if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;',
+    find: 'if (this.#offeredIds.inbound.get(peer) !== this.#offeredIds.outbound.get(peer)) return false;',
     replace: '',
     tests: handshakes,
   },

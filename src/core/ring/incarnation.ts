@@ -87,8 +87,8 @@ export function isGeneration(text: string): boolean {
 }
 
 /** Formats a `IncarnationId` for messages: `incarnation 7 (id 1f3a09bc)`. */
-export function describeIncarnation({ incarnation, life }: IncarnationId): string {
-  return `incarnation ${incarnation} (id ${life.toString(16).padStart(8, '0')})`;
+export function describeIncarnation({ incarnation, life: nonce }: IncarnationId): string {
+  return `incarnation ${incarnation} (id ${nonce.toString(16).padStart(8, '0')})`;
 }
 
 /** Describes the known incarnation, for a message that explains why `presented` was refused: `incarnation 7 (id 1f3a09bc), whose log …`. */

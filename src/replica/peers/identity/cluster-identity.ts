@@ -27,9 +27,9 @@ export class ClusterIdentity implements ClusterAdmission {
   readonly #observer: Observer;
   #id: string | undefined;
   /** The latest cluster id offered by each member, on inbound and on outbound connections. */
-  readonly #offered = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
+  readonly #offeredIds = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
   /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
-  readonly #declined = new Set<NodeId>();
+  readonly #declinedPeers = new Set<NodeId>();
 
   constructor(knownPeers: Pick<IncarnationStore, 'get'>, observer: Observer) {
     this.#knownPeers = knownPeers;
@@ -59,8 +59,8 @@ export class ClusterIdentity implements ClusterAdmission {
         if (direction === 'outbound') this.#logDeclined(peer, clusterId);
         return false;
       }
-      this.#offered[direction].set(peer, clusterId);
-      if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;
+      this.#offeredIds[direction].set(peer, clusterId);
+      if (this.#offeredIds.inbound.get(peer) !== this.#offeredIds.outbound.get(peer)) return false;
     }
     this.#id = clusterId;
     this.#observer.log('info', 'cluster-id.adopted', `adopted the cluster id ${clusterId} from ${peer}`, {
@@ -70,8 +70,8 @@ export class ClusterIdentity implements ClusterAdmission {
   }
 
   #logDeclined(peer: NodeId, clusterId: string): void {
-    if (this.#declined.has(peer)) return;
-    this.#declined.add(peer);
+    if (this.#declinedPeers.has(peer)) return;
+    this.#declinedPeers.add(peer);
     const message =
       `${peer} belongs to cluster ${clusterId}, but this data directory was used with another ${peer}, so this node may belong to ` +
       `a different cluster. Check the peer addresses. To join ${peer}'s cluster, start this node with an empty data directory`;

@@ -41,7 +41,7 @@ export class NodeIdentity {
   readonly #disk: Disk;
   readonly #random: Random;
   #state: NodeState;
-  #saving: Promise<void> = Promise.resolve();
+  #pendingSave: Promise<void> = Promise.resolve();
   #isSuperseded = false;
 
   private constructor(disk: Disk, random: Random, state: NodeState, logEntries: number) {
@@ -110,7 +110,7 @@ export class NodeIdentity {
    */
   async nextIncarnation(knownIncarnation: IncarnationId, logEntries: number): Promise<NodeIdentity> {
     this.#isSuperseded = true;
-    await this.#saving;
+    await this.#pendingSave;
     const incarnation = incrementIncarnation(Math.max(knownIncarnation.incarnation, this.incarnation));
     const state: NodeState = {
       ...this.#state,
@@ -138,9 +138,9 @@ export class NodeIdentity {
       this.#state = state;
     };
     // Serialise the saves, because they all replace the same file. A failed save does not block the next.
-    const saving = this.#saving.then(save, save);
-    this.#saving = saving.catch(() => undefined);
-    return saving;
+    const pendingSave = this.#pendingSave.then(save, save);
+    this.#pendingSave = pendingSave.catch(() => undefined);
+    return pendingSave;
   }
 }
 
