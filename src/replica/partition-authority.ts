@@ -72,7 +72,7 @@ interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNew'> {
   readonly sourcesRequired: number;
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
   readonly isFromFile: boolean;
-  readonly compared: Map<NodeId, AuthorityState>;
+  readonly comparisons: Map<NodeId, AuthorityState>;
 }
 
 export class PartitionAuthority {
@@ -82,14 +82,14 @@ export class PartitionAuthority {
   readonly #lossReason: LossReason | undefined;
   readonly #comparisonsValidFromMs: number;
   /** One flag per partition: 1 if this node vouches for it. It is a flat array because every read checks it. */
-  readonly #authoritative: Uint8Array;
+  readonly #authorityFlags: Uint8Array;
   /** The partitions that this node owns but does not vouch for yet. */
-  readonly #syncing = new Map<number, SyncingPartition>();
+  readonly #syncingPartitions = new Map<number, SyncingPartition>();
   /** The number of newly assigned partitions that are not yet in the vouched list on disk. */
   #gainedCount = 0;
   /** The foreign partitions that each member last reported (see `fetchForeignPartitions`). */
-  readonly #foreignByMember = new Map<NodeId, readonly number[]>();
-  readonly #querying = new Set<NodeId>();
+  readonly #foreignPartitionsByMember = new Map<NodeId, readonly number[]>();
+  readonly #queriedMembers = new Set<NodeId>();
 
   constructor(options: PartitionAuthorityOptions) {
     // Drop the reference to `previous`, or the chain of references would keep every earlier instance in memory.
@@ -98,7 +98,7 @@ export class PartitionAuthority {
     const { quorum } = config;
     const owned = ownedPartitions(placement, config.id);
     this.#ownedPartitions = owned.map(({ partition }) => partition);
-    this.#authoritative = new Uint8Array(placement.partitions);
+    this.#authorityFlags = new Uint8Array(placement.partitions);
     const { lossReason } = store.status();
     // If anti-entropy is disabled, a node vouches immediately on its first start, but a node that has lost data stays in doubt.
     const isFirstStart = lossReason === 'fresh' && config.antiEntropy === false;
@@ -107,26 +107,32 @@ export class PartitionAuthority {
     // and one for its accept. A node that started on an empty disk does not wait.
     const inFlightMsMax = this.#lossReason === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
     this.#comparisonsValidFromMs = incarnationStartMs + inFlightMsMax;
-    const saved = clusterFile.state?.vouched;
+    const savedPartitions = clusterFile.state?.vouched;
     for (const { partition, peers, replicaCount, isNew } of owned) {
-      const isGained = saved?.has(partition) !== true;
+      const isGained = savedPartitions?.has(partition) !== true;
       if (isGained) this.#gainedCount++;
       const isIntact = this.#lossReason === undefined || previous?.isAuthoritative(partition) === true;
       // A partition gained in an online rebalance must be fetched, even if anti-entropy is disabled.
       const mustFetch = isNew || remoteReplicas !== undefined || config.antiEntropy !== false;
       if (isIntact && !(isGained && mustFetch)) {
-        this.#authoritative[partition] = 1;
+        this.#authorityFlags[partition] = 1;
         continue;
       }
       const sourcesRequired = isNew ? sourcesNeeded(replicaCount, quorum) : quorum.n - quorum.w + 1;
       const isFromFile = !isNew && (isGained || this.#lossReason === 'fresh');
-      this.#syncing.set(partition, { peers, isNew, sourcesRequired, isFromFile, compared: new Map() });
+      this.#syncingPartitions.set(partition, {
+        peers,
+        isNew,
+        sourcesRequired,
+        isFromFile,
+        comparisons: new Map(),
+      });
     }
   }
 
   /** True if this node's "not found" is authoritative for the partition. False for partitions that it does not own. */
   isAuthoritative(partition: number): boolean {
-    return this.#authoritative[partition] === 1;
+    return this.#authorityFlags[partition] === 1;
   }
 
   /** Reports to other replicas whether this node vouches for the partition, and if not, whether its disk started empty. */
@@ -142,32 +148,32 @@ export class PartitionAuthority {
   get isFullyAuthoritative(): boolean {
     if (this.#options.isRemoved && this.#lossReason !== undefined && this.#lossReason !== 'fresh')
       return false;
-    return [...this.#syncing.values()].every(({ isNew }) => isNew);
+    return [...this.#syncingPartitions.values()].every(({ isNew }) => isNew);
   }
 
   /** The number of partitions in doubt, and the cause; undefined if this node vouches for all its partitions. */
   get nonAuthoritative(): { readonly cause: LossReason | 'gained'; readonly partitions: number } | undefined {
-    if (this.#syncing.size === 0) return undefined;
-    return { cause: this.#lossReason ?? 'gained', partitions: this.#syncing.size };
+    if (this.#syncingPartitions.size === 0) return undefined;
+    return { cause: this.#lossReason ?? 'gained', partitions: this.#syncingPartitions.size };
   }
 
   /** The number of partitions that this node still has to fetch. */
   get partitionsToFetch(): number {
-    return this.#syncing.size || this.#gainedCount;
+    return this.#syncingPartitions.size || this.#gainedCount;
   }
 
   /**
    * True if this node had all data of the partition whenever it made a Paxos promise there, and has lost nothing since. This holds if the
    * node started on an empty disk, and is in doubt only because it restarted before it could vouch for all of its partitions.
    */
-  wasCompleteAtPromises(partition: number): boolean {
-    return this.#lossReason === 'fresh' && this.#syncing.get(partition)?.isNew === false;
+  hasIntactPromises(partition: number): boolean {
+    return this.#lossReason === 'fresh' && this.#syncingPartitions.get(partition)?.isNew === false;
   }
 
   /** True if a comparison with this peer would help this node to vouch for the partition. */
   needsComparison(partition: number, peer: NodeId): boolean {
-    const nonAuthoritative = this.#syncing.get(partition);
-    return nonAuthoritative !== undefined && nonAuthoritative.compared.get(peer) !== 'yes';
+    const syncingPartition = this.#syncingPartitions.get(partition);
+    return syncingPartition !== undefined && syncingPartition.comparisons.get(peer) !== 'yes';
   }
 
   /** Records a finished comparison. This node now has every record of the partition that the peer had when the comparison started. */
@@ -179,13 +185,13 @@ export class PartitionAuthority {
       readonly startedAtMs: number;
     },
   ): void {
-    const nonAuthoritative = this.#syncing.get(partition);
-    if (nonAuthoritative === undefined || comparison.startedAtMs < this.#comparisonsValidFromMs) return;
+    const syncingPartition = this.#syncingPartitions.get(partition);
+    if (syncingPartition === undefined || comparison.startedAtMs < this.#comparisonsValidFromMs) return;
     const { remoteReplicas } = this.#options;
     const isReplica =
-      nonAuthoritative.peers.includes(comparison.peer) ||
+      syncingPartition.peers.includes(comparison.peer) ||
       remoteReplicas?.(partition)?.some((replicaIds) => replicaIds.includes(comparison.peer)) === true;
-    if (isReplica) nonAuthoritative.compared.set(comparison.peer, comparison.peerAuthority);
+    if (isReplica) syncingPartition.comparisons.set(comparison.peer, comparison.peerAuthority);
   }
 
   /** Tells the store which partitions this node vouches for. Must run before any record is written to the store. */
@@ -202,15 +208,15 @@ export class PartitionAuthority {
   async promoteSynced(isUp: (node: NodeId) => boolean): Promise<void> {
     const { store, clusterFile, observer } = this.#options;
     let promotedCount = 0;
-    for (const [partition, nonAuthoritative] of this.#syncing) {
-      if (!this.#hasEnoughComparisons(partition, nonAuthoritative, isUp)) continue;
-      this.#syncing.delete(partition);
-      this.#authoritative[partition] = 1;
+    for (const [partition, syncingPartition] of this.#syncingPartitions) {
+      if (!this.#hasEnoughComparisons(partition, syncingPartition, isUp)) continue;
+      this.#syncingPartitions.delete(partition);
+      this.#authorityFlags[partition] = 1;
       store.setAuthoritative(partition, true);
       promotedCount++;
     }
     if (promotedCount > 0) observer.count('evidence.partitions-restored', promotedCount);
-    if (this.#syncing.size === 0 && this.#gainedCount > 0) {
+    if (this.#syncingPartitions.size === 0 && this.#gainedCount > 0) {
       await clusterFile.update((state) => ({ ...state, vouched: new Set(this.#ownedPartitions) }));
       this.#gainedCount = 0;
     }
@@ -226,32 +232,33 @@ export class PartitionAuthority {
 
   #hasEnoughComparisons(
     partition: number,
-    nonAuthoritative: SyncingPartition,
+    syncingPartition: SyncingPartition,
     isUp: (node: NodeId) => boolean,
   ): boolean {
-    const { peers, sourcesRequired, compared, isFromFile } = nonAuthoritative;
-    if (peers.some((replicaId) => !compared.has(replicaId) && isUp(replicaId))) return false;
+    const { peers, sourcesRequired, comparisons, isFromFile } = syncingPartition;
+    if (peers.some((replicaId) => !comparisons.has(replicaId) && isUp(replicaId))) return false;
     const countAuthoritative = (replicaIds: readonly NodeId[]): number =>
-      replicaIds.filter((replicaId) => compared.get(replicaId) === 'yes').length;
+      replicaIds.filter((replicaId) => comparisons.get(replicaId) === 'yes').length;
     const authoritativeCount = countAuthoritative(peers);
     const { remoteReplicas } = this.#options;
     if (remoteReplicas !== undefined) {
       const isEnough = (replicaIds: readonly NodeId[]): boolean =>
         countAuthoritative(replicaIds) >= Math.min(sourcesRequired, replicaIds.length);
       // A replica that is down may have the only copy of a write that is still in flight to the other regions.
-      const areAllCompared = peers.every((replicaId) => compared.has(replicaId));
+      const areAllCompared = peers.every((replicaId) => comparisons.has(replicaId));
       return (
         authoritativeCount >= sourcesRequired ||
         (areAllCompared && remoteReplicas(partition)?.every(isEnough) === true)
       );
     }
-    const states = [...compared.values()];
-    const fresh = states.filter((state) => state === 'fresh').length + (this.#lossReason === 'fresh' ? 1 : 0);
+    const states = [...comparisons.values()];
+    const freshDiskCount =
+      states.filter((state) => state === 'fresh').length + (this.#lossReason === 'fresh' ? 1 : 0);
     // One empty disk does not prove that the cluster is new: it may belong to a new member whose data is still on other nodes.
-    const isNewCluster = fresh >= Math.max(this.#options.config.quorum.w, 2);
+    const isNewCluster = freshDiskCount >= Math.max(this.#options.config.quorum.w, 2);
     if (authoritativeCount >= sourcesRequired) return true;
-    if (!isNewCluster && compared.size < peers.length) return false;
-    return !isFromFile || this.#isHandedOver(partition, nonAuthoritative, isUp);
+    if (!isNewCluster && comparisons.size < peers.length) return false;
+    return !isFromFile || this.#isHandedOver(partition, syncingPartition, isUp);
   }
 
   /**
@@ -260,28 +267,32 @@ export class PartitionAuthority {
    */
   #isHandedOver(
     partition: number,
-    { peers, compared }: SyncingPartition,
+    { peers, comparisons }: SyncingPartition,
     isUp: (node: NodeId) => boolean,
   ): boolean {
     const { config } = this.#options;
-    const unconfirmed = config.members.filter(
+    const unconfirmedMembers = config.members.filter(
       ({ id }) =>
-        id !== config.id && !compared.has(id) && this.#foreignByMember.get(id)?.includes(partition) !== false,
+        id !== config.id &&
+        !comparisons.has(id) &&
+        this.#foreignPartitionsByMember.get(id)?.includes(partition) !== false,
     );
-    const reachable = unconfirmed.filter(({ id }) => isUp(id));
-    for (const { id } of reachable) void this.#refreshForeign(id);
-    if (reachable.length > 0) return false;
+    const reachableMembers = unconfirmedMembers.filter(({ id }) => isUp(id));
+    for (const { id } of reachableMembers) void this.#refreshForeignPartitions(id);
+    if (reachableMembers.length > 0) return false;
     // If all unconfirmed members are current owners, read quorums will find their writes.
-    return unconfirmed.length < config.quorum.w || unconfirmed.every(({ id }) => peers.includes(id));
+    return (
+      unconfirmedMembers.length < config.quorum.w || unconfirmedMembers.every(({ id }) => peers.includes(id))
+    );
   }
 
   /** Asks a member for its foreign partitions (see `fetchForeignPartitions`). The next `promoteSynced` uses the reply. */
-  async #refreshForeign(member: NodeId): Promise<void> {
-    if (this.#querying.has(member)) return;
-    this.#querying.add(member);
-    const foreign = await this.#options.fetchForeignPartitions(member);
-    this.#querying.delete(member);
-    if (foreign !== undefined) this.#foreignByMember.set(member, foreign);
+  async #refreshForeignPartitions(member: NodeId): Promise<void> {
+    if (this.#queriedMembers.has(member)) return;
+    this.#queriedMembers.add(member);
+    const foreignPartitions = await this.#options.fetchForeignPartitions(member);
+    this.#queriedMembers.delete(member);
+    if (foreignPartitions !== undefined) this.#foreignPartitionsByMember.set(member, foreignPartitions);
   }
 }
 
@@ -290,12 +301,12 @@ export class PartitionAuthority {
  * still moving to it.
  */
 export function initialAuthority(
-  authoritative: ReadonlySet<number> | undefined,
+  authoritativePartitions: ReadonlySet<number> | undefined,
   placement: PlacementTable,
   self: NodeId,
 ): ReadonlySet<number> {
   const owned = ownedPartitions(placement, self).filter(({ partition, isNew }) =>
-    authoritative === undefined ? !isNew : authoritative.has(partition),
+    authoritativePartitions === undefined ? !isNew : authoritativePartitions.has(partition),
   );
   return new Set(owned.map(({ partition }) => partition));
 }
@@ -305,12 +316,12 @@ export function initialAuthority(
  * must be fetched first.
  */
 export function retainAuthority(
-  authoritative: ReadonlySet<number>,
+  authoritativePartitions: ReadonlySet<number>,
   placement: PlacementTable,
   self: NodeId,
 ): ReadonlySet<number> {
   const retained = ownedPartitions(placement, self).filter(
-    ({ partition, isNew }) => !isNew && authoritative.has(partition),
+    ({ partition, isNew }) => !isNew && authoritativePartitions.has(partition),
   );
   return new Set(retained.map(({ partition }) => partition));
 }

@@ -346,7 +346,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-rebuilding-past-promises',
     guarantee: 'a restarted founder vouches again although its own promise refuses a version',
     file: 'src/replica/repair/anti-entropy-session.ts',
-    find: "if (refusal.code === 'CLAIMED' && authority.wasCompleteAtPromises(partition)) continue;",
+    find: "if (refusal.code === 'CLAIMED' && authority.hasIntactPromises(partition)) continue;",
     replace: '',
     tests: ['src/replica/repair/rebuilding-replicas.test.ts'],
   },

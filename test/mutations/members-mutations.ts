@@ -16,7 +16,7 @@ export const membersMutations: readonly Mutation[] = [
     guarantee:
       'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',
     file: 'src/replica/partition-authority.ts',
-    find: 'return !isFromFile || this.#isHandedOver(partition, nonAuthoritative, isUp);',
+    find: 'return !isFromFile || this.#isHandedOver(partition, syncingPartition, isUp);',
     replace: 'return true;',
     tests: ['src/replica/nodes-file-change.test.ts'],
   },
@@ -193,8 +193,8 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-compare-anew-for-each-move',
     guarantee: 'what was fetched for an earlier move does not count for the next one',
     file: 'src/replica/partition-authority.ts',
-    find: '({ partition, isNew }) => !isNew && authoritative.has(partition),',
-    replace: '({ partition }) => authoritative.has(partition),',
+    find: '({ partition, isNew }) => !isNew && authoritativePartitions.has(partition),',
+    replace: '({ partition }) => authoritativePartitions.has(partition),',
     tests: ['src/replica/partition-authority.test.ts'],
   },
   {

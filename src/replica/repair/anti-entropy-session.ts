@@ -340,7 +340,7 @@ export class AntiEntropySession {
         if (refusal.code !== 'CLAIMED') blockingKeys?.onRefused(transfer, record, refusal.code);
         // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
         // clear the promise may need this node to vouch for the partition first.
-        if (refusal.code === 'CLAIMED' && authority.wasCompleteAtPromises(partition)) continue;
+        if (refusal.code === 'CLAIMED' && authority.hasIntactPromises(partition)) continue;
         this.#fail(token);
         if (!localFailureCodes.has(refusal.code)) continue;
         localError = new StoreError(
