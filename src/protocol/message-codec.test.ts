@@ -256,7 +256,7 @@ const got = fc
   .map((answers): Reply => ({
     kind: 'got',
     records: answers.map(({ record }) => record),
-    nonAuthoritative: new Set(answers.flatMap(({ isSure }, index) => (isSure ? [] : [index]))),
+    nonAuthoritativeIndexes: new Set(answers.flatMap(({ isSure }, index) => (isSure ? [] : [index]))),
   }));
 /** Lists of items of `wordsEach` words, which may be any signed numbers. */
 function signedWords(wordsEach: number): fc.Arbitrary<number[]> {
@@ -490,7 +490,7 @@ test('lists that exceed their limit are refused before they are decoded', () => 
       encodeReply(header, {
         kind: 'got',
         records: many(limits.keysPerMessageMax + excess, () => undefined),
-        nonAuthoritative: new Set(),
+        nonAuthoritativeIndexes: new Set(),
       }),
       encodeReply(header, {
         kind: 'fingerprints',
@@ -554,7 +554,7 @@ test('a large record is sent without a copy: frame and tail together are the mes
   const replyOf = (record: StoredRecord): Reply => ({
     kind: 'got',
     records: [record],
-    nonAuthoritative: new Set(),
+    nonAuthoritativeIndexes: new Set(),
   });
   for (const record of [short, long]) {
     const [put, got] = [putOf(record), replyOf(record)];

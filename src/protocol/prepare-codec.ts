@@ -46,7 +46,7 @@ function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequ
 }
 
 function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
-  const { records, nonAuthoritative, refusals, floorsMs, cutoffsMs } = reply;
+  const { records, nonAuthoritativeIndexes, refusals, floorsMs, cutoffsMs } = reply;
   const encodedRefusals = new Map(
     refusals.map(({ index, code, message }) => [index, encodeRefusal(code, message)]),
   );
@@ -59,7 +59,7 @@ function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
     writer.uint48(floorsMs[index] ?? 0);
     const refusal = encodedRefusals.get(index);
     const recordFlag =
-      record === undefined ? (nonAuthoritative.has(index) ? fetchSeparately : 0) : recordFollows;
+      record === undefined ? (nonAuthoritativeIndexes.has(index) ? fetchSeparately : 0) : recordFollows;
     const entryKind = refusal === undefined ? recordFlag : refusalFollows;
     if (cutoffsMs === undefined) writer.uint8(entryKind);
     else writer.uint8(entryKind | cutoffFollows).uint48(cutoffsMs[index] ?? 0);
@@ -74,7 +74,7 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
   const records: (StoredRecord | undefined)[] = [];
   const floorsMs: number[] = [];
   const cutoffsMs: number[] = [];
-  const nonAuthoritative = new Set<number>();
+  const nonAuthoritativeIndexes = new Set<number>();
   const refusals: RefusedRecord[] = [];
   while (reader.remainingBytes > 0) {
     const index = records.length;
@@ -87,10 +87,10 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
     if (entryKind > refusalFollows || entryKind === 3)
       throw invalidFrame(`a Paxos promise has invalid flags ${entryKind}`);
     if (entryKind === refusalFollows) refusals.push({ index, ...readRefusal(reader) });
-    if (entryKind === fetchSeparately) nonAuthoritative.add(index);
+    if (entryKind === fetchSeparately) nonAuthoritativeIndexes.add(index);
     records.push(entryKind === recordFollows ? readRecord(bytes, reader, partitioner) : undefined);
   }
-  const reply = { kind: 'claimed', records, nonAuthoritative, refusals, floorsMs } as const;
+  const reply = { kind: 'claimed', records, nonAuthoritativeIndexes, refusals, floorsMs } as const;
   return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
 }
 

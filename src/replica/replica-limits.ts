@@ -11,7 +11,7 @@ export const replicaLimits = {
    */
   siblingWriteSlots: 1 << 18,
   /** How long a node keeps retrying an update of the cluster record. This is enough for several Paxos rounds. */
-  recordRoundsMsMax: 10_000,
+  clusterChangeMsMax: 10_000,
   /** How long a node waits for the other members to receive a newly chosen cluster record, before switching to that record itself. */
   recordBroadcastWaitMs: 200,
   /**
@@ -23,7 +23,7 @@ export const replicaLimits = {
    * The maximum number of queued peer requests that belong to a later placement epoch. They wait until this node enters that epoch.
    * Entering an epoch takes an fsync or two.
    */
-  earlyRequestsMax: 4_096,
+  deferredRequestsMax: 4_096,
   /**
    * The number of peers that a node probes per heartbeat, round-robin. This comes to 24 messages per second, including replies. Probing all
    * of 100 nodes takes 8.5 s.
@@ -130,7 +130,7 @@ export const replicaLimits = {
    * How long a node may keep starting consensus rounds under one lease. Each further round costs half as much as the first, but it makes
    * other nodes wait longer for the lease.
    */
-  leaseRoundsMs: 20,
+  leaseReuseMs: 20,
   /** A lease on a key expires after this time unless it is extended. A consensus round takes less time, even on a busy machine. */
   keyLeaseMsMax: 250,
   /**

@@ -38,7 +38,7 @@ export type ReadBounds = Pick<GetRequest, 'isBounded'>;
 
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
-  readonly #keys = new KeyScratch();
+  readonly #keyBuffers = new KeyBufferPool();
 
   constructor(options: ReplicaReadsOptions) {
     this.#options = options;
@@ -52,7 +52,7 @@ export class ReplicaReads {
     const { store } = this.#options;
     const buildResult: GatheredRecords = {
       records: new Array<undefined>(keys.length).fill(undefined),
-      nonAuthoritative: noIndexes,
+      nonAuthoritativeIndexes: noIndexes,
     };
     let pending: Promise<void>[] | undefined;
     let index = 0;
@@ -134,8 +134,8 @@ export class ReplicaReads {
     const partition = partitionOfHighBits(token.high, partitions);
     if (!owns(partition)) return this.#hintedRecord(key, position, stored);
     if (!isAuthoritative(partition)) markUnsure(stored, position);
-    const record = store.get(this.#keys.borrow(key), token);
-    if (record instanceof Promise) this.#keys.detach(key);
+    const record = store.get(this.#keyBuffers.borrow(key), token);
+    if (record instanceof Promise) this.#keyBuffers.detach(key);
     return record;
   }
 
@@ -145,9 +145,9 @@ export class ReplicaReads {
     stored: GatheredRecords,
   ): Promise<StoredRecord | undefined> {
     const { store } = this.#options;
-    const hinted = await store.findHint(keyOf(key), key.token);
+    const hint = await store.findHint(keyOf(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
-    if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
+    if (hint !== undefined && hint.wallMs > store.cutoffFor(hint)) return hint;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
     markUnsure(stored, position);
     return undefined;
@@ -157,13 +157,15 @@ export class ReplicaReads {
 /** The result of `records` while it is being built. */
 interface GatheredRecords extends ReplicaRecords {
   readonly records: (StoredRecord | undefined)[];
-  nonAuthoritative: ReadonlySet<number>;
+  nonAuthoritativeIndexes: ReadonlySet<number>;
   oversized?: Map<number, number>;
 }
 
 function markUnsure(stored: GatheredRecords, position: number): void {
-  stored.nonAuthoritative = (
-    stored.nonAuthoritative === noIndexes ? new Set<number>() : (stored.nonAuthoritative as Set<number>)
+  stored.nonAuthoritativeIndexes = (
+    stored.nonAuthoritativeIndexes === noIndexes
+      ? new Set<number>()
+      : (stored.nonAuthoritativeIndexes as Set<number>)
   ).add(position);
 }
 
@@ -174,18 +176,18 @@ async function afterAll(pending: readonly Promise<void>[], stored: ReplicaRecord
 
 /** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */
 function truncateToMessage(stored: ReplicaRecords): ReplicaRecords {
-  const { records, nonAuthoritative } = stored;
+  const { records, nonAuthoritativeIndexes } = stored;
   let bytes = 0;
-  const omitted = new Set(nonAuthoritative);
-  const fitting = records.map((record, index) => {
+  const omittedIndexes = new Set(nonAuthoritativeIndexes);
+  const fittingRecords = records.map((record, index) => {
     bytes += record?.length ?? 0;
     if (bytes <= replicaLimits.batchedCallBytesMax || records.length === 1) return record;
-    if (record !== undefined) omitted.add(index);
+    if (record !== undefined) omittedIndexes.add(index);
     return undefined;
   });
-  return omitted.size === nonAuthoritative.size
+  return omittedIndexes.size === nonAuthoritativeIndexes.size
     ? stored
-    : { ...stored, records: fitting, nonAuthoritative: omitted };
+    : { ...stored, records: fittingRecords, nonAuthoritativeIndexes: omittedIndexes };
 }
 
 /** Replaces each fingerprint that this node does not vouch for with "unsure". */
@@ -206,20 +208,20 @@ function maskNonAuthoritative(
  * The maximum length of a key that is copied into a reusable buffer. For a longer key, copying is no cheaper than creating a `Uint8Array`
  * view.
  */
-const scratchBytesMax = 64;
+const pooledKeyBytesMax = 64;
 
 /**
  * Reusable buffers for passing keys to the store, which does not retain the keys. Without these buffers, each key would need a `Uint8Array`
  * view, and creating one costs more than the in-memory lookup itself. Keys have few distinct lengths, so there is one buffer for each
  * length.
  */
-class KeyScratch {
+class KeyBufferPool {
   readonly #byLength: (Uint8Array | undefined)[] = [];
 
   /** Returns the key's bytes. They are valid only until the next call, unless `detach` is called first. */
   borrow(key: KeyBytes): Uint8Array {
     const { source, keyStart, keyLength } = key;
-    if (keyLength > scratchBytesMax) return keyOf(key);
+    if (keyLength > pooledKeyBytesMax) return keyOf(key);
     const copy = (this.#byLength[keyLength] ??= new Uint8Array(keyLength));
     copyShort(source, keyStart, keyLength, copy, 0);
     return copy;
@@ -227,6 +229,6 @@ class KeyScratch {
 
   /** Transfers ownership of the last lent buffer to the caller, so that it is not reused. */
   detach({ keyLength }: KeyBytes): void {
-    if (keyLength <= scratchBytesMax) this.#byLength[keyLength] = undefined;
+    if (keyLength <= pooledKeyBytesMax) this.#byLength[keyLength] = undefined;
   }
 }

@@ -73,7 +73,7 @@ test('a replica reports fingerprints only where it vouches', async () => {
   );
   const held = await replica.reads.records(records);
   assert.deepEqual(
-    records.filter((_, index) => !held.nonAuthoritative.has(index)),
+    records.filter((_, index) => !held.nonAuthoritativeIndexes.has(index)),
     vouched,
   );
   // Records are returned even from partitions where the node may have lost data.
@@ -156,10 +156,10 @@ test('a pending owner promises and accepts, but returns its records only once it
   await store.merge(createRecord({ key: 'a', wallMs: wallMs - 1, isConsensus: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
     const prepare = createRecord({ key: 'a', wallMs, counter });
-    const { refusals, records, nonAuthoritative } = await replica.prepare(encodeRun([prepare]), {
+    const { refusals, records, nonAuthoritativeIndexes } = await replica.prepare(encodeRun([prepare]), {
       ageMsMax: 1_000,
     });
-    assert.deepEqual([refusals, nonAuthoritative.size], [[], 0]);
+    assert.deepEqual([refusals, nonAuthoritativeIndexes.size], [[], 0]);
     return records[0]?.wallMs;
   };
   assert.equal(await toldOf(1), undefined);

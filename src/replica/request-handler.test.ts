@@ -124,7 +124,7 @@ const stored: Reply = { kind: 'stored', count: 1, refusals: [] };
 /** The record in a reply to a get of one key, and whether the replica vouches for it. */
 function storedIn(reply: Reply): { readonly record: StoredRecord | undefined; readonly isVouched: boolean } {
   assert.ok(reply.kind === 'got', reply.kind);
-  return { record: reply.records[0], isVouched: !reply.nonAuthoritative.has(0) };
+  return { record: reply.records[0], isVouched: !reply.nonAuthoritativeIndexes.has(0) };
 }
 
 function recordOf(value: string): StoredRecord {

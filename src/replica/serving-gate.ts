@@ -110,7 +110,7 @@ export class ServingGate {
    */
   deferRequest(from: PeerIdentity, frame: Uint8Array): void {
     this.#deferredRequests.push({ from, frame });
-    if (this.#deferredRequests.length > replicaLimits.earlyRequestsMax) this.#deferredRequests.shift();
+    if (this.#deferredRequests.length > replicaLimits.deferredRequestsMax) this.#deferredRequests.shift();
   }
 
   stop(): void {

@@ -233,8 +233,8 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'late-group-is-fetched-by-a-rebuild',
     guarantee: 'a rebuild is not complete while a plain write hides a group',
     file: 'src/replica/repair/anti-entropy-session.ts',
-    find: 'return refusal === undefined && isGroupRecord(fetched)',
-    replace: 'return false && isGroupRecord(fetched)',
+    find: 'return refusal === undefined && isGroupRecord(record)',
+    replace: 'return false && isGroupRecord(record)',
     tests: ofGroups,
   },
   {

@@ -55,8 +55,8 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'one-scrub-at-a-time',
     guarantee: 'a second scrub does not hide the progress of the first',
     file: 'src/replica/repair/scrub-loop.ts',
-    find: `if (this.#newest?.state === 'running') {`,
-    replace: 'if (this.#completed < 0) {',
+    find: "if (this.#latestRun?.state === 'running') {",
+    replace: 'if (this.#completedCount < 0) {',
     tests: ['src/replica/repair/scrub-loop.test.ts'],
   },
   {

@@ -36,7 +36,7 @@ export class BatchRounds implements RoundListener {
     await this.#takeLeases();
     this.#batch.addQueued();
     // Leases on several records last for one round only, since other nodes may be waiting for any of them.
-    if (this.#records.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseRoundsMs;
+    if (this.#records.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseReuseMs;
     this.#startRound();
   }
 

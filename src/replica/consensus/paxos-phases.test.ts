@@ -124,7 +124,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
           records,
           refusals: [],
           floorsMs: [0],
-          nonAuthoritative: new Set(),
+          nonAuthoritativeIndexes: new Set(),
         });
       }
     };

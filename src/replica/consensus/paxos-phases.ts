@@ -264,7 +264,7 @@ export class PaxosPhases {
   #onPromise(replicaId: NodeId, prepare: PendingPrepare, reply: PromiseReply, index: number): void {
     const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
-    if (newest !== undefined || !reply.nonAuthoritative.has(index)) {
+    if (newest !== undefined || !reply.nonAuthoritativeIndexes.has(index)) {
       this.#reportPromise(replicaId, prepare, { newest, ...bounds });
       return;
     }
@@ -278,7 +278,7 @@ export class PaxosPhases {
         this.#reportPromise(replicaId, prepare, {
           newest: stored.records[0],
           ...bounds,
-          isUnreadable: stored.nonAuthoritative.has(0),
+          isUnreadable: stored.nonAuthoritativeIndexes.has(0),
         });
     };
     const keys = [prepare.record];

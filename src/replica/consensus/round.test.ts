@@ -87,7 +87,7 @@ class ScriptedReplicas {
         reads: {
           records: () => {
             this.fastPathTries++;
-            return { records: [undefined], nonAuthoritative: new Set([0]) };
+            return { records: [undefined], nonAuthoritativeIndexes: new Set([0]) };
           },
         },
         promises: { stagedRecord: () => undefined },

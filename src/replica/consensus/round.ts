@@ -270,7 +270,7 @@ export class Round {
       const copy = replica.promises.stagedRecord(key) ?? stored.records[index];
       const newest = copy?.isIntent === true ? this.#options.ledgers.resolveLocally(copy) : copy;
       if (
-        stored.nonAuthoritative.has(index) ||
+        stored.nonAuthoritativeIndexes.has(index) ||
         (copy !== undefined && (newest === undefined || hasSiblings(newest)))
       )
         return undefined;

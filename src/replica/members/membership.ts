@@ -245,10 +245,10 @@ export class Membership {
     const { config, clock, random } = this.#options;
     const startedAtMs = clock.monotonicNow();
     const isLate = (): boolean => {
-      const { recordRoundsMsMax } = replicaLimits;
+      const { clusterChangeMsMax } = replicaLimits;
       // A successful competing change shows that a majority is available, so it restarts the timeout.
       const lastProgressMs = Math.max(startedAtMs, this.#switchedAtMs);
-      return clock.monotonicNow() >= Math.min(lastProgressMs + recordRoundsMsMax, startedAtMs + changeMsMax);
+      return clock.monotonicNow() >= Math.min(lastProgressMs + clusterChangeMsMax, startedAtMs + changeMsMax);
     };
     // The records proposed so far. A proposal with an unknown outcome may still be chosen in a later round, by any member.
     const proposedRecords = new Set<string>();

@@ -20,7 +20,7 @@ import type { Store } from '../../storage/store.ts';
 import type { NodeStatus, RegionLag } from '../../protocol/messages.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { AntiEntropyThrottle } from '../repair/anti-entropy-throttle.ts';
-import { AntiEntropySession, settleMs } from '../repair/anti-entropy-session.ts';
+import { AntiEntropySession, inFlightGraceMs } from '../repair/anti-entropy-session.ts';
 import { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { TreeCompleteness } from '../pages/tree-completeness.ts';
@@ -177,9 +177,9 @@ export class RegionAntiEntropy {
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const startedAtMs = clock.monotonicNow();
-    // A comparison skips versions younger than `settleMs`. So it counts towards moving keys here only if the former home region's last
+    // A comparison skips versions younger than `inFlightGraceMs`. So it counts towards moving keys here only if the former home region's last
     // versions are at least that old.
-    const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
+    const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs;
     const countsForMove = latestMs >= this.#lastWriteBoundMs(region);
     const isExhaustive = this.#homes?.isReconciling === true && this.#homes.needsFetch;
     const { unresolvedCount } = receiver;
@@ -203,8 +203,8 @@ export class RegionAntiEntropy {
           if (kind === 'failed') return;
           if (countsForMove && peerAuthority === 'yes' && receiver.unresolvedCount === unresolvedCount)
             this.#homeSync.markSynced(partition, peer);
-          // The comparison excluded versions younger than `settleMs`.
-          this.#comparedAtMs.set(partition, startedAtMs - settleMs);
+          // The comparison excluded versions younger than `inFlightGraceMs`.
+          this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);
         },
         onFetched: (records) => observer.count('regions.fetched', records),
         onRefused: (records) => observer.count('regions.refused', records),

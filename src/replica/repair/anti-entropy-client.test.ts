@@ -108,19 +108,19 @@ describe('an invalid reply is rejected', () => {
     const around: TokenRange = { first: { high, low: 0 }, last: { high, low: 0xffff_ffff } };
     const after = nextToken({ high, low });
     const reply = (next: Token | undefined): RecordsReply => ({ kind: 'records', records: [record], next });
-    await assert.rejects(createClient(reply(undefined)).exchange.range(range(1, 2)), refused);
-    await assert.rejects(createClient(reply(around.first)).exchange.range(around), refused);
-    await assert.rejects(createClient(reply(nextToken(around.last))).exchange.range(around), refused);
-    assert.equal((await createClient(reply(after)).exchange.range(around)).next, after);
+    await assert.rejects(createClient(reply(undefined)).exchange.fetchRange(range(1, 2)), refused);
+    await assert.rejects(createClient(reply(around.first)).exchange.fetchRange(around), refused);
+    await assert.rejects(createClient(reply(nextToken(around.last))).exchange.fetchRange(around), refused);
+    assert.equal((await createClient(reply(after)).exchange.fetchRange(around)).next, after);
   });
 
   test('records of other tokens, and a page that makes no progress', async () => {
     const [one, other] = [recordOf('a'), recordOf('b')];
     const reply = (next?: Token): RecordsReply => ({ kind: 'records', records: [one], next });
-    await assert.rejects(createClient(reply()).exchange.tokens([other.token]), refused);
-    await assert.rejects(createClient(reply(one.token)).exchange.tokens([one.token]), refused);
-    await assert.rejects(createClient(reply(other.token)).exchange.tokens([one.token]), refused);
-    assert.deepEqual((await createClient(reply()).exchange.tokens([one.token])).records, [one]);
+    await assert.rejects(createClient(reply()).exchange.fetchTokens([other.token]), refused);
+    await assert.rejects(createClient(reply(one.token)).exchange.fetchTokens([one.token]), refused);
+    await assert.rejects(createClient(reply(other.token)).exchange.fetchTokens([one.token]), refused);
+    assert.deepEqual((await createClient(reply()).exchange.fetchTokens([one.token])).records, [one]);
   });
 });
 

@@ -97,7 +97,7 @@ export class AntiEntropyClient {
     return reply;
   }
 
-  async range(range: TokenRange): Promise<RecordPage> {
+  async fetchRange(range: TokenRange): Promise<RecordPage> {
     const reply = await this.#call({ kind: 'fetch-range', timeoutMs: this.#timeoutMs, range });
     const isValid =
       reply.kind === 'records' &&
@@ -108,16 +108,16 @@ export class AntiEntropyClient {
     return reply;
   }
 
-  async tokens(tokens: readonly Token[]): Promise<RecordPage> {
+  async fetchTokens(tokens: readonly Token[]): Promise<RecordPage> {
     const reply = await this.#call({ kind: 'fetch-tokens', timeoutMs: this.#timeoutMs, tokens });
     if (reply.kind !== 'records') throw this.#invalidReply('expected a list of records');
-    const requested = new Set(tokens.map(tokenId));
+    const requestedIds = new Set(tokens.map(tokenId));
     const { records, next } = reply;
     const [first] = tokens;
     const isValid =
-      records.every((record) => requested.has(tokenId(record.token))) &&
+      records.every((record) => requestedIds.has(tokenId(record.token))) &&
       (next === undefined ||
-        (requested.has(tokenId(next)) && first !== undefined && compareTokens(next, first) > 0));
+        (requestedIds.has(tokenId(next)) && first !== undefined && compareTokens(next, first) > 0));
     if (!isValid) throw this.#invalidReply('expected records and a cursor within the requested tokens');
     return reply;
   }

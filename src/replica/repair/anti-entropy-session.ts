@@ -7,7 +7,7 @@
  * session starts over, and skips the subtrees that are already equal. Fetched records are validated and merged like any other records.
  *
  * If this node is authoritative for a partition, the session ignores
- * versions younger than `settleMs`, since they are most likely still in flight. Otherwise the
+ * versions younger than `inFlightGraceMs`, since they are most likely still in flight. Otherwise the
  * session compares all versions, because the lost writes may be recent.
  */
 
@@ -34,7 +34,7 @@ import { listVersions } from './merkle-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
 
 /** The time that a write normally needs to reach all replicas, including hints and retries. Younger versions may still be in flight. */
-export const settleMs = 1_000;
+export const inFlightGraceMs = 1_000;
 
 /** Errors which show that this node can't store anything at present. The session stops fetching after such an error. */
 const localFailureCodes: ReadonlySet<ErrorCode> = new Set([
@@ -51,20 +51,20 @@ const partialFailureCodes: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', '
 /** The result of a session for one partition. */
 export interface PartitionResult {
   readonly partition: number;
-  readonly kind: 'equal' | 'pulled' | 'failed';
+  readonly kind: 'equal' | 'peer-behind' | 'failed';
   /** Whether the peer vouched for the partition. */
   readonly peerAuthority: AuthorityState;
   /**
    * True if the peer lacks versions that this node has. The session infers this when it found nothing to fetch, yet the two nodes differ in
-   * versions older than `settleMs`.
+   * versions older than `inFlightGraceMs`.
    */
   readonly isPeerBehind: boolean;
 }
 
 export interface SessionProgress {
   onPartition(result: PartitionResult): void;
-  onFetched(records: number): void;
-  onRefused(records: number): void;
+  onFetched(count: number): void;
+  onRefused(count: number): void;
 }
 
 export interface SessionDependencies {
@@ -85,9 +85,9 @@ export class AntiEntropySession {
   readonly #progress: SessionProgress;
   readonly #signal: AbortSignal;
   /** Partitions that are unfinished, because some of their records could not be fetched or stored. */
-  readonly #failed = new Set<number>();
+  readonly #failedPartitions = new Set<number>();
   /** The compared partitions for which the peer vouches. */
-  readonly #peerAuthoritative = new Set<number>();
+  readonly #peerAuthoritativePartitions = new Set<number>();
 
   constructor(options: {
     readonly dependencies: SessionDependencies;
@@ -106,9 +106,9 @@ export class AntiEntropySession {
    * before the error remain finished.
    */
   async run(partitions: readonly number[]): Promise<void> {
-    for (let from = 0; from < partitions.length; from += replicaLimits.merklePartitionsPerRequest) {
+    for (let start = 0; start < partitions.length; start += replicaLimits.merklePartitionsPerRequest) {
       if (this.#signal.aborted) return;
-      await this.#compare(partitions.slice(from, from + replicaLimits.merklePartitionsPerRequest));
+      await this.#compare(partitions.slice(start, start + replicaLimits.merklePartitionsPerRequest));
     }
   }
 
@@ -118,32 +118,32 @@ export class AntiEntropySession {
     const floors = partitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
     const states = await this.#client.fetchPartitionHashes(floors, undefined);
     await this.#adoptFloors(partitions, states);
-    const different: number[] = [];
-    const equal: { readonly partition: number; readonly peerAuthority: AuthorityState }[] = [];
+    const divergentPartitions: number[] = [];
+    const equalPartitions: { readonly partition: number; readonly peerAuthority: AuthorityState }[] = [];
     const authorityByPartition = new Map<number, AuthorityState>();
     partitions.forEach((partition, index) => {
       const state = states[index];
       if (state === undefined) return;
       authorityByPartition.set(partition, state.authority);
-      if (state.authority === 'yes') this.#peerAuthoritative.add(partition);
-      if (!equalHashes(store.partitionHash(partition), state.hash)) different.push(partition);
-      else equal.push({ partition, peerAuthority: state.authority });
+      if (state.authority === 'yes') this.#peerAuthoritativePartitions.add(partition);
+      if (!equalHashes(store.partitionHash(partition), state.hash)) divergentPartitions.push(partition);
+      else equalPartitions.push({ partition, peerAuthority: state.authority });
     });
-    for (const { partition, peerAuthority } of equal) {
+    for (const { partition, peerAuthority } of equalPartitions) {
       await this.#finish(partition, { peerAuthority, startedAtMs, isPeerBehind: false });
     }
-    for (let from = 0; from < different.length; from += replicaLimits.merklePartitionsPerWalk) {
+    for (let start = 0; start < divergentPartitions.length; start += replicaLimits.merklePartitionsPerWalk) {
       if (this.#signal.aborted) return;
-      const batch = different.slice(from, from + replicaLimits.merklePartitionsPerWalk);
-      const peerBehind = await this.#walk(batch);
-      if (peerBehind === undefined) return;
+      const batch = divergentPartitions.slice(start, start + replicaLimits.merklePartitionsPerWalk);
+      const peerLaggingPartitions = await this.#walk(batch);
+      if (peerLaggingPartitions === undefined) return;
       for (const partition of batch) {
         const peerAuthority = authorityByPartition.get(partition) ?? 'no';
         await this.#dropStrays(partition, peerAuthority);
         await this.#finish(partition, {
           peerAuthority,
           startedAtMs,
-          isPeerBehind: peerBehind.includes(partition),
+          isPeerBehind: peerLaggingPartitions.includes(partition),
         });
       }
     }
@@ -166,11 +166,15 @@ export class AntiEntropySession {
    */
   async #dropStrays(partition: number, peerAuthority: AuthorityState): Promise<void> {
     const { nodeContext, authority, store } = this.#dependencies;
-    if (authority.isAuthoritative(partition) || peerAuthority !== 'yes' || this.#failed.has(partition))
+    if (
+      authority.isAuthoritative(partition) ||
+      peerAuthority !== 'yes' ||
+      this.#failedPartitions.has(partition)
+    )
       return;
     const { partitions } = nodeContext.placement;
-    const dropped = await dropStrays({ store, client: this.#client, partition, partitions });
-    if (dropped > 0) nodeContext.observer.count('floor.strays-dropped', dropped);
+    const droppedCount = await dropStrays({ store, client: this.#client, partition, partitions });
+    if (droppedCount > 0) nodeContext.observer.count('floor.strays-dropped', droppedCount);
   }
 
   async #finish(
@@ -188,13 +192,13 @@ export class AntiEntropySession {
     const isComplete =
       authority.isAuthoritative(partition) ||
       (await treeCompleteness.fillPartition(partition, this.#signal, flushAccepted));
-    if (!isComplete) this.#failed.add(partition);
-    if (this.#failed.has(partition)) {
+    if (!isComplete) this.#failedPartitions.add(partition);
+    if (this.#failedPartitions.has(partition)) {
       this.#progress.onPartition({ partition, kind: 'failed', peerAuthority, isPeerBehind: false });
       return;
     }
     authority.recordComparison(partition, { peer: this.#client.peer, peerAuthority, startedAtMs });
-    const kind = isPeerBehind ? 'pulled' : 'equal';
+    const kind = isPeerBehind ? 'peer-behind' : 'equal';
     this.#progress.onPartition({ partition, kind, peerAuthority, isPeerBehind });
   }
 
@@ -226,7 +230,7 @@ export class AntiEntropySession {
   /** The cutoff timestamp for a comparison: versions up to this time should have reached all replicas by now. */
   #cutoffMs(): number {
     const { clock, nodeClock } = this.#dependencies.nodeContext;
-    return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs);
+    return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs);
   }
 
   async #runQuery(
@@ -247,40 +251,45 @@ export class AntiEntropySession {
       }
       case 'versions': {
         const { versions, next } = await this.#client.listVersions(query.ranges);
-        const { before, from } = splitRanges(query.ranges, next);
+        const { before: listedRanges, from: remainingRanges } = splitRanges(query.ranges, next);
         const { sparse } = query;
         const yieldTick = (): Promise<void> => throttle.yieldTick();
         const tokens = versions.map(({ token }) => token);
         const local = await (sparse
           ? listLocalVersionsByToken(store, tokens, yieldTick)
-          : listLocalVersions(store, before, yieldTick));
+          : listLocalVersions(store, listedRanges, yieldTick));
         // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later blind
         // write has hidden on this node (see `#conflictsWithGroup`).
         const { isExhaustive = false, nodeContext } = this.#dependencies;
         const includesOlder =
           isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isMigrated);
-        walk.onVersions({ local: includesOlder ? [] : local, remote: versions, rest: from, sparse });
+        walk.onVersions({
+          local: includesOlder ? [] : local,
+          remote: versions,
+          rest: remainingRanges,
+          sparse,
+        });
         return;
       }
       case 'range': {
         const { range } = query;
         const partition = partitionOf(range.first, this.#dependencies.nodeContext.placement.partitions);
-        const fetched = await this.#fetch([range.first], () => this.#client.range(range));
-        if (fetched === undefined) return;
-        await this.#merge(fetched.records, scope.fetchedPartitions);
+        const page = await this.#fetch([range.first], () => this.#client.fetchRange(range));
+        if (page === undefined) return;
+        await this.#merge(page.records, scope.fetchedPartitions);
         scope.fetchedPartitions.add(partition);
         walk.onFetched({
-          range: fetched.next === undefined ? undefined : { first: fetched.next, last: range.last },
+          range: page.next === undefined ? undefined : { first: page.next, last: range.last },
         });
         return;
       }
       case 'tokens': {
-        const fetched = await this.#fetch(query.tokens, () => this.#client.tokens(query.tokens));
-        if (fetched === undefined) return;
-        await this.#merge(fetched.records, scope.fetchedPartitions);
-        const { next } = fetched;
+        const page = await this.#fetch(query.tokens, () => this.#client.fetchTokens(query.tokens));
+        if (page === undefined) return;
+        await this.#merge(page.records, scope.fetchedPartitions);
+        const { next } = page;
         const isReached = (token: Token): boolean => next === undefined || compareTokens(token, next) < 0;
-        this.#failMissing(query.tokens.filter(isReached), fetched.records);
+        this.#failMissingTokens(query.tokens.filter(isReached), page.records);
         walk.onFetched({ tokens: query.tokens.filter((token) => !isReached(token)) });
         return;
       }
@@ -299,10 +308,10 @@ export class AntiEntropySession {
   }
 
   /** Marks a partition as unfinished if the peer listed one of the partition's records but did not return it. */
-  #failMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
-    const received = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
+  #failMissingTokens(tokens: readonly Token[], records: readonly StoredRecord[]): void {
+    const receivedIds = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
-      if (!received.has(`${token.high}.${token.low}`)) this.#fail(token);
+      if (!receivedIds.has(`${token.high}.${token.low}`)) this.#fail(token);
     }
   }
 
@@ -316,8 +325,8 @@ export class AntiEntropySession {
     const { authority } = this.#dependencies;
     const origin = replica.arrivals.encodeOrigin('anti-entropy', this.#client.peer);
     const merges: Promise<void>[] = [];
-    let fetched = 0;
-    let refused = 0;
+    let fetchedCount = 0;
+    let refusedCount = 0;
     let localError: StoreError | undefined;
     const merge = async (slice: readonly StoredRecord[]): Promise<void> => {
       const { storeRecords = (records) => replica.put(buildRun(records, checksum), { origin }) } =
@@ -329,7 +338,7 @@ export class AntiEntropySession {
         const refusal = refusalsByIndex.get(index);
         const partition = partitionOf(token, placement.partitions);
         if (!authority.isAuthoritative(partition) && this.#conflictsWithGroup(record, refusal)) {
-          this.#resolveByRound(record, partition);
+          this.#resolveByConsensus(record, partition);
           continue;
         }
         if (refusal === undefined) {
@@ -348,17 +357,17 @@ export class AntiEntropySession {
           `the fetched records could not be stored: ${refusal.message}`,
         );
       }
-      fetched += slice.length - refusals.length;
-      refused += refusals.length;
+      fetchedCount += slice.length - refusals.length;
+      refusedCount += refusals.length;
     };
-    for (let from = 0; from < records.length; from += replicaLimits.antiEntropyMergesPerTick) {
-      if (from > 0) await this.#dependencies.throttle.yieldTick();
+    for (let start = 0; start < records.length; start += replicaLimits.antiEntropyMergesPerTick) {
+      if (start > 0) await this.#dependencies.throttle.yieldTick();
       if (this.#signal.aborted) break;
-      merges.push(merge(records.slice(from, from + replicaLimits.antiEntropyMergesPerTick)));
+      merges.push(merge(records.slice(start, start + replicaLimits.antiEntropyMergesPerTick)));
     }
     await Promise.all(merges);
-    this.#progress.onFetched(fetched);
-    if (refused > 0) this.#progress.onRefused(refused);
+    this.#progress.onFetched(fetchedCount);
+    if (refusedCount > 0) this.#progress.onRefused(refusedCount);
     if (localError !== undefined) throw localError;
   }
 
@@ -369,26 +378,26 @@ export class AntiEntropySession {
    * A replica that missed the creation of the group may hold such a write. If this node kept the write and then vouched for the partition,
    * a Paxos quorum could miss the group and lose all its keys.
    */
-  #conflictsWithGroup(fetched: StoredRecord, refusal: RefusedRecord | undefined): boolean {
+  #conflictsWithGroup(record: StoredRecord, refusal: RefusedRecord | undefined): boolean {
     const { replica, groupKeys } = this.#dependencies.nodeContext;
-    if (!groupKeys.isGroupName(fetched)) return false;
-    if (!fetched.isConsensus) return refusal?.code === 'NOT_READY';
-    return refusal === undefined && isGroupRecord(fetched) && !replica.hasConsensusVersion(fetched.token);
+    if (!groupKeys.isGroupName(record)) return false;
+    if (!record.isConsensus) return refusal?.code === 'NOT_READY';
+    return refusal === undefined && isGroupRecord(record) && !replica.hasConsensusVersion(record.token);
   }
 
   /**
    * Leaves the partition unfinished, and starts a Paxos round so that the other replicas resolve the conflict. Does nothing if the peer is
    * also being rebuilt, because the round would have no quorum and both nodes would wait forever.
    */
-  #resolveByRound(key: StoredRecord, partition: number): void {
-    if (!this.#peerAuthoritative.has(partition)) return;
+  #resolveByConsensus(key: StoredRecord, partition: number): void {
+    if (!this.#peerAuthoritativePartitions.has(partition)) return;
     const { consensus, config } = this.#dependencies.nodeContext;
     this.#fail(key.token);
     void consensus.settle(key, config.timing.requestTimeoutMs);
   }
 
   #fail(token: Token): void {
-    this.#failed.add(partitionOf(token, this.#dependencies.nodeContext.placement.partitions));
+    this.#failedPartitions.add(partitionOf(token, this.#dependencies.nodeContext.placement.partitions));
   }
 }
 

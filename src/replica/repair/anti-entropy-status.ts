@@ -24,7 +24,7 @@ export interface PeerSyncState {
   readonly catchUp: CatchUpDetector;
   /** When a heartbeat last showed equal Merkle hashes. */
   equalAtMs: number | undefined;
-  sessionsDone: number;
+  sessionCount: number;
   errors: number;
   lastError: string;
   fetched: number;
@@ -129,7 +129,7 @@ function buildPeerSyncStatus(
   { isEnabled, nowMs }: { readonly isEnabled: boolean; readonly nowMs: number },
 ): PeerSyncStatus {
   const { peer, partitions, errors, lastError, fetched, refused, sentBytes, receivedBytes } = syncState;
-  const different: PeerSyncStatus['different'][number][] = [];
+  const divergentPartitions: PeerSyncStatus['different'][number][] = [];
   let comparedAtMs = syncState.equalAtMs;
   for (const partition of partitions) {
     const result = syncState.results.get(partition);
@@ -138,28 +138,29 @@ function buildPeerSyncStatus(
     if (syncState.equalAtMs !== undefined && syncState.equalAtMs >= (result?.atMs ?? 0)) continue;
     if (result?.kind === 'equal') continue;
     const state = result === undefined ? 'not-compared' : result.kind === 'failed' ? 'unfinished' : 'ahead';
-    different.push({
+    divergentPartitions.push({
       partition,
       state,
       lastComparedMs: result === undefined ? undefined : nowMs - result.atMs,
     });
   }
-  const count = (state: string): number => different.filter((row) => row.state === state).length;
+  const count = (state: string): number => divergentPartitions.filter((row) => row.state === state).length;
   return {
     peer,
     partitions: partitions.length,
     unfinished: count('unfinished'),
     ahead: count('ahead'),
-    isEqual: different.length === 0 && !syncState.isDifferent,
-    lacksVersions: different.length > 0 || (syncState.isDifferent && (syncState.hasFailed || !isEnabled)),
+    isEqual: divergentPartitions.length === 0 && !syncState.isDifferent,
+    lacksVersions:
+      divergentPartitions.length > 0 || (syncState.isDifferent && (syncState.hasFailed || !isEnabled)),
     lastComparedMs: comparedAtMs === undefined ? undefined : nowMs - comparedAtMs,
-    rounds: syncState.sessionsDone,
+    rounds: syncState.sessionCount,
     errors,
     lastError,
     fetched,
     refused,
     sentBytes,
     receivedBytes,
-    different,
+    different: divergentPartitions,
   };
 }

@@ -36,8 +36,8 @@ export function computePauseMs(work: AntiEntropyWork, tickMs: number): number {
 export class AntiEntropyThrottle {
   readonly #clock: Clock;
   /** The number of ticks measured since the last pause, and their total length. */
-  #ticks = 0;
-  #ticksMs = 0;
+  #tickCount = 0;
+  #totalTickMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -47,8 +47,8 @@ export class AntiEntropyThrottle {
   async pauseAfter(work: AntiEntropyWork, signal: AbortSignal): Promise<void> {
     await this.yieldTick();
     // Use the average, because a single long tick may be just a garbage collection.
-    const pauseMs = computePauseMs(work, this.#ticksMs / this.#ticks);
-    this.#ticks = this.#ticksMs = 0;
+    const pauseMs = computePauseMs(work, this.#totalTickMs / this.#tickCount);
+    this.#tickCount = this.#totalTickMs = 0;
     if (pauseMs >= 1) await sleep(this.#clock, pauseMs, signal);
   }
 
@@ -56,7 +56,7 @@ export class AntiEntropyThrottle {
   async yieldTick(): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     await new Promise<void>((resolve) => this.#clock.setImmediate(resolve));
-    this.#ticks += 1;
-    this.#ticksMs += this.#clock.monotonicNow() - startMs;
+    this.#tickCount += 1;
+    this.#totalTickMs += this.#clock.monotonicNow() - startMs;
   }
 }

@@ -63,9 +63,9 @@ export class AntiEntropy {
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
   readonly #throttle: AntiEntropyThrottle;
   readonly #peers = new Map<NodeId, PeerSyncState>();
-  readonly #forced = new Map<NodeId, ForcedSession>();
-  readonly #misplaced: MisplacedDataMover;
-  readonly #corruption: CorruptionRecovery;
+  readonly #forcedSessions = new Map<NodeId, ForcedSession>();
+  readonly #misplacedDataMover: MisplacedDataMover;
+  readonly #corruptionRecovery: CorruptionRecovery;
   readonly #task: BackgroundTask;
   #lastSession: AntiEntropyStatus['lastSession'];
 
@@ -84,8 +84,8 @@ export class AntiEntropy {
     this.#treeCompleteness = options.treeCompleteness;
     this.#isEnabled = nodeContext.config.antiEntropy !== false;
     this.#throttle = new AntiEntropyThrottle(nodeContext.clock);
-    this.#misplaced = new MisplacedDataMover({ nodeContext, store, throttle: this.#throttle });
-    this.#corruption = new CorruptionRecovery({
+    this.#misplacedDataMover = new MisplacedDataMover({ nodeContext, store, throttle: this.#throttle });
+    this.#corruptionRecovery = new CorruptionRecovery({
       nodeContext,
       store,
       createClient: (peer, signal) => this.createClient(peer, signal),
@@ -101,7 +101,7 @@ export class AntiEntropy {
         catchUp: new CatchUpDetector(this.#nowMs()),
         incarnation: undefined,
         equalAtMs: undefined,
-        sessionsDone: 0,
+        sessionCount: 0,
         errors: 0,
         lastError: '',
         fetched: 0,
@@ -133,13 +133,15 @@ export class AntiEntropy {
       this.#nodeContext.observer.log('warn', 'evidence.not-saved', message);
     }
     this.#task.start();
-    this.#misplaced.task.start();
-    if (this.#isEnabled) this.#corruption.task.start();
+    this.#misplacedDataMover.task.start();
+    if (this.#isEnabled) this.#corruptionRecovery.task.start();
   }
 
   /** Stops the background tasks. A running session aborts at its next RPC. */
   async stop(): Promise<void> {
-    await Promise.all([this.#task, this.#misplaced.task, this.#corruption.task].map((task) => task.stop()));
+    await Promise.all(
+      [this.#task, this.#misplacedDataMover.task, this.#corruptionRecovery.task].map((task) => task.stop()),
+    );
   }
 
   /** The sum (Merkle hash) of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
@@ -165,7 +167,7 @@ export class AntiEntropy {
       return;
     }
     syncState.schedule.onDifference(subtractHashes(localHash, peerHash));
-    if (syncState.catchUp.onLead(localHash.count - peerHash.count, this.#nowMs())) this.#defer(syncState);
+    if (syncState.catchUp.recordLead(localHash.count - peerHash.count, this.#nowMs())) this.#defer(syncState);
     syncState.isDifferent = true;
     this.#task.wake();
   }
@@ -194,19 +196,20 @@ export class AntiEntropy {
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
   ): CompareProgress {
-    const existing = this.#forced.get(peer);
-    const forced = existing?.session === request.session ? existing : this.force(peer, request);
-    if (forced === undefined) return { kind: 'compare-progress', state: 'done', compared: 0, fetched: 0 };
+    const existing = this.#forcedSessions.get(peer);
+    const forcedSession = existing?.session === request.session ? existing : this.forceSession(peer, request);
+    if (forcedSession === undefined)
+      return { kind: 'compare-progress', state: 'done', compared: 0, fetched: 0 };
     return {
       kind: 'compare-progress',
-      state: forced.state,
-      compared: forced.compared,
-      fetched: forced.fetched,
+      state: forcedSession.state,
+      compared: forcedSession.compared,
+      fetched: forcedSession.fetched,
     };
   }
 
   /** Schedules an immediate session with a peer, even if the sums are equal or anti-entropy is disabled. */
-  force(
+  forceSession(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
   ): ForcedSession | undefined {
@@ -217,7 +220,7 @@ export class AntiEntropy {
       request.partitions.length === 0
         ? syncState.partitions
         : syncState.partitions.filter((partition) => request.partitions.includes(partition));
-    const forced: ForcedSession = {
+    const forcedSession: ForcedSession = {
       session,
       partitions,
       state: 'running',
@@ -225,9 +228,9 @@ export class AntiEntropy {
       fetched: 0,
       error: '',
     };
-    this.#forced.set(peer, forced);
+    this.#forcedSessions.set(peer, forcedSession);
     this.#task.wake();
-    return forced;
+    return forcedSession;
   }
 
   status(): AntiEntropyStatus {
@@ -238,8 +241,8 @@ export class AntiEntropy {
       intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
       nowMs: this.#nowMs(),
       lastSession: this.#lastSession,
-      misplaced: this.#misplaced.status(),
-      unreadable: this.#corruption.unreadable,
+      misplaced: this.#misplacedDataMover.status(),
+      unreadable: this.#corruptionRecovery.unreadable,
     });
   }
 
@@ -255,10 +258,10 @@ export class AntiEntropy {
 
   #nextDuePeer(): PeerSyncState | undefined {
     const nowMs = this.#nowMs();
-    const due = [...this.#peers.values()].filter(
+    const duePeers = [...this.#peers.values()].filter(
       (syncState) => this.#needsSession(syncState) && this.#dueAtMs(syncState) <= nowMs,
     );
-    return due.sort((left, right) => left.schedule.dueAtMs - right.schedule.dueAtMs)[0];
+    return duePeers.sort((left, right) => left.schedule.dueAtMs - right.schedule.dueAtMs)[0];
   }
 
   /** The number of milliseconds until the next session is due. `wake` interrupts the wait. */
@@ -279,7 +282,7 @@ export class AntiEntropy {
 
   #needsSession(syncState: PeerSyncState): boolean {
     if (!this.#nodeContext.isUp(syncState.peer)) return false;
-    if (this.#forced.get(syncState.peer)?.state === 'running') return true;
+    if (this.#forcedSessions.get(syncState.peer)?.state === 'running') return true;
     const { nonAuthoritative } = this.#authority;
     const isNeeded =
       nonAuthoritative !== undefined &&
@@ -290,19 +293,19 @@ export class AntiEntropy {
   }
 
   #dueAtMs(syncState: PeerSyncState): number {
-    return this.#forced.get(syncState.peer)?.state === 'running' ? 0 : syncState.schedule.dueAtMs;
+    return this.#forcedSessions.get(syncState.peer)?.state === 'running' ? 0 : syncState.schedule.dueAtMs;
   }
 
   async #runSession(syncState: PeerSyncState, signal: AbortSignal): Promise<void> {
     const nodeContext = this.#nodeContext;
     const { observer } = nodeContext;
-    const forced = this.#forced.get(syncState.peer);
-    const isForced = forced?.state === 'running';
+    const forcedSession = this.#forcedSessions.get(syncState.peer);
+    const isForced = forcedSession?.state === 'running';
     const startMs = this.#nowMs();
     const client = this.createClient(syncState.peer, signal);
-    const fetchedBefore = syncState.fetched;
+    const previousFetchedCount = syncState.fetched;
     let isPeerBehind = false;
-    let compared = 0;
+    let comparedCount = 0;
     // Clear the flag before the session starts, because heartbeats during the session may show differences that the session misses.
     syncState.isDifferent = false;
     const session = new AntiEntropySession({
@@ -318,56 +321,59 @@ export class AntiEntropy {
       progress: {
         onPartition: (result) => {
           isPeerBehind ||= result.isPeerBehind;
-          compared += 1;
+          comparedCount += 1;
           syncState.results.set(result.partition, { ...result, atMs: this.#nowMs() });
           observer.count('anti-entropy.compared');
-          if (isForced) forced.compared += 1;
+          if (isForced) forcedSession.compared += 1;
         },
-        onFetched: (records) => {
-          syncState.fetched += records;
-          observer.count('anti-entropy.fetched', records);
-          if (isForced) forced.fetched += records;
+        onFetched: (count) => {
+          syncState.fetched += count;
+          observer.count('anti-entropy.fetched', count);
+          if (isForced) forcedSession.fetched += count;
         },
-        onRefused: (records) => {
-          syncState.refused += records;
-          observer.count('anti-entropy.refused', records);
+        onRefused: (count) => {
+          syncState.refused += count;
+          observer.count('anti-entropy.refused', count);
         },
       },
     });
     let error = '';
     try {
-      await session.run(isForced ? forced.partitions : syncState.partitions);
-    } catch (thrown) {
-      error = errorMessageOf(thrown);
-      this.#recordFailure(syncState, thrown);
+      await session.run(isForced ? forcedSession.partitions : syncState.partitions);
+    } catch (cause) {
+      error = errorMessageOf(cause);
+      this.#recordFailure(syncState, cause);
     }
     if (isForced) {
-      forced.state = error === '' && !signal.aborted ? 'done' : 'failed';
-      forced.error = error;
+      forcedSession.state = error === '' && !signal.aborted ? 'done' : 'failed';
+      forcedSession.error = error;
     }
-    const fetched = syncState.fetched - fetchedBefore;
+    const fetchedCount = syncState.fetched - previousFetchedCount;
     this.#recordTraffic(syncState, client);
     this.#lastSession = {
       peer: syncState.peer,
       atWallMs: nodeContext.clock.wallNow(),
       elapsedMs: this.#nowMs() - startMs,
-      compared,
-      fetched,
+      compared: comparedCount,
+      fetched: fetchedCount,
       error,
     };
     syncState.catchUp.onCompared(this.#nowMs());
-    const isUnproductive = error !== '' || (isPeerBehind && fetched === 0);
-    syncState.schedule.onCompared(isUnproductive ? 'fruitless' : this.#classify(fetched), this.#nowMs());
+    const isUnproductive = error !== '' || (isPeerBehind && fetchedCount === 0);
+    syncState.schedule.onCompared(
+      isUnproductive ? 'no-progress' : this.#classify(fetchedCount),
+      this.#nowMs(),
+    );
     syncState.hasFailed = error !== '';
     if (syncState.hasFailed) syncState.isDifferent = true;
   }
 
   /**
-   * Classifies a session for scheduling. Until this node vouches for all its partitions, every session is classified as `fetched`, so that
+   * Classifies a session for scheduling. Until this node vouches for all its partitions, every session is classified as `fetchedCount`, so that
    * the interval does not grow.
    */
-  #classify(fetched: number): ComparisonOutcome {
-    return fetched > 0 || this.#authority.nonAuthoritative !== undefined ? 'fetched' : 'level';
+  #classify(fetchedCount: number): ComparisonOutcome {
+    return fetchedCount > 0 || this.#authority.nonAuthoritative !== undefined ? 'fetched' : 'in-sync';
   }
 
   /** Creates a channel for anti-entropy RPCs to a peer. Its RPCs fail once the peer has restarted. */
@@ -397,7 +403,7 @@ export class AntiEntropy {
 
   #recordTraffic(syncState: PeerSyncState, client: AntiEntropyClient): void {
     const { observer } = this.#nodeContext;
-    syncState.sessionsDone += 1;
+    syncState.sessionCount += 1;
     syncState.sentBytes += client.sentBytes;
     syncState.receivedBytes += client.receivedBytes;
     observer.count('anti-entropy.rounds');

@@ -14,13 +14,13 @@ import { emptyRangeHash, equalHashes, type RangeHash } from '../../core/merkle/r
 export type ComparisonOutcome =
   | 'fetched'
   /** The replicas are in sync, apart from recent writes that may still be in flight. */
-  | 'level'
+  | 'in-sync'
   /** Either the comparison failed, or only the peer lacks versions. The peer fetches those versions in its own session. */
-  | 'fruitless';
+  | 'no-progress';
 
 const backoffFactorMax = {
-  level: replicaLimits.comparisonBackoffMax,
-  fruitless: replicaLimits.antiEntropyBackoffMax,
+  'in-sync': replicaLimits.comparisonBackoffMax,
+  'no-progress': replicaLimits.antiEntropyBackoffMax,
 };
 
 export class ComparisonSchedule {
@@ -60,7 +60,7 @@ export class ComparisonSchedule {
   onDifference(difference: RangeHash): void {
     const isPersistent = equalHashes(this.#difference, difference);
     this.#difference = difference;
-    if (!isPersistent || this.#lastOutcome !== 'level') return;
+    if (!isPersistent || this.#lastOutcome !== 'in-sync') return;
     this.#backoffFactor = 1;
     this.#dueAtMs = Math.min(this.#dueAtMs, this.#comparedAtMs + this.#intervalMs);
   }
@@ -92,11 +92,11 @@ export class CatchUpDetector {
   }
 
   /** Records this node's lead from a heartbeat. Returns true if the comparison can wait for the next heartbeat. */
-  onLead(versions: number, nowMs: number): boolean {
-    const gained = this.#minLead - versions;
-    if (gained > 0) this.#minLead = versions;
-    const isCatchingUp = gained >= replicaLimits.catchUpVersionsMin && Number.isFinite(gained);
-    return isCatchingUp && versions > 0 && nowMs - this.#comparedAtMs < replicaLimits.catchUpMsMax;
+  recordLead(lead: number, nowMs: number): boolean {
+    const leadDecrease = this.#minLead - lead;
+    if (leadDecrease > 0) this.#minLead = lead;
+    const isCatchingUp = leadDecrease >= replicaLimits.catchUpVersionsMin && Number.isFinite(leadDecrease);
+    return isCatchingUp && lead > 0 && nowMs - this.#comparedAtMs < replicaLimits.catchUpMsMax;
   }
 
   /** Resets the measured lead after a comparison. */

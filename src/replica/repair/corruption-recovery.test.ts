@@ -209,7 +209,7 @@ describe('an inquiry', () => {
           asked.push(peer);
           return Promise.resolve(tokens.map(() => ({ isAuthoritative: true, newest, hash: says.sum })));
         },
-        tokens: () => Promise.resolve({ records: says.records, next: undefined }),
+        fetchTokens: () => Promise.resolve({ records: says.records, next: undefined }),
       }),
     });
     const settle = async (): Promise<void> => {

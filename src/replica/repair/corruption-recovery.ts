@@ -34,8 +34,8 @@ import type { Replica } from '../replica.ts';
 const idleMs = 1_000;
 
 interface CorruptPartition {
-  readonly owned: OwnedPartition;
-  readonly corrupt: readonly CorruptVersion[];
+  readonly ownedPartition: OwnedPartition;
+  readonly corruptVersions: readonly CorruptVersion[];
 }
 
 /** One replica's testimonies, and the records that they describe. */
@@ -66,7 +66,7 @@ export interface CorruptionRecoveryOptions {
   readonly createClient: (
     peer: NodeId,
     signal: AbortSignal,
-  ) => Pick<AntiEntropyClient, 'fetchTokenSummaries' | 'tokens'>;
+  ) => Pick<AntiEntropyClient, 'fetchTokenSummaries' | 'fetchTokens'>;
 }
 
 export class CorruptionRecovery {
@@ -75,7 +75,7 @@ export class CorruptionRecovery {
   readonly #ownedPartitions: readonly OwnedPartition[];
   /** The number of consecutive inquiries that replaced no version. */
   #failedAttempts = 0;
-  #unreadable: readonly UnreadableKey[] = [];
+  #unreadableKeys: readonly UnreadableKey[] = [];
 
   constructor(options: CorruptionRecoveryOptions) {
     this.#options = options;
@@ -93,88 +93,94 @@ export class CorruptionRecovery {
 
   /** The keys that the latest inquiry could not repair. Overwriting or deleting such a key replaces its corrupt version. */
   get unreadable(): readonly UnreadableKey[] {
-    return this.#unreadable;
+    return this.#unreadableKeys;
   }
 
   /** Runs an inquiry for all corrupt versions. Returns how long to wait before the next run. */
   async #iterate(signal: AbortSignal): Promise<number> {
     const { config, clock } = this.#options.nodeContext;
-    const found = await this.#findCorrupt();
-    if (found.length === 0) {
+    const corruptPartitions = await this.#findCorrupt();
+    if (corruptPartitions.length === 0) {
       this.#failedAttempts = 0;
-      this.#unreadable = [];
+      this.#unreadableKeys = [];
       return idleMs;
     }
     await sleep(clock, config.timing.requestTimeoutMs, signal);
-    let replaced = 0;
-    for (const { owned, corrupt } of found) {
+    let replacedCount = 0;
+    for (const { ownedPartition, corruptVersions } of corruptPartitions) {
       if (signal.aborted) return 0;
-      replaced += await this.#recoverPartition(owned, corrupt, signal);
+      replacedCount += await this.#recoverPartition(ownedPartition, corruptVersions, signal);
     }
-    await this.#reread(found);
-    this.#unreadable = await this.#listUnrepaired(found);
+    await this.#reread(corruptPartitions);
+    this.#unreadableKeys = await this.#listUnrepaired(corruptPartitions);
     this.#failedAttempts =
-      replaced > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
+      replacedCount > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
     return Math.max(1, this.#failedAttempts) * config.timing.antiEntropyMs;
   }
 
   async #findCorrupt(): Promise<CorruptPartition[]> {
     const { store, nodeContext } = this.#options;
     const { partitions } = nodeContext.placement;
-    const found: CorruptPartition[] = [];
-    for (const owned of this.#ownedPartitions) {
-      const range = merkleRange(merkleRoot(owned.partition), partitions);
-      const corrupt = await store.listCorrupt(range, replicaLimits.corruptVersionsPerRequest);
-      if (corrupt.length > 0) found.push({ owned, corrupt });
+    const corruptPartitions: CorruptPartition[] = [];
+    for (const ownedPartition of this.#ownedPartitions) {
+      const range = merkleRange(merkleRoot(ownedPartition.partition), partitions);
+      const corruptVersions = await store.listCorrupt(range, replicaLimits.corruptVersionsPerRequest);
+      if (corruptVersions.length > 0) corruptPartitions.push({ ownedPartition, corruptVersions });
     }
-    return found;
+    return corruptPartitions;
   }
 
   /**
    * Re-reads the corrupt versions, in case the read error was transient. A version stays marked as corrupt until a read succeeds, and
    * clients might never request that key.
    */
-  async #reread(found: readonly CorruptPartition[]): Promise<void> {
+  async #reread(corruptPartitions: readonly CorruptPartition[]): Promise<void> {
     const { store } = this.#options;
-    const versions = found.flatMap(({ corrupt }) => corrupt);
+    const versions = corruptPartitions.flatMap(({ corruptVersions }) => corruptVersions);
     await Promise.allSettled(versions.map(async ({ key, token }) => key && (await store.get(key, token))));
   }
 
   /** Returns the keys whose versions are still corrupt after the inquiry. */
-  async #listUnrepaired(attempted: readonly CorruptPartition[]): Promise<readonly UnreadableKey[]> {
+  async #listUnrepaired(attemptedPartitions: readonly CorruptPartition[]): Promise<readonly UnreadableKey[]> {
     const { isUp } = this.#options.nodeContext;
-    const attemptedIds = new Set(attempted.flatMap(({ corrupt }) => corrupt.map(versionId)));
-    return (await this.#findCorrupt()).flatMap(({ owned: { partition, peers }, corrupt }) => {
-      const down = peers.filter((replicaId) => !isUp(replicaId));
-      const reason =
-        down.length > 0 ? `${down.join(', ')} can't be reached` : 'no other replica has an intact copy';
-      const remaining = corrupt.filter((version) => attemptedIds.has(versionId(version)));
-      return remaining.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
-    });
+    const attemptedIds = new Set(
+      attemptedPartitions.flatMap(({ corruptVersions }) => corruptVersions.map(versionId)),
+    );
+    return (await this.#findCorrupt()).flatMap(
+      ({ ownedPartition: { partition, peers }, corruptVersions }) => {
+        const downReplicas = peers.filter((replicaId) => !isUp(replicaId));
+        const reason =
+          downReplicas.length > 0
+            ? `${downReplicas.join(', ')} can't be reached`
+            : 'no other replica has an intact copy';
+        const remaining = corruptVersions.filter((version) => attemptedIds.has(versionId(version)));
+        return remaining.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
+      },
+    );
   }
 
   /** Runs the inquiry for one partition. Returns the number of versions replaced. */
   async #recoverPartition(
     { peers }: OwnedPartition,
-    corrupt: readonly CorruptVersion[],
+    corruptVersions: readonly CorruptVersion[],
     signal: AbortSignal,
   ): Promise<number> {
     const { store, nodeContext } = this.#options;
     const { isUp, observer, config } = nodeContext;
     if (!peers.every(isUp)) return 0;
-    const tokens = sortDistinct(corrupt.map(({ token }) => token));
+    const tokens = sortDistinct(corruptVersions.map(({ token }) => token));
     observer.count('damage.inquiries');
     // The inquiry fails unless every replica replies.
     const reports = await Promise.all(peers.map((replicaId) => this.#fetchReport(replicaId, tokens, signal)));
-    let replaced = 0;
-    for (const version of corrupt) {
+    let replacedCount = 0;
+    for (const version of corruptVersions) {
       if (signal.aborted) break;
       const index = tokens.findIndex((token) => compareTokens(token, version.token) === 0);
       const summaries = reports.map((report) => verifySummary(report, index, version.token));
       if (!canDropCorrupt(version, summaries, config.quorum)) continue;
       const records = reports.flatMap((report) => filterByToken(report.records, version.token));
       if (!(await store.replaceCorrupt(version, newestPerKey(records, nodeContext)))) continue;
-      replaced++;
+      replacedCount++;
       observer.count('damage.replaced');
       const token = formatToken(version.token);
       const message =
@@ -183,7 +189,7 @@ export class CorruptionRecovery {
         'No repair is needed, but run a scrub to check the disk for more corruption';
       observer.log('warn', 'damage.replaced', message, { records: records.length });
     }
-    return replaced;
+    return replacedCount;
   }
 
   async #fetchReport(
@@ -195,13 +201,14 @@ export class CorruptionRecovery {
     const { replica } = this.#options.nodeContext;
     const summaries = await client.fetchTokenSummaries(tokens);
     const records: StoredRecord[] = [];
-    let rest = tokens;
-    while (rest.length > 0) {
-      const page = await client.tokens(rest);
+    let remainingTokens = tokens;
+    while (remainingTokens.length > 0) {
+      const page = await client.fetchTokens(remainingTokens);
       for (const record of page.records) replica.check(record, undefined);
       records.push(...page.records);
       const { next } = page;
-      rest = next === undefined ? [] : rest.filter((token) => compareTokens(token, next) >= 0);
+      remainingTokens =
+        next === undefined ? [] : remainingTokens.filter((token) => compareTokens(token, next) >= 0);
     }
     return { summaries, records };
   }
@@ -218,20 +225,20 @@ export class CorruptionRecovery {
  * A replica that also has corruption at this token is not counted: its unreadable version may be the same as this node's, or a version that
  * this node's superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-a-corrupt-version-that-no-other-replica-has.md.
  *
- * `others` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
+ * `peerSummaries` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
  * configured quorum.
  */
 export function canDropCorrupt(
-  corrupt: HlcTime,
-  others: readonly (TokenSummary | undefined)[],
+  corruptVersion: HlcTime,
+  peerSummaries: readonly (TokenSummary | undefined)[],
   quorum: { readonly n: number; readonly w: number },
 ): boolean {
   let authoritativeCount = 0;
-  for (const summary of others) {
+  for (const summary of peerSummaries) {
     // An unreachable replica may hold the only other copy, if the write used a lower W than the configured one.
     if (summary === undefined) return false;
     if (!summary.isAuthoritative) continue;
-    if (summary.hash.count > 0 && compareTimes(summary.newest, corrupt) >= 0) return false;
+    if (summary.hash.count > 0 && compareTimes(summary.newest, corruptVersion) >= 0) return false;
     authoritativeCount++;
   }
   return authoritativeCount >= quorum.n - quorum.w + 1;
@@ -247,12 +254,12 @@ function verifySummary(
   token: Token,
 ): TokenSummary | undefined {
   const summary = summaries[index];
-  const sum = new RunningHash();
+  const hash = new RunningHash();
   for (const { version } of filterByToken(records, token)) {
     const { wallMs, counter } = version.dot;
-    sum.add({ token, wallMs, counter, checksum: version.checksum });
+    hash.add({ token, wallMs, counter, checksum: version.checksum });
   }
-  return summary !== undefined && equalHashes(summary.hash, sum) ? summary : undefined;
+  return summary !== undefined && equalHashes(summary.hash, hash) ? summary : undefined;
 }
 
 function versionId({ token, wallMs, counter, checksum }: CorruptVersion): string {

@@ -30,7 +30,7 @@ import { deliverHints } from './replay-writes.ts';
 /** How long an idle task sleeps, unless `wake` wakes it earlier. */
 const idleMs = 1_000;
 
-interface Pass {
+interface DeliveryPass {
   readonly next: Token;
   /** Whether the pass has removed any hint. */
   readonly hasRemoved: boolean;
@@ -47,8 +47,8 @@ export class HintedHandoff {
    * For each target, how far the current pass through its hints has got. Delivery resumes from there, so that undeliverable hints do not
    * block later hints.
    */
-  readonly #passes = new Map<NodeId, Pass>();
-  #delivered = 0;
+  readonly #passes = new Map<NodeId, DeliveryPass>();
+  #deliveredCount = 0;
 
   constructor(options: { readonly nodeContext: NodeContext; readonly store: Store }) {
     this.#nodeContext = options.nodeContext;
@@ -73,7 +73,7 @@ export class HintedHandoff {
 
   /** The number of hints delivered since this object was created. */
   get delivered(): number {
-    return this.#delivered;
+    return this.#deliveredCount;
   }
 
   /** The last delivery error of the first target that has one; empty if no target has an error. */
@@ -132,12 +132,13 @@ export class HintedHandoff {
       if (outcome.kind === 'failed') return this.#backOff(target, throttle, outcome.reason);
       const { refusals } = outcome;
       await Promise.all(batch.map((record, index) => this.#removeIfDone(target, record, refusals[index])));
-      const retained = refusals.filter((refusal) => !canDeleteCopy(refusal));
-      removedCount += batch.length - retained.length;
-      reason = retained[0] ?? reason;
+      const blockingRefusals = refusals.filter((refusal) => !canDeleteCopy(refusal));
+      removedCount += batch.length - blockingRefusals.length;
+      reason = blockingRefusals[0] ?? reason;
       const bytes = batch.reduce((sum, record) => sum + record.length, 0);
       const elapsedMs = clock.monotonicNow() - startMs;
-      pauseMs = retained.length < batch.length ? throttle.onDelivered({ bytes, elapsedMs }) : elapsedMs;
+      pauseMs =
+        blockingRefusals.length < batch.length ? throttle.onDelivered({ bytes, elapsedMs }) : elapsedMs;
     }
     const last = records.at(-1);
     const next = last && nextToken(last.token);
@@ -166,7 +167,7 @@ export class HintedHandoff {
       observer.count(refusal === 'STALE_VERSION' ? 'hints.stale' : 'hints.abandoned');
       return;
     }
-    this.#delivered++;
+    this.#deliveredCount++;
     observer.count('hints.delivered');
   }
 

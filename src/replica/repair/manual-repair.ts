@@ -33,13 +33,15 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
   const { nodeContext, partitions } = options;
   const { placement, config, random, isUp } = nodeContext;
   const session = 1 + random.below(0xffff_fffe);
-  const shared = [...sharedPartitions(placement, config.id)].flatMap(([peer, common]) => {
-    const selected = common.filter((partition) => partitions?.includes(partition) ?? true);
-    return selected.length === 0 ? [] : [{ peer, selected }];
+  const partitionsByPeer = [...sharedPartitions(placement, config.id)].flatMap(([peer, commonPartitions]) => {
+    const selectedPartitions = commonPartitions.filter(
+      (partition) => partitions?.includes(partition) ?? true,
+    );
+    return selectedPartitions.length === 0 ? [] : [{ peer, selectedPartitions }];
   });
-  const peers = shared.map(({ peer, selected }): PeerRepairProgress => ({
+  const peers = partitionsByPeer.map(({ peer, selectedPartitions }): PeerRepairProgress => ({
     peer,
-    partitions: selected.length,
+    partitions: selectedPartitions.length,
     state: isUp(peer) ? 'running' : 'unreachable',
     fetched: 0,
     sent: 0,
@@ -50,9 +52,9 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
     peers.map(async (progress, index) => {
       if (progress.state === 'unreachable') return;
       const onProgress = (): void => options.onProgress(report);
-      await repairWith({ ...options, onProgress }, progress, {
+      await repairWithPeer({ ...options, onProgress }, progress, {
         session,
-        partitions: shared[index]?.selected ?? [],
+        partitions: partitionsByPeer[index]?.selectedPartitions ?? [],
       });
       onProgress();
     }),
@@ -60,18 +62,18 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
   return report;
 }
 
-async function repairWith(
+async function repairWithPeer(
   options: Omit<RepairOptions, 'onProgress'> & { readonly onProgress: () => void },
   progress: PeerRepairProgress,
   request: { readonly session: number; readonly partitions: readonly number[] },
 ): Promise<void> {
   const { antiEntropy, nodeContext, signal } = options;
-  const forced = antiEntropy.force(progress.peer, request);
-  if (forced === undefined) return;
+  const forcedSession = antiEntropy.forceSession(progress.peer, request);
+  if (forcedSession === undefined) return;
   const client = antiEntropy.createClient(progress.peer, signal);
   try {
     do {
-      await poll(progress, { forced, client, request });
+      await poll(progress, { forcedSession, client, request });
       options.onProgress();
       if (progress.state === 'running') await sleep(nodeContext.clock, pollMs, signal);
     } while (progress.state === 'running' && !signal.aborted);
@@ -84,22 +86,22 @@ async function repairWith(
 async function poll(
   progress: PeerRepairProgress,
   context: {
-    readonly forced: ForcedSession;
+    readonly forcedSession: ForcedSession;
     readonly client: AntiEntropyClient;
     readonly request: { readonly session: number; readonly partitions: readonly number[] };
   },
 ): Promise<void> {
-  const { forced, client, request } = context;
+  const { forcedSession, client, request } = context;
   const peerProgress = await client.compareNow(request.session, request.partitions);
-  progress.fetched = forced.fetched;
+  progress.fetched = forcedSession.fetched;
   progress.sent = peerProgress.fetched;
-  if (forced.state === 'failed' || peerProgress.state === 'failed') {
+  if (forcedSession.state === 'failed' || peerProgress.state === 'failed') {
     progress.state = 'failed';
     progress.error =
-      forced.error === ''
+      forcedSession.error === ''
         ? `${progress.peer} could not fetch its missing records from this node`
-        : forced.error;
-  } else if (forced.state === 'done' && peerProgress.state === 'done') {
+        : forcedSession.error;
+  } else if (forcedSession.state === 'done' && peerProgress.state === 'done') {
     progress.state = 'done';
   }
 }

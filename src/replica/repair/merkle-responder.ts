@@ -143,15 +143,16 @@ export class MerkleResponder {
       );
       return { tokens, next: collect(page) ?? page.next };
     }
-    let examined = 0;
+    let examinedCount = 0;
     for (const range of ranges) {
       for (let first: Token | undefined = range.first; first !== undefined;) {
-        if (tokens.length >= limit || examined >= limits.merkleSlotsPerSlice) return { tokens, next: first };
+        if (tokens.length >= limit || examinedCount >= limits.merkleSlotsPerSlice)
+          return { tokens, next: first };
         const page: VersionPage = await this.#store.listVersions(
           { first, last: range.last },
           Math.max(limit - tokens.length, replicaLimits.merkleVersionsPerReply),
         );
-        examined += page.versions.length;
+        examinedCount += page.versions.length;
         const next = collect(page);
         if (next !== undefined) return { tokens, next };
         first = page.next;
@@ -167,13 +168,17 @@ export class MerkleResponder {
   async #summarizeToken(token: Token): Promise<TokenSummary> {
     const range = { first: token, last: token };
     const authorityState = this.#authority.stateOf(partitionOf(token, this.#placement.partitions));
-    const corrupt = [...(await this.#store.listCorrupt(range, 1))];
+    const corruptVersions = [...(await this.#store.listCorrupt(range, 1))];
     const { versions } = await this.#store.listVersions(range, replicaLimits.merkleVersionsPerReply);
-    corrupt.push(...(await this.#store.listCorrupt(range, 1)));
-    const sum = new RunningHash();
-    for (const version of versions) sum.add(version);
-    const newest = [...versions, ...corrupt].reduce<HlcTime>(maxTime, { wallMs: 0, counter: 0 });
-    return { isAuthoritative: authorityState === 'yes' && corrupt.length === 0, newest, hash: sum.value() };
+    corruptVersions.push(...(await this.#store.listCorrupt(range, 1)));
+    const hash = new RunningHash();
+    for (const version of versions) hash.add(version);
+    const newest = [...versions, ...corruptVersions].reduce<HlcTime>(maxTime, { wallMs: 0, counter: 0 });
+    return {
+      isAuthoritative: authorityState === 'yes' && corruptVersions.length === 0,
+      newest,
+      hash: hash.value(),
+    };
   }
 
   async #partitionHashes(request: PartitionHashesRequest): Promise<AntiEntropyReply> {
@@ -207,13 +212,15 @@ export class MerkleResponder {
     upToMs: number | undefined,
   ): Promise<readonly number[]> {
     if (upToMs === undefined) return [];
-    const shared = partitions.filter((partition) => this.#placement.replicaIds(partition).length > 1);
-    const found = await Promise.all(
-      shared.map((partition) =>
+    const replicatedPartitions = partitions.filter(
+      (partition) => this.#placement.replicaIds(partition).length > 1,
+    );
+    const corruptByPartition = await Promise.all(
+      replicatedPartitions.map((partition) =>
         this.#store.listCorrupt(merkleRange(merkleRoot(partition), this.#placement.partitions), 1),
       ),
     );
-    return shared.filter((_, index) => found[index]?.length !== 0);
+    return replicatedPartitions.filter((_, index) => corruptByPartition[index]?.length !== 0);
   }
 
   async #computeHashes(
@@ -276,9 +283,9 @@ export async function listVersions(
     const page = await store.listVersions(range, limit - versions.length);
     versions.push(...page.versions);
     if (page.next !== undefined) return { kind: 'versions', versions, next: page.next };
-    const following = ranges[index + 1];
-    if (versions.length >= limit && following !== undefined) {
-      return { kind: 'versions', versions, next: following.first };
+    const nextRange = ranges[index + 1];
+    if (versions.length >= limit && nextRange !== undefined) {
+      return { kind: 'versions', versions, next: nextRange.first };
     }
   }
   return { kind: 'versions', versions, next: undefined };

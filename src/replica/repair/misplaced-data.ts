@@ -47,7 +47,7 @@ export class MisplacedDataMover {
   readonly #store: Store;
   readonly #throttle: AntiEntropyThrottle;
   #strandedHints = 0;
-  #handedOver = 0;
+  #handedOverCount = 0;
   #lastError = '';
 
   constructor(options: {
@@ -71,12 +71,15 @@ export class MisplacedDataMover {
   }
 
   status(): MisplacedDataStatus {
-    const foreign = this.#foreignPartitions();
+    const foreignPartitions = this.#foreignPartitions();
     return {
-      foreignPartitions: foreign.length,
-      foreignRecords: foreign.reduce((sum, partition) => sum + this.#store.partitionHash(partition).count, 0),
+      foreignPartitions: foreignPartitions.length,
+      foreignRecords: foreignPartitions.reduce(
+        (sum, partition) => sum + this.#store.partitionHash(partition).count,
+        0,
+      ),
       strandedHints: this.#strandedHints,
-      handedOver: this.#handedOver,
+      handedOver: this.#handedOverCount,
       lastError: this.task.lastError === '' ? this.#lastError : this.task.lastError,
     };
   }
@@ -94,14 +97,14 @@ export class MisplacedDataMover {
 
   async #readdressHints(signal: AbortSignal): Promise<void> {
     const { placement } = this.#nodeContext;
-    let stranded = 0;
+    let strandedCount = 0;
     for (const { target } of this.#store.hints()) {
       for (let partition = 0; partition < placement.partitions && !signal.aborted; partition++) {
         if (placement.replicaIds(partition).includes(target)) continue;
-        stranded += await this.#readdressPartition(target, partition, signal);
+        strandedCount += await this.#readdressPartition(target, partition, signal);
       }
     }
-    this.#strandedHints = stranded;
+    this.#strandedHints = strandedCount;
   }
 
   /** Moves the target's hints in a partition to the partition's replicas. Returns the number of hints that could not be moved. */
@@ -111,14 +114,14 @@ export class MisplacedDataMover {
       const hints = await this.#store.readHints(target, limits.hintReplayBatchMax, range);
       if (hints.length === 0 || signal.aborted) return hints.length;
       const startMs = this.#nodeContext.clock.monotonicNow();
-      let stranded = 0;
+      let strandedCount = 0;
       for (const batch of this.#splitIntoBatches(hints)) {
-        const delivered = await this.#deliverToReplicas(partition, batch, signal);
-        await Promise.all(delivered.map((record) => this.#store.removeHint(target, record)));
-        this.#countHandedOver(delivered.length);
-        stranded += batch.length - delivered.length;
+        const deliveredRecords = await this.#deliverToReplicas(partition, batch, signal);
+        await Promise.all(deliveredRecords.map((record) => this.#store.removeHint(target, record)));
+        this.#countHandedOver(deliveredRecords.length);
+        strandedCount += batch.length - deliveredRecords.length;
       }
-      if (stranded > 0) return stranded;
+      if (strandedCount > 0) return strandedCount;
       await this.#pause(hints, startMs, signal);
     }
   }
@@ -134,26 +137,28 @@ export class MisplacedDataMover {
   ): Promise<readonly StoredRecord[]> {
     const { placement, isUp } = this.#nodeContext;
     const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
-    const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
+    const replayRefusals = await replayWrites(this.#nodeContext, { signal }, writes);
     // Handle the replicas that are down first. If there is no room to store hints for them, the records are skipped. Otherwise the records
     // would be resent to the live replicas at every check.
     const replicaIds = placement
       .replicaIds(partition)
       .toSorted((left, right) => Number(isUp(left)) - Number(isUp(right)));
-    let delivered = records;
+    let deliveredRecords = records;
     for (const replicaId of replicaIds) {
-      const refused = isUp(replicaId)
-        ? await this.#sendAndCollectRefusals(replicaId, delivered)
-        : new Set(delivered);
-      const hinted = await Promise.all(
-        delivered.map(async (record) => {
-          const isDone = !refused.has(record) && canDeleteCopy(replayed.get(record));
-          return isDone || (await this.#storeHint(replicaId, record, canDeleteCopy(replayed.get(record))));
+      const refusals = isUp(replicaId)
+        ? await this.#sendAndCollectRefusals(replicaId, deliveredRecords)
+        : new Set(deliveredRecords);
+      const hintResults = await Promise.all(
+        deliveredRecords.map(async (record) => {
+          const isDone = !refusals.has(record) && canDeleteCopy(replayRefusals.get(record));
+          return (
+            isDone || (await this.#storeHint(replicaId, record, canDeleteCopy(replayRefusals.get(record))))
+          );
         }),
       );
-      delivered = delivered.filter((_, index) => hinted[index] === true);
+      deliveredRecords = deliveredRecords.filter((_, index) => hintResults[index] === true);
     }
-    return delivered;
+    return deliveredRecords;
   }
 
   async #storeHint(replicaId: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
@@ -186,27 +191,27 @@ export class MisplacedDataMover {
       if (code === undefined || canDeleteCopy(code)) blockingKeys?.onSettled(transfer, record);
       else blockingKeys?.onRefused(transfer, record, code);
     }
-    const refused = records
+    const refusals = records
       .map(
         (record, index) => [record, outcome.kind === 'failed' ? undefined : outcome.refusals[index]] as const,
       )
       .filter(([, code]) => outcome.kind === 'failed' || !canDeleteCopy(code));
-    if (refused.length > 0) {
+    if (refusals.length > 0) {
       const reason =
         outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !canDeleteCopy(code));
       this.#lastError = `${replicaId} did not accept a record: ${reason}`;
     }
-    return new Map(refused);
+    return new Map(refusals);
   }
 
   #foreignPartitions(): number[] {
     const { placement, config } = this.#nodeContext;
-    const foreign: number[] = [];
+    const foreignPartitions: number[] = [];
     for (let partition = 0; partition < placement.partitions; partition++) {
       if (this.#store.partitionHash(partition).count === 0) continue;
-      if (!placement.replicaIds(partition).includes(config.id)) foreign.push(partition);
+      if (!placement.replicaIds(partition).includes(config.id)) foreignPartitions.push(partition);
     }
-    return foreign;
+    return foreignPartitions;
   }
 
   /**
@@ -226,9 +231,9 @@ export class MisplacedDataMover {
       const page = await this.#store.readRange(range, replicaLimits.recordBytesPerReply);
       for (const batch of this.#splitIntoBatches(page.records)) {
         if (signal.aborted) return;
-        const transferred = await this.#transferToReplicas(replicaIds, batch);
-        await Promise.all(transferred.map((record) => this.#store.removeRecord(record)));
-        this.#countHandedOver(transferred.length);
+        const transferredRecords = await this.#transferToReplicas(replicaIds, batch);
+        await Promise.all(transferredRecords.map((record) => this.#store.removeRecord(record)));
+        this.#countHandedOver(transferredRecords.length);
       }
       range = page.next === undefined ? undefined : { first: page.next, last: range.last };
       await this.#pause(page.records, startMs, signal);
@@ -240,21 +245,21 @@ export class MisplacedDataMover {
     replicaIds: readonly NodeId[],
     batch: readonly StoredRecord[],
   ): Promise<StoredRecord[]> {
-    const refused = await Promise.all(
+    const refusals = await Promise.all(
       replicaIds.map((replicaId) => this.#sendAndCollectRefusals(replicaId, batch)),
     );
     const isTransferred = async (record: StoredRecord): Promise<boolean> => {
-      const refusing = replicaIds.filter((_, index) => refused[index]?.has(record));
-      if (refusing.length === 0) return true;
-      if (refused.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
-      if (replicaIds.length - refusing.length < this.#nodeContext.config.quorum.w) return false;
-      const hinted = await Promise.all(
-        refusing.map((replicaId) => this.#storeHint(replicaId, record, false)),
+      const refusingReplicas = replicaIds.filter((_, index) => refusals[index]?.has(record));
+      if (refusingReplicas.length === 0) return true;
+      if (refusals.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
+      if (replicaIds.length - refusingReplicas.length < this.#nodeContext.config.quorum.w) return false;
+      const hintResults = await Promise.all(
+        refusingReplicas.map((replicaId) => this.#storeHint(replicaId, record, false)),
       );
-      return !hinted.includes(false);
+      return !hintResults.includes(false);
     };
-    const transferred = await Promise.all(batch.map(isTransferred));
-    return batch.filter((_, index) => transferred[index]);
+    const transferResults = await Promise.all(batch.map(isTransferred));
+    return batch.filter((_, index) => transferResults[index]);
   }
 
   #splitIntoBatches(records: readonly StoredRecord[]): StoredRecord[][] {
@@ -262,9 +267,9 @@ export class MisplacedDataMover {
     return splitIntoBatches(records, { recordsMax: replicaLimits.antiEntropyMergesPerTick, bytesMax });
   }
 
-  #countHandedOver(records: number): void {
-    this.#handedOver += records;
-    if (records > 0) this.#nodeContext.observer.count('ownership.handed-over', records);
+  #countHandedOver(count: number): void {
+    this.#handedOverCount += count;
+    if (count > 0) this.#nodeContext.observer.count('ownership.handed-over', count);
   }
 
   async #pause(records: readonly StoredRecord[], startMs: number, signal: AbortSignal): Promise<void> {

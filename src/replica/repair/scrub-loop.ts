@@ -46,11 +46,11 @@ export class ScrubLoop {
   readonly #observer: Observer;
   readonly #periodMs: number;
   readonly #task: BackgroundTask;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   #dueAtMs: number;
-  #newest: ScrubRun | undefined;
-  #completed = 0;
-  #running: Promise<ScrubReport> | undefined;
+  #latestRun: ScrubRun | undefined;
+  #completedCount = 0;
+  #activeScrub: Promise<ScrubReport> | undefined;
 
   constructor(options: {
     readonly store: Pick<Store, 'scrub'>;
@@ -79,10 +79,10 @@ export class ScrubLoop {
 
   /** Stops the running scrub and waits for it. */
   async stop(): Promise<void> {
-    this.#stopping.abort();
+    this.#stopController.abort();
     await this.#task.stop();
     // Ignore a failure here: it is reported to the caller of `runNow`.
-    await this.#running?.catch(() => undefined);
+    await this.#activeScrub?.catch(() => undefined);
   }
 
   /** Starts a scrub immediately. Rejects with `OVERLOADED` if a scrub is already running. */
@@ -95,7 +95,7 @@ export class ScrubLoop {
   }
 
   status(): ScrubStatus {
-    return { periodMs: this.#periodMs, newest: this.#newest, completed: this.#completed };
+    return { periodMs: this.#periodMs, newest: this.#latestRun, completed: this.#completedCount };
   }
 
   /**
@@ -120,7 +120,7 @@ export class ScrubLoop {
     readonly bytesPerSecond: number;
     readonly onProgress: ((report: ScrubReport) => void) | undefined;
   }): Promise<ScrubReport> {
-    if (this.#newest?.state === 'running') {
+    if (this.#latestRun?.state === 'running') {
       throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
     const { isManual, bytesPerSecond, onProgress } = options;
@@ -128,28 +128,28 @@ export class ScrubLoop {
     const startMs = this.#clock.monotonicNow();
     const recordRun = (state: ScrubRun['state'], report: ScrubReport, error: string): void => {
       const elapsedMs = this.#clock.monotonicNow() - startMs;
-      this.#newest = { isManual, state, startedAtWallMs, elapsedMs, report, error };
+      this.#latestRun = { isManual, state, startedAtWallMs, elapsedMs, report, error };
     };
-    let latest = emptyReport;
-    recordRun('running', latest, '');
+    let latestReport = emptyReport;
+    recordRun('running', latestReport, '');
     try {
-      this.#running = this.#store.scrub({
+      this.#activeScrub = this.#store.scrub({
         bytesPerSecond,
-        signal: this.#stopping.signal,
+        signal: this.#stopController.signal,
         onProgress: (report) => {
-          latest = report;
+          latestReport = report;
           recordRun('running', report, '');
           onProgress?.(report);
         },
       });
-      const report = await this.#running;
-      const isComplete = !this.#stopping.signal.aborted;
+      const report = await this.#activeScrub;
+      const isComplete = !this.#stopController.signal.aborted;
       recordRun(isComplete ? 'done' : 'stopped', report, '');
-      if (isComplete) this.#completed++;
+      if (isComplete) this.#completedCount++;
       this.#report(report);
       return report;
     } catch (error) {
-      recordRun('failed', latest, errorMessageOf(error));
+      recordRun('failed', latestReport, errorMessageOf(error));
       throw error;
     }
   }
@@ -158,10 +158,14 @@ export class ScrubLoop {
     this.#observer.count('scrub.runs');
     this.#observer.count('scrub.corrupt', report.corrupt);
     if (report.corrupt === 0 && report.sumMismatches === 0) return;
-    const { records, corrupt, sumMismatches } = report;
+    const { records, corrupt, sumMismatches: hashMismatches } = report;
     const message =
-      `${corrupt} of ${records} records are corrupt, and ${sumMismatches} partitions had a wrong Merkle hash; ` +
+      `${corrupt} of ${records} records are corrupt, and ${hashMismatches} partitions had a wrong Merkle hash; ` +
       'anti-entropy will repair the data from other replicas';
-    this.#observer.log('error', 'scrub.found-damage', message, { records, corrupt, sumMismatches });
+    this.#observer.log('error', 'scrub.found-damage', message, {
+      records,
+      corrupt,
+      sumMismatches: hashMismatches,
+    });
   }
 }

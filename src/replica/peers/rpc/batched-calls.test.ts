@@ -40,7 +40,7 @@ function answer(request: Request): Reply {
   const numberOf = ({ token }: Pick<StoredRecord, 'token'>): number => token.low % 7;
   const held = (keys: readonly Pick<StoredRecord, 'token'>[]): ReplicaRecords => ({
     records: keys.map((key) => (numberOf(key) > 2 ? records[numberOf(key)] : undefined)),
-    nonAuthoritative: new Set(keys.flatMap((key, at) => (numberOf(key) === 1 ? [at] : []))),
+    nonAuthoritativeIndexes: new Set(keys.flatMap((key, at) => (numberOf(key) === 1 ? [at] : []))),
   });
   const refused = (keys: readonly StoredRecord[], message: string): RefusedRecord[] =>
     keys.flatMap((key, index) => (numberOf(key) === 0 ? [{ index, code: 'AGREED', message }] : []));

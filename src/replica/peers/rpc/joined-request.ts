@@ -180,15 +180,17 @@ function sliceReply(result: CallResult, start: number, end: number): Reply {
 }
 
 function sliceRecords(
-  { records, nonAuthoritative, oversized }: ReplicaRecords,
+  { records, nonAuthoritativeIndexes, oversized }: ReplicaRecords,
   start: number,
   end: number,
 ): ReplicaRecords {
   const rebase = (index: number): readonly number[] => (index >= start && index < end ? [index - start] : []);
   const sliced = {
     records: records.slice(start, end),
-    nonAuthoritative:
-      nonAuthoritative.size === 0 ? nonAuthoritative : new Set([...nonAuthoritative].flatMap(rebase)),
+    nonAuthoritativeIndexes:
+      nonAuthoritativeIndexes.size === 0
+        ? nonAuthoritativeIndexes
+        : new Set([...nonAuthoritativeIndexes].flatMap(rebase)),
   };
   const sizes = [...(oversized ?? [])].flatMap(([index, bytes]) =>
     rebase(index).map((rebased) => [rebased, bytes] as const),

@@ -77,7 +77,7 @@ async function startCoordinator(
   const answer = async (peer: NodeId, request: Request): Promise<Reply> => {
     if (request.kind === 'get') {
       const records = [await held(peer, 'records', request.timeoutMs)];
-      return { kind: 'got', records, nonAuthoritative: new Set(isUnsure(peer) ? [0] : []) };
+      return { kind: 'got', records, nonAuthoritativeIndexes: new Set(isUnsure(peer) ? [0] : []) };
     }
     if (request.kind !== 'get-fingerprints') {
       const code = await refusal(peer);

@@ -160,13 +160,13 @@ class CoordinatedReads {
     });
   }
 
-  #toFingerprints(from: NodeId, { records, nonAuthoritative }: ReplicaRecords): Fingerprints {
+  #toFingerprints(from: NodeId, { records, nonAuthoritativeIndexes }: ReplicaRecords): Fingerprints {
     const isLocal = from === this.#nodeContext.config.id;
     const fingerprints = Fingerprints.withCapacity(records.length);
     let index = 0;
     for (const read of this.#batch.reads) {
       const record = records[index];
-      if (nonAuthoritative.size > 0 && nonAuthoritative.has(index)) fingerprints.addUnknown();
+      if (nonAuthoritativeIndexes.size > 0 && nonAuthoritativeIndexes.has(index)) fingerprints.addUnknown();
       else if (record === undefined) fingerprints.addAbsent();
       else if (isLocal || isIntact(this.#nodeContext, record, read))
         fingerprints.addVersion(record, record.checksum);

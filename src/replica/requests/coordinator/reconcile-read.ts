@@ -165,7 +165,7 @@ class ReconciledRead {
     }
     const isAuthoritative = this.#tally.add({
       from,
-      isAuthoritative: !reply.nonAuthoritative.has(0),
+      isAuthoritative: !reply.nonAuthoritativeIndexes.has(0),
       fingerprint: record?.version,
     });
     if (this.#newest !== undefined) this.#tally.observe(this.#newest.version);
