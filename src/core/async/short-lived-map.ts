@@ -10,11 +10,11 @@
  * The minimum number of insertions before the `Map` is replaced. It is high enough to amortise the copy, and low enough that no table
  * reaches the old generation.
  */
-const additionsMin = 64;
+const insertionsMin = 64;
 
 export class ShortLivedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 'has' | 'delete' | 'size'> {
   #entries = new Map<Key, Value>();
-  #additionsLeft = additionsMin;
+  #insertionsLeft = insertionsMin;
 
   get size(): number {
     return this.#entries.size;
@@ -29,11 +29,11 @@ export class ShortLivedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 
   }
 
   set(key: Key, value: Value): void {
-    if (this.#additionsLeft === 0) {
+    if (this.#insertionsLeft === 0) {
       this.#entries = new Map(this.#entries);
-      this.#additionsLeft = Math.max(additionsMin, this.#entries.size);
+      this.#insertionsLeft = Math.max(insertionsMin, this.#entries.size);
     }
-    this.#additionsLeft--;
+    this.#insertionsLeft--;
     this.#entries.set(key, value);
   }
 

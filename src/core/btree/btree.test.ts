@@ -75,7 +75,7 @@ test('a tree ordered by key finds, ranks and lists like a sorted map', () => {
       }
       const keys = sorted();
       const entries = tree.slice(0, tree.length);
-      const values = tree.valuesOf(entries).map((value) => decoder.decode(value));
+      const values = tree.readValues(entries).map((value) => decoder.decode(value));
       assert.deepEqual(
         entries.map(({ key }) => decoder.decode(key)),
         keys,
@@ -87,7 +87,7 @@ test('a tree ordered by key finds, ranks and lists like a sorted map', () => {
       for (const key of ['', 'key7', 'zz', ...keys]) {
         const found = tree.find(encoder.encode(key));
         assert.equal(found && decoder.decode(tree.valueOf(found)), map.get(key)?.value);
-        assert.equal(tree.rankOf(encoder.encode(key)), keys.filter((other) => other < key).length);
+        assert.equal(tree.rank(encoder.encode(key)), keys.filter((other) => other < key).length);
       }
       const expiries = [...map.values()].flatMap(({ expires }) => (expires === 0 ? [] : [expires]));
       assert.equal(tree.expiresAtMs, expiries.length === 0 ? 0 : Math.min(...expiries));
@@ -151,7 +151,7 @@ test('a tree ordered by position inserts and removes anywhere, like an array', (
         [0, items.length],
         [start, end],
       ] as const) {
-        const found = tree.valuesOf(tree.slice(from, to)).map((value) => decoder.decode(value));
+        const found = tree.readValues(tree.slice(from, to)).map((value) => decoder.decode(value));
         assert.deepEqual(found, items.slice(from, to));
       }
     }),
@@ -168,7 +168,7 @@ test('an edit leaves earlier trees unchanged', () => {
     after = after.put({ key, value: encoder.encode('new'), expiresAtMs: 0 });
   stored.commit(after);
   assert.deepEqual([before.length, after.length], [200, 100]);
-  const values = new Set(before.valuesOf(before.slice(0, 200)).map((value) => decoder.decode(value)));
+  const values = new Set(before.readValues(before.slice(0, 200)).map((value) => decoder.decode(value)));
   assert.deepEqual([...values], ['old']);
 });
 
@@ -212,7 +212,7 @@ test('a read reports the missing pages of a level all at once', () => {
   const { root } = stored.commit(BTree.of(entries, stored, smallPages)).tree;
   const distant = new RemotePages(stored);
   const tree = new BTree(root, distant, smallPages);
-  const values = distant.run(() => tree.valuesOf(tree.slice(0, 500)));
+  const values = distant.run(() => tree.readValues(tree.slice(0, 500)));
   assert.equal(decoder.decode(values[499]), 'a long value 499');
   assert.ok(distant.fetches <= 8, `${distant.fetches} times`);
   const others = new RemotePages(stored);
@@ -316,10 +316,10 @@ test('an entry may have trees of its own, which keep their pages when it moves',
   tree = tree.put({ key: encoder.encode('list'), value: listOf(items(200), 'first'), expiresAtMs: 0 });
   tree = stored.commit(tree).tree;
   assert.equal(tree.pages, stored.descendants(tree.root).length);
-  const inTree = (of: BTree, key: string): ReturnType<BTree['contentOf']> => {
+  const inTree = (of: BTree, key: string): ReturnType<BTree['readContent']> => {
     const entry = of.find(encoder.encode(key));
     assert.ok(entry !== undefined);
-    return of.contentOf(entry);
+    return of.readContent(entry);
   };
   const held = inTree(tree, 'list');
   assert.ok(!(held instanceof Uint8Array));
@@ -335,7 +335,7 @@ test('an entry may have trees of its own, which keep their pages when it moves',
   const content = inTree(after, 'other');
   assert.ok(!(content instanceof Uint8Array));
   const values = content.trees[0]
-    ?.valuesOf(content.trees[0].slice(198, 200))
+    ?.readValues(content.trees[0].slice(198, 200))
     .map((value) => decoder.decode(value));
   assert.deepEqual(values, ['a long item 198', 'a long item 199']);
   assert.throws(() => after.valueOf(after.find(encoder.encode('other')) ?? entryOf('', '')), {
@@ -355,7 +355,7 @@ test('a small tree is a single page, even with large values, until it grows', ()
   assert.ok(tree.pages > 4);
   assert.equal(tree.pages, stored.descendants(tree.root).length);
   assert.deepEqual(
-    tree.valuesOf(tree.slice(0, 5)).map(({ length }) => length),
+    tree.readValues(tree.slice(0, 5)).map(({ length }) => length),
     [75, 75, 75, 75, 75],
   );
 });
@@ -380,11 +380,11 @@ test('a tree that moves to another record is copied whole, with its nested trees
     const { root } = there.commit(tree.within(target)).tree;
     const moved = new BTree(root, there, smallPages);
     assert.deepEqual(
-      moved.valuesOf(moved.slice(0, 90)),
+      moved.readValues(moved.slice(0, 90)),
       items.map((item) => item.value),
     );
     const last = moved.find(list.key);
-    const content = last && moved.contentOf(last);
+    const content = last && moved.readContent(last);
     assert.ok(content !== undefined && !(content instanceof Uint8Array));
     assert.equal(content.trees[0]?.length, 90);
     assert.equal(content.trees[0]?.slice(0, 90).length, 90);

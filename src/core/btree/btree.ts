@@ -45,7 +45,7 @@ export interface PageSource {
   /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
   /** Returns a page, or undefined if it is not in memory and must be fetched first. `bytes` is the page's size, if it is known. */
-  page(treeName: PageId, bytes?: number): Page | undefined;
+  page(id: PageId, bytes?: number): Page | undefined;
 }
 
 /** The page source for a tree that has never been stored. */
@@ -62,7 +62,7 @@ export class MissingPagesError extends Error {
 }
 
 /** Maximum number of missing pages that one read reports. The limit ensures that all reported pages fit in memory for the retry. */
-const missingMax = 1_024;
+const missingPagesMax = 1_024;
 
 /** A range of more entries than this is a scan, whose leaves are not kept decoded. */
 const scanEntriesMin = 128;
@@ -158,9 +158,9 @@ export class BTree {
           from++;
           continue;
         }
-        const at = indexOfKey(page.branches, key);
-        const next = Math.min(end, findRunEnd(sorted, from, page.branches[at + 1]?.key));
-        const child = missing.try(() => this.#loadChild(branchAt(page.branches, at)));
+        const branchIndex = indexOfKey(page.branches, key);
+        const next = Math.min(end, findRunEnd(sorted, from, page.branches[branchIndex + 1]?.key));
+        const child = missing.try(() => this.#loadChild(branchAt(page.branches, branchIndex)));
         if (child !== undefined) visit(child, from, next);
         from = next;
       }
@@ -172,13 +172,13 @@ export class BTree {
 
   /** Returns an entry's value, whether it is inline or on its own page. */
   valueOf(entry: Entry): Uint8Array {
-    const content = this.contentOf(entry);
+    const content = this.readContent(entry);
     if (content instanceof Uint8Array) return content;
     throw unexpectedTypeError();
   }
 
   /** Returns an entry's value or its nested trees. */
-  contentOf({ value }: Entry): Uint8Array | NestedTrees {
+  readContent({ value }: Entry): Uint8Array | NestedTrees {
     if (value instanceof Uint8Array) return value;
     if (!isOverflow(value)) return this.#openNestedTrees(value);
     const page = this.#source.page(value.name, value.length);
@@ -192,7 +192,7 @@ export class BTree {
     return { head: header, trees: roots.map((root) => new BTree(root, this.#source, this.#limits)) };
   }
 
-  valuesOf(entries: readonly Entry[]): Uint8Array[] {
+  readValues(entries: readonly Entry[]): Uint8Array[] {
     const missing = new MissingPageIds();
     const values = entries.map((entry) => missing.try(() => this.valueOf(entry)) ?? noBytes);
     missing.throwIfAny();
@@ -200,7 +200,7 @@ export class BTree {
   }
 
   /** Number of entries whose keys are less than `key`. */
-  rankOf(key: Uint8Array): number {
+  rank(key: Uint8Array): number {
     let page = this.root;
     let rank = 0;
     while (page.kind === 'inner') {
@@ -231,8 +231,9 @@ export class BTree {
 
   #collect(page: TreePage, { start, end }: PositionRange, entries: Entry[], missing: MissingPageIds): void {
     if (page.kind === 'leaf') {
-      const all = page instanceof StoredLeaf && end - start > scanEntriesMin ? page.decode() : page.entries;
-      for (const entry of all.slice(Math.max(0, start), Math.max(0, end))) entries.push(entry);
+      const leafEntries =
+        page instanceof StoredLeaf && end - start > scanEntriesMin ? page.decode() : page.entries;
+      for (const entry of leafEntries.slice(Math.max(0, start), Math.max(0, end))) entries.push(entry);
       return;
     }
     let entriesBefore = 0;
@@ -276,19 +277,25 @@ export class BTree {
 
   /** Applies a batch of edits with distinct keys, rewriting each affected page only once. */
   edit(edits: readonly KeyEdit[]): BTree {
-    const removed = edits.filter(({ entry }) => entry === undefined);
-    const existing = this.findMany(removed.map(({ key }) => key));
-    const absent = new Set(removed.filter((_, index) => existing[index] === undefined));
-    const effective = edits.filter((edit) => !absent.has(edit));
-    if (effective.length === 0) return this;
-    effective.sort((first, second) => compareBytes(first.key, second.key));
-    const { pages, growthPoint } = this.#applyEdits(this.root, effective, { isFirst: true, isLast: true });
+    const removals = edits.filter(({ entry }) => entry === undefined);
+    const existing = this.findMany(removals.map(({ key }) => key));
+    const noOps = new Set(removals.filter((_, index) => existing[index] === undefined));
+    const effectiveEdits = edits.filter((edit) => !noOps.has(edit));
+    if (effectiveEdits.length === 0) return this;
+    effectiveEdits.sort((first, second) => compareBytes(first.key, second.key));
+    const { pages, growthPoint } = this.#applyEdits(this.root, effectiveEdits, {
+      isFirst: true,
+      isLast: true,
+    });
     return this.#withRoots(pages, growthPoint);
   }
 
   /** Inserts entries at a position, in a tree that is ordered by position. */
-  insertAt(position: number, added: readonly Entry[]): BTree {
-    const { pages, growthPoint } = this.#insert(this.root, position, added, { isFirst: true, isLast: true });
+  insertAt(position: number, newEntries: readonly Entry[]): BTree {
+    const { pages, growthPoint } = this.#insert(this.root, position, newEntries, {
+      isFirst: true,
+      isLast: true,
+    });
     return this.#withRoots(pages, growthPoint);
   }
 
@@ -324,7 +331,7 @@ export class BTree {
     }
     const entries = page.entries.map((entry): Entry => {
       const { key, expiresAtMs } = entry;
-      const content = missing.try(() => this.contentOf(entry)) ?? noBytes;
+      const content = missing.try(() => this.readContent(entry)) ?? noBytes;
       if (content instanceof Uint8Array) return { key, value: content, expiresAtMs };
       const roots = content.trees.map(({ root }) => this.#copyPage(root, missing));
       return { key, value: { kind: 'trees', head: content.head, roots }, expiresAtMs };
@@ -380,10 +387,10 @@ export class BTree {
     }
     const { branches } = page;
     const missing = new MissingPageIds();
-    const edited: Branch[] = [];
-    const shrunk: number[] = [];
+    const newBranches: Branch[] = [];
+    const mergeCandidates: number[] = [];
     let growthPoint: GrowthPoint = 'within';
-    let copied = 0;
+    let copiedCount = 0;
     for (let from = 0; from < edits.length;) {
       const index = indexOfKey(branches, edits[from]?.key ?? noBytes);
       const branch = branchAt(branches, index);
@@ -392,30 +399,34 @@ export class BTree {
       const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
       const child = missing.try(() => this.#applyEdits(this.#loadChild(branch), childEdits, edges));
       from = end;
-      for (; copied < index; copied++) edited.push(branchAt(branches, copied));
-      copied++;
+      for (; copiedCount < index; copiedCount++) newBranches.push(branchAt(branches, copiedCount));
+      copiedCount++;
       if (child === undefined) continue;
       if (childEdits === edits) growthPoint = child.growthPoint;
-      if (child.pages.length === 1) shrunk.push(edited.length);
-      edited.push(...createBranches(child.pages, branch.key, this.#limits));
+      if (child.pages.length === 1) mergeCandidates.push(newBranches.length);
+      newBranches.push(...createBranches(child.pages, branch.key, this.#limits));
     }
-    for (; copied < branches.length; copied++) edited.push(branchAt(branches, copied));
-    for (const index of shrunk.reverse()) missing.try(() => this.#mergeIfUnderfull(edited, index));
+    for (; copiedCount < branches.length; copiedCount++) newBranches.push(branchAt(branches, copiedCount));
+    for (const index of mergeCandidates.reverse())
+      missing.try(() => this.#mergeIfUnderfull(newBranches, index));
     missing.throwIfAny();
-    return { pages: splitPage({ kind: 'inner', branches: edited }, this.#limits, growthPoint), growthPoint };
+    return {
+      pages: splitPage({ kind: 'inner', branches: newBranches }, this.#limits, growthPoint),
+      growthPoint,
+    };
   }
 
   #insert(
     page: TreePage,
     position: number,
-    added: readonly Entry[],
+    newEntries: readonly Entry[],
     { isFirst, isLast }: Edges,
   ): EditedPages {
     if (page.kind === 'leaf') {
       const { entries } = page;
       const growthPoint =
         isLast && position >= entries.length ? 'end' : isFirst && position === 0 ? 'start' : 'within';
-      const combined = [...entries.slice(0, position), ...added, ...entries.slice(position)];
+      const combined = [...entries.slice(0, position), ...newEntries, ...entries.slice(position)];
       return {
         pages: splitPage({ kind: 'leaf', entries: combined }, this.#limits, growthPoint),
         growthPoint,
@@ -425,10 +436,13 @@ export class BTree {
     const { index, offset } = findChildAt(branches, position);
     const branch = branchAt(branches, index);
     const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
-    const { pages, growthPoint } = this.#insert(this.#loadChild(branch), offset, added, edges);
-    const edited = branches.toSpliced(index, 1, ...createBranches(pages, branch.key, this.#limits));
-    if (pages.length === 1) this.#mergeIfUnderfull(edited, index);
-    return { pages: splitPage({ kind: 'inner', branches: edited }, this.#limits, growthPoint), growthPoint };
+    const { pages, growthPoint } = this.#insert(this.#loadChild(branch), offset, newEntries, edges);
+    const newBranches = branches.toSpliced(index, 1, ...createBranches(pages, branch.key, this.#limits));
+    if (pages.length === 1) this.#mergeIfUnderfull(newBranches, index);
+    return {
+      pages: splitPage({ kind: 'inner', branches: newBranches }, this.#limits, growthPoint),
+      growthPoint,
+    };
   }
 
   #removeRange(page: TreePage, { start, end }: PositionRange): readonly TreePage[] {
@@ -441,20 +455,20 @@ export class BTree {
       );
     }
     const remaining: Branch[] = [];
-    const trimmed: number[] = [];
+    const mergeCandidates: number[] = [];
     let entriesBefore = 0;
     for (const branch of page.branches) {
       const childRange = { start: start - entriesBefore, end: end - entriesBefore };
       entriesBefore += branch.entries;
       if (childRange.end <= 0 || childRange.start >= branch.entries) remaining.push(branch);
       else if (childRange.start > 0 || childRange.end < branch.entries) {
-        trimmed.push(remaining.length);
+        mergeCandidates.push(remaining.length);
         remaining.push(
           ...createBranches(this.#removeRange(this.#loadChild(branch), childRange), branch.key, this.#limits),
         );
       }
     }
-    for (const index of trimmed.reverse()) this.#mergeIfUnderfull(remaining, index);
+    for (const index of mergeCandidates.reverse()) this.#mergeIfUnderfull(remaining, index);
     return splitPage({ kind: 'inner', branches: remaining }, this.#limits, 'within');
   }
 
@@ -506,7 +520,7 @@ class MissingPageIds {
   }
 
   get isFull(): boolean {
-    return (this.#ids?.size ?? 0) >= missingMax;
+    return (this.#ids?.size ?? 0) >= missingPagesMax;
   }
 
   try<Result>(read: () => Result): Result | undefined {
@@ -543,15 +557,15 @@ function countEntries(page: TreePage): number {
 /** Merges edits, sorted by key, into the entries of a leaf. */
 function mergeEdits(entries: readonly Entry[], edits: readonly KeyEdit[]): readonly Entry[] {
   const merged: Entry[] = [];
-  let copied = 0;
+  let copiedCount = 0;
   for (const { key, entry } of edits) {
-    const at = lowerBound(entries, key);
-    merged.push(...entries.slice(copied, at));
-    const existing = entries[at];
-    copied = existing !== undefined && compareKey(existing, key) === 0 ? at + 1 : at;
+    const index = lowerBound(entries, key);
+    merged.push(...entries.slice(copiedCount, index));
+    const existing = entries[index];
+    copiedCount = existing !== undefined && compareKey(existing, key) === 0 ? index + 1 : index;
     if (entry !== undefined) merged.push(entry);
   }
-  merged.push(...entries.slice(copied));
+  merged.push(...entries.slice(copiedCount));
   return merged;
 }
 

@@ -35,10 +35,10 @@ export function encodeVersionId({ wallMs, counter, actor }: Dot): Uint8Array {
   return id;
 }
 
-/** Whether the page name at offset `at` has a timestamp at or after the given time. */
-export function isPageWrittenSince(bytes: Uint8Array, at: number, { wallMs, counter }: HlcTime): boolean {
-  const writtenMs = readUint48(bytes, at);
-  return writtenMs === wallMs ? readUint16(bytes, at + 6) >= counter : writtenMs > wallMs;
+/** Whether the page name at offset `offset` has a timestamp at or after the given time. */
+export function isPageWrittenSince(bytes: Uint8Array, offset: number, { wallMs, counter }: HlcTime): boolean {
+  const writtenMs = readUint48(bytes, offset);
+  return writtenMs === wallMs ? readUint16(bytes, offset + 6) >= counter : writtenMs > wallMs;
 }
 
 export interface NewPage {

@@ -9,11 +9,11 @@ import { outOfRange } from '../errors.ts';
 import { equalBytes } from '../bytes/bytes.ts';
 import type { PageId } from './page-id.ts';
 
-interface Link<Value> {
+interface ChainNode<Value> {
   readonly id: PageId;
   readonly tree: string;
   value: Value;
-  next: Link<Value> | undefined;
+  next: ChainNode<Value> | undefined;
 }
 
 /**
@@ -21,7 +21,7 @@ interface Link<Value> {
  * after inserting it.
  */
 export class PageMap<Value> {
-  readonly #chains = new Map<number, Link<Value>>();
+  readonly #chains = new Map<number, ChainNode<Value>>();
   #size = 0;
 
   get size(): number {
@@ -29,18 +29,18 @@ export class PageMap<Value> {
   }
 
   get(id: PageId, tree = ''): Value | undefined {
-    return find(this.#chains.get(hashOf(id)), id, tree)?.value;
+    return find(this.#chains.get(hashPageId(id)), id, tree)?.value;
   }
 
   has(id: PageId, tree = ''): boolean {
-    return find(this.#chains.get(hashOf(id)), id, tree) !== undefined;
+    return find(this.#chains.get(hashPageId(id)), id, tree) !== undefined;
   }
 
   set(id: PageId, value: Value, tree = ''): void {
-    const hash = hashOf(id);
+    const hash = hashPageId(id);
     const first = this.#chains.get(hash);
-    const link = find(first, id, tree);
-    if (link !== undefined) link.value = value;
+    const node = find(first, id, tree);
+    if (node !== undefined) node.value = value;
     else {
       this.#chains.set(hash, { id, tree, value, next: first });
       this.#size++;
@@ -51,21 +51,26 @@ export class PageMap<Value> {
   values(): Value[] {
     const values: Value[] = [];
     for (const first of this.#chains.values())
-      for (let link: Link<Value> | undefined = first; link !== undefined; link = link.next)
-        values.push(link.value);
+      for (let node: ChainNode<Value> | undefined = first; node !== undefined; node = node.next)
+        values.push(node.value);
     return values;
   }
 }
 
-function find<Value>(first: Link<Value> | undefined, id: PageId, tree: string): Link<Value> | undefined {
-  let link = first;
-  while (link !== undefined && !(equalBytes(link.id, id) && link.tree === tree)) link = link.next;
-  return link;
+function find<Value>(
+  first: ChainNode<Value> | undefined,
+  id: PageId,
+  tree: string,
+): ChainNode<Value> | undefined {
+  let node = first;
+  while (node !== undefined && !(equalBytes(node.id, id) && node.tree === tree)) node = node.next;
+  return node;
 }
 
 /** The FNV-1a hash, reduced to 30 bits so that V8 can store it without a heap allocation. */
-function hashOf(id: PageId): number {
+function hashPageId(id: PageId): number {
   let hash = 0x811c_9dc5 | 0;
-  for (let at = 0; at < id.length; at++) hash = Math.imul(hash ^ (id[at] ?? outOfRange()), 0x0100_0193);
+  for (let index = 0; index < id.length; index++)
+    hash = Math.imul(hash ^ (id[index] ?? outOfRange()), 0x0100_0193);
   return hash >>> 2;
 }

@@ -24,11 +24,11 @@ export interface PageLimits {
 }
 
 /**
- * A page smaller than `underfullShare` of the size limit is merged with its neighbour, unless the merged page would exceed `mergedShareMax` of
+ * A page smaller than `underfullRatio` of the size limit is merged with its neighbour, unless the merged page would exceed `mergedRatioMax` of
  * the limit.
  */
-const underfullShare = 1 / 4;
-const mergedShareMax = 3 / 4;
+const underfullRatio = 1 / 4;
+const mergedRatioMax = 3 / 4;
 /** Minimum number of children of an inner page. With only one, each tree level would have as many pages as the level below. */
 const branchesMin = 2;
 
@@ -197,16 +197,16 @@ export function mergeIfUnderfull(
   index: number,
   { limits, load }: { readonly limits: PageLimits; readonly load: (branch: Branch) => TreePage },
 ): void {
-  const changed = branches[index];
-  const page = changed && unsavedChild(changed);
+  const branch = branches[index];
+  const page = branch && unsavedChild(branch);
   if (page === undefined || branches.length < 2) return;
-  if (pageLength(page, limits) > limits.pageBytesMax * underfullShare) return;
-  const at = index > 0 ? index - 1 : index;
-  const [left, right] = branches.slice(at, at + 2);
+  if (pageLength(page, limits) > limits.pageBytesMax * underfullRatio) return;
+  const leftIndex = index > 0 ? index - 1 : index;
+  const [left, right] = branches.slice(leftIndex, leftIndex + 2);
   if (left === undefined || right === undefined) return;
   const merged = mergePages(load(left), load(right), right.key);
-  if (pageLength(merged, limits) > limits.pageBytesMax * mergedShareMax) return;
-  branches.splice(at, 2, createBranch(merged, left.key, limits));
+  if (pageLength(merged, limits) > limits.pageBytesMax * mergedRatioMax) return;
+  branches.splice(leftIndex, 2, createBranch(merged, left.key, limits));
 }
 
 function mergePages(left: TreePage, right: TreePage, rightKey: Uint8Array): TreePage {
@@ -214,10 +214,12 @@ function mergePages(left: TreePage, right: TreePage, rightKey: Uint8Array): Tree
     return { kind: 'leaf', entries: [...left.entries, ...right.entries] };
   }
   const branches = [left, right].flatMap((page) => (page.kind === 'inner' ? page.branches : []));
-  const first = left.kind === 'inner' ? left.branches.length : 0;
+  const firstRightIndex = left.kind === 'inner' ? left.branches.length : 0;
   return {
     kind: 'inner',
-    branches: branches.map((branch, at) => (at === first ? withKey(branch, rightKey) : branch)),
+    branches: branches.map((branch, index) =>
+      index === firstRightIndex ? withKey(branch, rightKey) : branch,
+    ),
   };
 }
 

@@ -132,10 +132,10 @@ export function referencedIds(page: Page): PageId[] {
 }
 
 /**
- * Returns the names of the pages that an encoded page refers to, without fully decoding the page. If `from` is given, includes only pages
+ * Returns the names of the pages that an encoded page refers to, without fully decoding the page. If `since` is given, includes only pages
  * written at or after that time.
  */
-export function scanReferencedIds(page: Uint8Array, from?: HlcTime): PageId[] {
+export function scanReferencedIds(page: Uint8Array, since?: HlcTime): PageId[] {
   const kind = kinds[page[0] ?? kinds.length];
   const ids: PageId[] = [];
   if (kind === 'value') return ids;
@@ -143,12 +143,13 @@ export function scanReferencedIds(page: Uint8Array, from?: HlcTime): PageId[] {
   if (kind === 'trees') reader.skipPrefixed();
   while (!reader.isAtEnd) {
     if (kind === 'trees') {
-      ids.push(...scanReferencedIds(reader.prefixed(), from));
+      ids.push(...scanReferencedIds(reader.lengthPrefixed(), since));
       continue;
     }
-    const at = kind === 'leaf' ? reader.skipEntry() : reader.skipBranch();
-    if (at === undefined || (from !== undefined && !isPageWrittenSince(page, at, from))) continue;
-    ids.push(page.subarray(at, at + pageIdBytes));
+    const idOffset = kind === 'leaf' ? reader.skipEntry() : reader.skipBranch();
+    if (idOffset === undefined || (since !== undefined && !isPageWrittenSince(page, idOffset, since)))
+      continue;
+    ids.push(page.subarray(idOffset, idOffset + pageIdBytes));
   }
   return ids;
 }
@@ -214,7 +215,7 @@ export function encodePage(page: Page): Uint8Array {
     const parts = [page.head, ...page.roots.map(encodePage)];
     const writer = new PageWriter(parts.reduce((sum, part) => sum + prefixedBytes(part.length), 1));
     writer.varint(kinds.indexOf('trees'));
-    for (const part of parts) writer.prefixed(part);
+    for (const part of parts) writer.lengthPrefixed(part);
     return writer.end();
   }
   let length = 1;
@@ -234,10 +235,10 @@ export function decodePage(bytes: Uint8Array): Page {
   if (kind === 'leaf') return new StoredLeaf(bytes);
   const reader = new PageReader(bytes, 1);
   if (kind === 'trees') {
-    const header = reader.prefixed();
+    const header = reader.lengthPrefixed();
     const roots: TreePage[] = [];
     while (!reader.isAtEnd) {
-      const root = decodePage(reader.prefixed());
+      const root = decodePage(reader.lengthPrefixed());
       if (!isTreePage(root)) throw invalidPageError(`the root of a nested tree is a "${root.kind}" page`);
       roots.push(root);
     }
@@ -310,16 +311,16 @@ class StoredEntry implements Entry {
 
   constructor(page: Uint8Array, reader: PageReader) {
     this.page = page;
-    this.start = reader.at;
+    this.start = reader.offset;
     reader.skipPrefixed();
     const header = reader.varint();
     const isInline = (header & 1) === 0;
     this.length = Math.floor(header / 4);
     this.expiresAtMs = (header & 2) === 0 ? 0 : reader.expiry();
-    this.#valueStart = reader.at;
+    this.#valueStart = reader.offset;
     reader.skip(isInline ? this.length : pageIdBytes);
     this.pages = isInline ? undefined : reader.varint();
-    this.end = reader.at;
+    this.end = reader.offset;
   }
 
   get bytes(): number {
@@ -327,7 +328,7 @@ class StoredEntry implements Entry {
   }
 
   get key(): Uint8Array {
-    return new PageReader(this.page, this.start).prefixed();
+    return new PageReader(this.page, this.start).lengthPrefixed();
   }
 
   get value(): Uint8Array | OverflowValue {
@@ -354,16 +355,16 @@ class StoredBranch implements Branch {
 
   constructor(page: Uint8Array, reader: PageReader) {
     this.page = page;
-    this.start = reader.at;
+    this.start = reader.offset;
     reader.skip(pageIdBytes);
     const header = reader.varint();
     this.entries = Math.floor(header / 4);
     this.pages = reader.varint();
     this.expiresAtMs = (header & 1) === 0 ? 0 : reader.expiry();
     this.lastExpiresAtMs = (header & 2) === 0 ? 0 : reader.expiry();
-    this.#keyStart = reader.at;
+    this.#keyStart = reader.offset;
     reader.skipPrefixed();
-    this.end = reader.at;
+    this.end = reader.offset;
   }
 
   get bytes(): number {
@@ -375,7 +376,7 @@ class StoredBranch implements Branch {
   }
 
   get key(): Uint8Array {
-    return new PageReader(this.page, this.#keyStart).prefixed();
+    return new PageReader(this.page, this.#keyStart).lengthPrefixed();
   }
 
   compareKey(key: Uint8Array): number {
@@ -399,7 +400,7 @@ function prefixedBytes(length: number): number {
 
 class PageWriter {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
   /**
    * A byte range of a stored page that is still to be copied. Adjacent entries or branches extend the range, so that one call copies them
    * all.
@@ -420,8 +421,8 @@ class PageWriter {
 
   varint(number: number): void {
     let rest = number;
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#bytes[this.#at++] = (rest % 0x80) + 0x80;
-    this.#bytes[this.#at++] = rest;
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#bytes[this.#offset++] = (rest % 0x80) + 0x80;
+    this.#bytes[this.#offset++] = rest;
   }
 
   entry(entry: Entry): void {
@@ -429,7 +430,7 @@ class PageWriter {
     this.#copy(noBytes, 0, 0);
     const { key, value, expiresAtMs } = entry;
     if ('kind' in value) throw invalidPageError('cannot encode an entry before its nested trees are stored');
-    this.prefixed(key);
+    this.lengthPrefixed(key);
     this.varint(value.length * 4 + (isOverflow(value) ? 1 : 0) + (expiresAtMs === 0 ? 0 : 2));
     this.#expiry(expiresAtMs);
     if (!isOverflow(value)) return this.#put(value);
@@ -448,15 +449,15 @@ class PageWriter {
     this.varint(pages);
     this.#expiry(expiresAtMs);
     this.#expiry(lastExpiresAtMs);
-    this.prefixed(key);
+    this.lengthPrefixed(key);
   }
 
   /** Extends the pending range, or copies it and starts a new range. */
   #copy(source: Uint8Array, start: number, end: number): void {
     if (source !== this.#source || start !== this.#end) {
       const length = this.#end - this.#start;
-      copyShort(this.#source, this.#start, length, this.#bytes, this.#at);
-      this.#at += length;
+      copyShort(this.#source, this.#start, length, this.#bytes, this.#offset);
+      this.#offset += length;
       this.#source = source;
       this.#start = start;
     }
@@ -465,32 +466,32 @@ class PageWriter {
 
   #expiry(expiresAtMs: number): void {
     if (expiresAtMs === 0) return;
-    writeUint48(this.#bytes, this.#at, expiresAtMs);
-    this.#at += expiryBytes;
+    writeUint48(this.#bytes, this.#offset, expiresAtMs);
+    this.#offset += expiryBytes;
   }
 
-  prefixed(bytes: Uint8Array): void {
+  lengthPrefixed(bytes: Uint8Array): void {
     this.varint(bytes.length);
     this.#put(bytes);
   }
 
   #put(bytes: Uint8Array): void {
-    this.#bytes.set(bytes, this.#at);
-    this.#at += bytes.length;
+    this.#bytes.set(bytes, this.#offset);
+    this.#offset += bytes.length;
   }
 }
 
 class PageReader {
-  at: number;
+  offset: number;
   readonly #bytes: Uint8Array;
 
-  constructor(bytes: Uint8Array, at: number) {
-    this.at = at;
+  constructor(bytes: Uint8Array, offset: number) {
+    this.offset = offset;
     this.#bytes = bytes;
   }
 
   get isAtEnd(): boolean {
-    return this.at === this.#bytes.length;
+    return this.offset === this.#bytes.length;
   }
 
   entry(): Entry {
@@ -506,32 +507,32 @@ class PageReader {
     this.skipPrefixed();
     const header = this.varint();
     if ((header & 2) !== 0) this.skip(expiryBytes);
-    const { at } = this;
+    const { offset } = this;
     const isOverflow = (header & 1) !== 0;
     this.skip(isOverflow ? pageIdBytes : Math.floor(header / 4));
     if (!isOverflow) return undefined;
     this.varint();
-    return at;
+    return offset;
   }
 
   /** Skips a branch. Returns the offset of the child page's name. */
   skipBranch(): number {
-    const { at } = this;
+    const { offset } = this;
     this.skip(pageIdBytes);
     const header = this.varint();
     this.varint();
     if ((header & 1) !== 0) this.skip(expiryBytes);
     if ((header & 2) !== 0) this.skip(expiryBytes);
     this.skipPrefixed();
-    return at;
+    return offset;
   }
 
   /** Compares the length-prefixed byte string at the current position with `other`, without advancing. */
   comparePrefixed(other: Uint8Array): number {
-    const saved = this.at;
+    const saved = this.offset;
     const length = this.varint();
-    const start = this.at;
-    this.at = saved;
+    const start = this.offset;
+    this.offset = saved;
     const commonLength = Math.min(length, other.length);
     for (let index = 0; index < commonLength; index++) {
       const difference = (this.#bytes[start + index] ?? 0) - (other[index] ?? 0);
@@ -540,11 +541,11 @@ class PageReader {
     return length - other.length;
   }
 
-  prefixed(): Uint8Array {
+  lengthPrefixed(): Uint8Array {
     const length = this.varint();
-    const start = this.at;
+    const start = this.offset;
     this.skip(length);
-    return this.#bytes.subarray(start, this.at);
+    return this.#bytes.subarray(start, this.offset);
   }
 
   skipPrefixed(): void {
@@ -552,7 +553,7 @@ class PageReader {
   }
 
   expiry(): number {
-    const start = this.at;
+    const start = this.offset;
     this.skip(expiryBytes);
     return readUint48(this.#bytes, start);
   }
@@ -560,7 +561,7 @@ class PageReader {
   varint(): number {
     let number = 0;
     for (let unit = 1; ; unit *= 0x80) {
-      const byte = this.#bytes[this.at++];
+      const byte = this.#bytes[this.offset++];
       if (byte === undefined || unit > 2 ** 42) throw invalidPageError('a page is truncated');
       number += (byte & 0x7f) * unit;
       if (byte < 0x80) return number;
@@ -568,7 +569,7 @@ class PageReader {
   }
 
   skip(length: number): void {
-    this.at += length;
-    if (this.at > this.#bytes.length) throw invalidPageError('a page is truncated');
+    this.offset += length;
+    if (this.offset > this.#bytes.length) throw invalidPageError('a page is truncated');
   }
 }

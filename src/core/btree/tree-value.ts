@@ -36,11 +36,11 @@ export function encodeTreeValue(createdBy: Uint8Array, roots: readonly Uint8Arra
   bytes[0] = format;
   bytes[1] = roots.length;
   bytes.set(createdBy, 4);
-  let at = headerBytes;
+  let offset = headerBytes;
   for (const root of roots) {
-    writeUint32(bytes, at, root.length);
-    bytes.set(root, at + lengthBytes);
-    at += lengthBytes + root.length;
+    writeUint32(bytes, offset, root.length);
+    bytes.set(root, offset + lengthBytes);
+    offset += lengthBytes + root.length;
   }
   return bytes;
 }
@@ -68,15 +68,15 @@ export function splitTreeValue(bytes: Uint8Array): {
     );
   }
   const roots: Uint8Array[] = [];
-  let at = headerBytes;
+  let offset = headerBytes;
   for (let remaining = bytes[1] ?? 0; remaining > 0; remaining--) {
-    const start = at + lengthBytes;
-    const end = start + readUint32(bytes, at);
+    const start = offset + lengthBytes;
+    const end = start + readUint32(bytes, offset);
     if (end > bytes.length) throw invalidTreeError();
     roots.push(bytes.subarray(start, end));
-    at = end;
+    offset = end;
   }
-  if (at !== bytes.length) throw invalidTreeError();
+  if (offset !== bytes.length) throw invalidTreeError();
   return { createdBy: bytes.subarray(4, headerBytes), roots };
 }
 

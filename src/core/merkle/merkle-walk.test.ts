@@ -74,7 +74,7 @@ function pull(
   for (let question = walk.next(); question !== undefined; question = walk.next()) {
     assert.ok(++travelled.questions < 10_000, 'a walk ends');
     switch (question.kind) {
-      case 'sums':
+      case 'hashes':
         walk.onHashes(
           question.ranges.map((range) => own.sum(range, upToMs)),
           question.ranges.map((range) => theirs.sum(range, upToMs)),

@@ -35,7 +35,7 @@ const lookupRatio = 4;
 
 export type WalkRequest =
   /** Get the hash of each range from both replicas. In every kind of request, the ranges are disjoint and in ascending order. */
-  | { readonly kind: 'sums'; readonly ranges: readonly TokenRange[] }
+  | { readonly kind: 'hashes'; readonly ranges: readonly TokenRange[] }
   /** List the versions on both replicas. If `sparse` is set, this node lists only versions whose tokens are in the peer's list. */
   | { readonly kind: 'versions'; readonly ranges: readonly TokenRange[]; readonly sparse: boolean }
   /** Fetch all of the peer's records in a range. */
@@ -47,13 +47,13 @@ export class MerkleWalk {
   readonly #partitions: number;
   readonly #upToMs: number;
   /** Tree nodes whose hashes have not been compared yet. */
-  readonly #nodes: MerkleNode[];
+  readonly #pendingNodes: MerkleNode[];
   readonly #rangesToFetch: TokenRange[] = [];
   readonly #rangesToList: TokenRange[] = [];
   /** Ranges in which the peer holds almost nothing. */
   readonly #sparseRangesToList: TokenRange[] = [];
-  readonly #tokens: Token[] = [];
-  #requested: readonly MerkleNode[] = [];
+  readonly #tokensToFetch: Token[] = [];
+  #requestedNodes: readonly MerkleNode[] = [];
   readonly #divergentPartitions: number[] = [];
 
   /** `partitions` is the number of partitions in the cluster. Versions later than `upToMs` are ignored. */
@@ -64,7 +64,7 @@ export class MerkleWalk {
   }) {
     this.#partitions = options.partitions;
     this.#upToMs = options.upToMs;
-    this.#nodes = options.roots.map(merkleRoot);
+    this.#pendingNodes = options.roots.map(merkleRoot);
   }
 
   /** The partitions in which the two replicas differ, regardless of which replica is behind. Only versions up to `upToMs` are compared. */
@@ -74,21 +74,21 @@ export class MerkleWalk {
 
   /** Returns the next request; undefined once the walk is complete. */
   next(): WalkRequest | undefined {
-    if (this.#tokens.length >= limits.merkleTokensPerRequest) return this.#requestTokens();
+    if (this.#tokensToFetch.length >= limits.merkleTokensPerRequest) return this.#requestTokens();
     const range = this.#rangesToFetch.shift();
     if (range !== undefined) return { kind: 'range', range };
-    for (const lists of [this.#rangesToList, this.#sparseRangesToList]) {
-      if (lists.length >= limits.merkleRangesPerRequest) return this.#requestVersions(lists);
+    for (const queue of [this.#rangesToList, this.#sparseRangesToList]) {
+      if (queue.length >= limits.merkleRangesPerRequest) return this.#requestVersions(queue);
     }
-    if (this.#nodes.length > 0) return this.#requestHashes();
-    for (const lists of [this.#rangesToList, this.#sparseRangesToList]) {
-      if (lists.length > 0) return this.#requestVersions(lists);
+    if (this.#pendingNodes.length > 0) return this.#requestHashes();
+    for (const queue of [this.#rangesToList, this.#sparseRangesToList]) {
+      if (queue.length > 0) return this.#requestVersions(queue);
     }
-    return this.#tokens.length > 0 ? this.#requestTokens() : undefined;
+    return this.#tokensToFetch.length > 0 ? this.#requestTokens() : undefined;
   }
 
   onHashes(local: readonly RangeHash[], remote: readonly RangeHash[]): void {
-    const requested = this.#requested;
+    const requested = this.#requestedNodes;
     assert(
       local.length === requested.length && remote.length === requested.length,
       'expected one hash for each requested range',
@@ -108,13 +108,13 @@ export class MerkleWalk {
   }): void {
     (lists.sparse ? this.#sparseRangesToList : this.#rangesToList).push(...lists.rest);
     const tokens = tokensToFetch({ ...lists, upToMs: this.#upToMs });
-    this.#tokens.push(...tokens);
+    this.#tokensToFetch.push(...tokens);
   }
 
   /** Requeues the range or tokens that a partial fetch did not cover. */
   onFetched(rest: { readonly range?: TokenRange | undefined; readonly tokens?: readonly Token[] }): void {
     if (rest.range !== undefined) this.#rangesToFetch.unshift(rest.range);
-    if (rest.tokens !== undefined) this.#tokens.push(...rest.tokens);
+    if (rest.tokens !== undefined) this.#tokensToFetch.push(...rest.tokens);
   }
 
   #compare(node: MerkleNode, local: RangeHash, remote: RangeHash): void {
@@ -130,49 +130,49 @@ export class MerkleWalk {
     if (Math.min(local.count, remote.count) <= listedVersionsMax || children.length === 0) {
       (remote.count * lookupRatio <= local.count ? this.#sparseRangesToList : this.#rangesToList).push(range);
     } else {
-      this.#nodes.push(...children);
+      this.#pendingNodes.push(...children);
     }
   }
 
   /** Requests the hashes of the most recently found tree nodes. This depth-first order keeps the queue short. */
   #requestHashes(): WalkRequest {
-    const requested = this.#nodes
+    const requested = this.#pendingNodes
       .splice(-limits.merkleRangesPerRequest)
       .map((node) => ({ node, range: merkleRange(node, this.#partitions) }))
       .sort((left, right) => compareTokens(left.range.first, right.range.first));
-    this.#requested = requested.map(({ node }) => node);
-    return { kind: 'sums', ranges: requested.map(({ range }) => range) };
+    this.#requestedNodes = requested.map(({ node }) => node);
+    return { kind: 'hashes', ranges: requested.map(({ range }) => range) };
   }
 
-  #requestVersions(lists: TokenRange[]): WalkRequest {
-    lists.sort((left, right) => compareTokens(left.first, right.first));
-    const ranges = lists.splice(0, limits.merkleRangesPerRequest);
-    return { kind: 'versions', ranges, sparse: lists === this.#sparseRangesToList };
+  #requestVersions(queue: TokenRange[]): WalkRequest {
+    queue.sort((left, right) => compareTokens(left.first, right.first));
+    const ranges = queue.splice(0, limits.merkleRangesPerRequest);
+    return { kind: 'versions', ranges, sparse: queue === this.#sparseRangesToList };
   }
 
   #requestTokens(): WalkRequest {
-    this.#tokens.sort(compareTokens);
-    return { kind: 'tokens', tokens: this.#tokens.splice(0, limits.merkleTokensPerRequest) };
+    this.#tokensToFetch.sort(compareTokens);
+    return { kind: 'tokens', tokens: this.#tokensToFetch.splice(0, limits.merkleTokensPerRequest) };
   }
 }
 
 /**
- * Splits ranges at the token `at`: `before` covers the smaller tokens, and `from` covers the rest. If `at` is undefined, all ranges go into
+ * Splits ranges at the token `splitToken`: `before` covers the smaller tokens, and `from` covers the rest. If `splitToken` is undefined, all ranges go into
  * `before`.
  */
 export function splitRanges(
   ranges: readonly TokenRange[],
-  at: Token | undefined,
+  splitToken: Token | undefined,
 ): { readonly before: readonly TokenRange[]; readonly from: readonly TokenRange[] } {
-  if (at === undefined) return { before: ranges, from: [] };
+  if (splitToken === undefined) return { before: ranges, from: [] };
   const before: TokenRange[] = [];
   const from: TokenRange[] = [];
   for (const range of ranges) {
-    if (compareTokens(range.last, at) < 0) before.push(range);
-    else if (compareTokens(range.first, at) >= 0) from.push(range);
+    if (compareTokens(range.last, splitToken) < 0) before.push(range);
+    else if (compareTokens(range.first, splitToken) >= 0) from.push(range);
     else {
-      before.push({ first: range.first, last: previousToken(at) });
-      from.push({ first: at, last: range.last });
+      before.push({ first: range.first, last: previousToken(splitToken) });
+      from.push({ first: splitToken, last: range.last });
     }
   }
   return { before, from };

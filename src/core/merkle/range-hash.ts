@@ -88,9 +88,9 @@ export class RunningHash implements RangeHash {
     return this.#count;
   }
 
-  /** Adds the version whose five words start at `words[at]`. */
-  addWords(words: Uint32Array, at: number): void {
-    hashWords(words, at);
+  /** Adds the version whose five words start at `words[offset]`. */
+  addWords(words: Uint32Array, offset: number): void {
+    hashWords(words, offset);
     const low = (this.#low + hashLow) | 0;
     const carry = low >>> 0 < this.#low >>> 0 ? 1 : 0;
     this.#high = (this.#high + hashHigh + carry) | 0;
@@ -99,8 +99,8 @@ export class RunningHash implements RangeHash {
   }
 
   /** Removes a version that `addWords` added. */
-  subtractWords(words: Uint32Array, at: number): void {
-    hashWords(words, at);
+  subtractWords(words: Uint32Array, offset: number): void {
+    hashWords(words, offset);
     const borrow = this.#low >>> 0 < hashLow >>> 0 ? 1 : 0;
     this.#high = (this.#high - hashHigh - borrow) | 0;
     this.#low = (this.#low - hashLow) | 0;
@@ -129,24 +129,24 @@ export class RunningHash implements RangeHash {
   }
 }
 
-/** Writes the five words of a version into `words`, starting at index `at`. */
-export function writeVersionWords(version: HashedVersion, words: Uint32Array, at: number): void {
+/** Writes the five words of a version into `words`, starting at index `offset`. */
+export function writeVersionWords(version: HashedVersion, words: Uint32Array, offset: number): void {
   const { token, wallMs, counter, checksum } = version;
-  words[at] = token.high;
-  words[at + 1] = token.low;
-  words[at + 2] = Math.floor(wallMs / 0x1_0000);
-  words[at + 3] = ((wallMs & 0xffff) << 16) | counter;
-  words[at + 4] = checksum;
+  words[offset] = token.high;
+  words[offset + 1] = token.low;
+  words[offset + 2] = Math.floor(wallMs / 0x1_0000);
+  words[offset + 3] = ((wallMs & 0xffff) << 16) | counter;
+  words[offset + 4] = checksum;
 }
 
 /**
  * Hashes the five words in two 32-bit lanes with different constants, and mixes the lanes at the end. It uses the block step and the
  * finaliser of MurmurHash3 (Austin Appleby, public domain).
  */
-function hashWords(words: Uint32Array, at: number): void {
+function hashWords(words: Uint32Array, offset: number): void {
   let high = 0x2f6e2b1;
   let low = 0x51c3a9d7;
-  for (let index = at; index < at + 5; index++) {
+  for (let index = offset; index < offset + 5; index++) {
     const word = words[index] ?? outOfRange();
     const left = Math.imul(word, 0x239b961b);
     high ^= Math.imul((left << 15) | (left >>> 17), 0xab0e9789);

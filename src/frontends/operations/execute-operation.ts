@@ -15,7 +15,7 @@ import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import {
   DelegatingPageLoader,
-  pagesUnavailable,
+  pagesUnavailableRefusal,
   withPages,
   type PageLoader,
 } from '../../replica/pages/tree-pages.ts';
@@ -137,7 +137,7 @@ async function retryUpdate<Result>(
   return mayBeApplied ? { ...outcome, kind: 'unknown', attempts: operation.retryOf ?? [] } : outcome;
 }
 
-const pagesUnavailableOutcome = { kind: 'refused', ...pagesUnavailable } as const;
+const pagesUnavailableOutcome = { kind: 'refused', ...pagesUnavailableRefusal } as const;
 
 async function executeSnapshotRead<Result>(
   access: NodeAccess,

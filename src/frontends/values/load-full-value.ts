@@ -5,7 +5,7 @@ import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
-import { pagesUnavailable, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
+import { pagesUnavailableRefusal, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { ReadMeter } from '../memory/metered-read.ts';
 import { nextSlice } from '../operations/time-slices.ts';
@@ -190,7 +190,7 @@ async function buildStoredValue(reader: ChunkReader): Promise<Uint8Array> {
 
 /** Creates the retryable error for a page that cannot be fetched. */
 export function pagesUnavailableError(): StoreError {
-  return new StoreError(pagesUnavailable.code, pagesUnavailable.message, { retryable: true });
+  return new StoreError(pagesUnavailableRefusal.code, pagesUnavailableRefusal.message, { retryable: true });
 }
 
 function tooLargeError(): StoreError {

@@ -22,7 +22,7 @@ import type {
   ScanPosition,
   ScanRequest,
 } from '../requests/api/request-outcomes.ts';
-import { pagesUnavailable, withPages, type TreePages } from '../pages/tree-pages.ts';
+import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { GroupTree, ListedKey } from './group-tree.ts';
 
@@ -96,7 +96,7 @@ export class GroupScan {
         if (listed === undefined)
           return {
             kind: 'unavailable',
-            ...pagesUnavailable,
+            ...pagesUnavailableRefusal,
             answered: group.answered,
             required: group.required,
           };

@@ -226,13 +226,13 @@ export class GroupTree {
    * start.
    */
   keysAfter(after: Uint8Array | number | undefined, limit: number): readonly ListedKey[] {
-    const start = after instanceof Uint8Array ? this.#tree.rankOf(Uint8Array.of(...after, 0)) : (after ?? 0);
+    const start = after instanceof Uint8Array ? this.#tree.rank(Uint8Array.of(...after, 0)) : (after ?? 0);
     return this.#tree.slice(start, start + limit);
   }
 
   /** Number of keys that sort before `key`, including expired keys. */
   rankOf(key: Uint8Array): number {
-    return this.#tree.rankOf(key);
+    return this.#tree.rank(key);
   }
 
   /** Combines changes of distinct keys into one `Mutation` of the group's record. `dot` is the record's new version. */
@@ -402,7 +402,7 @@ interface DecodedEntry extends Pick<CurrentValue, 'value' | 'trees' | 'contentTy
 }
 
 function decodeEntry(tree: BTree, entry: Entry): DecodedEntry {
-  const content = tree.contentOf(entry);
+  const content = tree.readContent(entry);
   const [bytes, trees] = content instanceof Uint8Array ? [content, undefined] : [content.head, content.trees];
   const [actorBytes = 0, typeBytes = 0, flags = 0] = bytes.subarray(8, headerBytes);
   const actorStart = actorOffset(flags);

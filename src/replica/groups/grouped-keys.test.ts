@@ -295,7 +295,7 @@ test('a collection that exceeds one update is still migrated into its group', ()
     const pages = node(2).pagesOf(read);
     const found = await withPages(pages, () => {
       const tree = pages?.trees[0];
-      return tree?.valuesOf(tree.slice(0, tree.length, 'ahead')).map((value) => decoder.decode(value));
+      return tree?.readValues(tree.slice(0, tree.length, 'ahead')).map((value) => decoder.decode(value));
     });
     assert.deepEqual(found?.result, items);
   }));
@@ -391,7 +391,7 @@ test(
     const pages = node(3).pagesOf(read);
     const last = await withPages(pages, () => {
       const tree = pages?.trees[0];
-      return tree && tree.valuesOf(tree.slice(4_999, 5_000)).map((value) => decoder.decode(value));
+      return tree && tree.readValues(tree.slice(4_999, 5_000)).map((value) => decoder.decode(value));
     });
     assert.deepEqual(last?.result, ['item 4999']);
     assert.equal(await textAt(node(3), '{queue}a'), 'missing');

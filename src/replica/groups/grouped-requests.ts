@@ -7,7 +7,7 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { MissingPagesError } from '../../core/btree/btree.ts';
 import { copyKey, keyBytes, keyOf, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
-import { DelegatingPageLoader, pagesUnavailable, withPages } from '../pages/tree-pages.ts';
+import { DelegatingPageLoader, pagesUnavailableRefusal, withPages } from '../pages/tree-pages.ts';
 import type {
   ClientRequest,
   ClientRequests,
@@ -123,7 +123,7 @@ export class GroupedRequests implements ClientRequests {
       return (await Promise.all(reads.map((read) => this.#readAll([read])))).flat();
     return reads.map(() => ({
       kind: 'unavailable' as const,
-      ...(refusal ?? pagesUnavailable),
+      ...(refusal ?? pagesUnavailableRefusal),
       answered,
       required,
     }));
@@ -152,7 +152,7 @@ function readKeyFromSnapshot(
     return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
   } catch (error) {
     if (error instanceof MissingPagesError)
-      return { kind: 'unavailable' as const, ...pagesUnavailable, answered, required };
+      return { kind: 'unavailable' as const, ...pagesUnavailableRefusal, answered, required };
     return { kind: 'unavailable', ...toRefusal(error), answered, required };
   }
 }

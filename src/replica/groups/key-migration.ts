@@ -33,7 +33,7 @@ import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { pagesUnavailable, withPages, type TreePages } from '../pages/tree-pages.ts';
+import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
   toMultiKeyRequest,
   type Mutation,
@@ -213,7 +213,7 @@ export class KeyMigration {
         const pages = records.pagesOf(record);
         const tree = pages?.trees[index];
         const read = await withPages(pages, () => tree && readEntryBatch(tree, start, valueBytesMax()));
-        if (read?.result === undefined) return pagesUnavailable;
+        if (read?.result === undefined) return pagesUnavailableRefusal;
         const batch = { migrationId, index, start, entries: read.result };
         const copy = await this.#updateGroup(group, (groupTree) => ({
           mutation: groupTree.appendCopied(key, batch, limits()),
@@ -335,7 +335,7 @@ function readEntryBatch(tree: BTree, start: number, bytesMax: number): readonly 
   const entryBytes = ({ key, value }: (typeof entries)[number]): number =>
     key.length + ('length' in value ? value.length : 0);
   const copied = entries.slice(0, countFitting(entries, bytesMax, entryBytes));
-  const values = tree.valuesOf(copied);
+  const values = tree.readValues(copied);
   return copied.map(({ key, expiresAtMs }, index) => ({ key, value: values[index] ?? noValue, expiresAtMs }));
 }
 

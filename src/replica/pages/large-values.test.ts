@@ -52,7 +52,7 @@ async function lengthAt(node: NodeApi, of = key): Promise<number | undefined> {
   const pages = node.pagesOf(read);
   const found = await withPages(pages, () => {
     const tree = pages?.trees[0];
-    return tree && tree.valuesOf(tree.slice(0, tree.length)).length;
+    return tree && tree.readValues(tree.slice(0, tree.length)).length;
   });
   return found?.result;
 }

@@ -12,11 +12,11 @@ export class OfflinePages implements PageSources {
   readonly store: Pick<PageStore, 'get'>;
   readonly cache = new PageCache();
   readonly limits = pageLimits;
-  readonly #others: readonly Pick<PageStore, 'get'>[];
+  readonly #otherStores: readonly Pick<PageStore, 'get'>[];
 
-  constructor([first, ...others]: readonly Pick<PageStore, 'get'>[]) {
+  constructor([first, ...otherStores]: readonly Pick<PageStore, 'get'>[]) {
     this.store = first ?? { get: () => undefined };
-    this.#others = others;
+    this.#otherStores = otherStores;
   }
 
   /** The pages of a record whose value is a B+tree; undefined for any other record. */
@@ -24,16 +24,16 @@ export class OfflinePages implements PageSources {
     return openTreePages(record, this);
   }
 
-  async fetch(tree: TreeName, names: readonly PageId[]): Promise<readonly StoredRecord[]> {
-    const found: StoredRecord[] = [];
-    for (const name of names) {
-      for (const store of this.#others) {
-        const record = await store.get(tree, name);
+  async fetch(tree: TreeName, ids: readonly PageId[]): Promise<readonly StoredRecord[]> {
+    const records: StoredRecord[] = [];
+    for (const id of ids) {
+      for (const store of this.#otherStores) {
+        const record = await store.get(tree, id);
         if (record === undefined) continue;
-        found.push(record);
+        records.push(record);
         break;
       }
     }
-    return found;
+    return records;
   }
 }

@@ -13,20 +13,20 @@ import type { TreeName } from '../../core/btree/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 
 /** Maximum cached inner pages (about 6 MiB). Enough for a tree with a million entries, plus a few smaller trees. */
-const innerMax = 4_096;
+const innerPagesMax = 4_096;
 /** Maximum cached leaf pages. Enough for the hot leaves of a few requests. */
-const leavesMax = 1_024;
+const leafPagesMax = 1_024;
 /** Pages larger than this are not cached. Only pages with large entry names or values are affected. */
 const bytesMax = 2_048;
 /** Cached pages are copied into slabs of this size, since allocating a separate array for a page would cost more than decoding the page. */
 const slabBytes = 64 * 1024;
 
 export class PageCache {
-  readonly #inner = new GenerationalCache(innerMax);
-  readonly #leaves = new GenerationalCache(leavesMax);
+  readonly #innerPages = new GenerationalCache(innerPagesMax);
+  readonly #leafPages = new GenerationalCache(leafPagesMax);
 
-  get(tree: TreeName, name: PageId): Page | undefined {
-    const bytes = this.#inner.get(tree, name) ?? this.#leaves.get(tree, name);
+  get(tree: TreeName, id: PageId): Page | undefined {
+    const bytes = this.#innerPages.get(tree, id) ?? this.#leafPages.get(tree, id);
     return bytes && decodePage(bytes);
   }
 
@@ -34,9 +34,9 @@ export class PageCache {
    * Returns the bytes of a page, and caches them unless they exceed `bytesMax`. Pages are cached encoded, because a decoded page takes
    * several times the memory.
    */
-  put(tree: TreeName, { key: name, version: { value } }: StoredRecord): Uint8Array {
+  put(tree: TreeName, { key: id, version: { value } }: StoredRecord): Uint8Array {
     if (value.length > bytesMax) return value;
-    return (isInnerPage(value) ? this.#inner : this.#leaves).add(tree, name, value);
+    return (isInnerPage(value) ? this.#innerPages : this.#leafPages).add(tree, id, value);
   }
 }
 
@@ -49,41 +49,41 @@ class GenerationalCache {
   #newer = new PageMap<Uint8Array>();
   #older = new PageMap<Uint8Array>();
   /** The number of pages copied into the slabs of the newer generation. A page that is added twice counts twice. */
-  #copies = 0;
+  #copyCount = 0;
   #slab = new Uint8Array(0);
-  #slabUsed = 0;
+  #slabOffset = 0;
 
   constructor(max: number) {
     this.#max = max;
   }
 
-  get(tree: TreeName, name: PageId): Uint8Array | undefined {
-    const newer = this.#newer.get(name, tree);
+  get(tree: TreeName, id: PageId): Uint8Array | undefined {
+    const newer = this.#newer.get(id, tree);
     if (newer !== undefined) return newer;
-    const older = this.#older.get(name, tree);
-    return older && this.add(tree, name, older);
+    const older = this.#older.get(id, tree);
+    return older && this.add(tree, id, older);
   }
 
-  /** Caches a copy of a page, since `name` and `bytes` may be views of a much larger buffer. Returns the copy. */
-  add(tree: TreeName, name: PageId, bytes: Uint8Array): Uint8Array {
-    if (this.#copies++ >= this.#max / 2) {
+  /** Caches a copy of a page, since `id` and `bytes` may be views of a much larger buffer. Returns the copy. */
+  add(tree: TreeName, id: PageId, bytes: Uint8Array): Uint8Array {
+    if (this.#copyCount++ >= this.#max / 2) {
       this.#older = this.#newer;
       this.#newer = new PageMap();
-      this.#copies = 1;
+      this.#copyCount = 1;
     }
     const copy = this.#copy(bytes);
-    this.#newer.set(this.#copy(name), copy, tree);
+    this.#newer.set(this.#copy(id), copy, tree);
     return copy;
   }
 
   #copy(bytes: Uint8Array): Uint8Array {
-    if (this.#slabUsed + bytes.length > this.#slab.length) {
+    if (this.#slabOffset + bytes.length > this.#slab.length) {
       this.#slab = new Uint8Array(slabBytes);
-      this.#slabUsed = 0;
+      this.#slabOffset = 0;
     }
-    const start = this.#slabUsed;
-    this.#slabUsed += bytes.length;
+    const start = this.#slabOffset;
+    this.#slabOffset += bytes.length;
     this.#slab.set(bytes, start);
-    return this.#slab.subarray(start, this.#slabUsed);
+    return this.#slab.subarray(start, this.#slabOffset);
   }
 }

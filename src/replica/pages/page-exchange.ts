@@ -35,7 +35,7 @@ export interface PageExchangeOptions extends Pick<
 }
 
 /** A node that may have the missing pages, and the RPC client for it. */
-interface Source {
+interface PeerSource {
   readonly peer: NodeId;
   readonly calls: Pick<NodeContext['calls'], 'callOne'>;
 }
@@ -62,8 +62,8 @@ export class PageExchange implements PageSources {
   async handle({ tree, names }: Pick<GetPagesRequest, 'tree' | 'names'>): Promise<PagesReply> {
     const records: StoredRecord[] = [];
     let bytes = 0;
-    for (const name of names) {
-      const record = await this.store.get(tree, name);
+    for (const id of names) {
+      const record = await this.store.get(tree, id);
       if (record === undefined) continue;
       bytes += record.length;
       if (bytes > pagesBytesMax && records.length > 0) break;
@@ -76,44 +76,44 @@ export class PageExchange implements PageSources {
    * Fetches pages until all are found or all nodes have been tried. Tries the key's replicas first, then all other members, and finally the
    * key's replicas in other regions. Returns the pages that were found. Never rejects.
    */
-  async fetch(tree: TreeName, names: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
-    if (valueBytes === 0) return await this.#fetch(tree, names);
+  async fetch(tree: TreeName, ids: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
+    if (valueBytes === 0) return await this.#fetch(tree, ids);
     await new Promise<void>((start) => this.#largeFetches.acquire(valueBytes, start));
-    return await this.#fetch(tree, names).finally(() => this.#largeFetches.release(valueBytes));
+    return await this.#fetch(tree, ids).finally(() => this.#largeFetches.release(valueBytes));
   }
 
-  async #fetch(tree: TreeName, names: readonly PageId[]): Promise<readonly StoredRecord[]> {
-    const found = new PageMap<StoredRecord>();
-    let missing = names;
+  async #fetch(tree: TreeName, ids: readonly PageId[]): Promise<readonly StoredRecord[]> {
+    const foundPages = new PageMap<StoredRecord>();
+    let missingIds = ids;
     for (const { peer, calls } of this.#listSources(tree)) {
-      while (missing.length > 0) {
-        const requested = missing.slice(0, pagesPerRequest);
-        const received = new PageMap<StoredRecord>();
-        for (const record of await this.#requestPages(peer, calls, tree, requested))
-          received.set(record.key, record);
-        const stillMissing = requested.filter((name) => {
-          const record = received.get(name);
-          if (record !== undefined) found.set(name, record);
+      while (missingIds.length > 0) {
+        const requestedIds = missingIds.slice(0, pagesPerRequest);
+        const receivedPages = new PageMap<StoredRecord>();
+        for (const record of await this.#requestPages(peer, calls, tree, requestedIds))
+          receivedPages.set(record.key, record);
+        const stillMissing = requestedIds.filter((id) => {
+          const record = receivedPages.get(id);
+          if (record !== undefined) foundPages.set(id, record);
           return record === undefined;
         });
-        if (stillMissing.length === requested.length) break;
-        missing = [...stillMissing, ...missing.slice(requested.length)];
+        if (stillMissing.length === requestedIds.length) break;
+        missingIds = [...stillMissing, ...missingIds.slice(requestedIds.length)];
       }
-      if (missing.length === 0) break;
+      if (missingIds.length === 0) break;
     }
-    this.#options.observer.count('pages.fetched', found.size);
-    if (missing.length > 0) this.#options.observer.count('pages.not-found', missing.length);
-    return found.values();
+    this.#options.observer.count('pages.fetched', foundPages.size);
+    if (missingIds.length > 0) this.#options.observer.count('pages.not-found', missingIds.length);
+    return foundPages.values();
   }
 
-  #listSources(tree: TreeName): readonly Source[] {
+  #listSources(tree: TreeName): readonly PeerSource[] {
     const { config, placement, isUp, removed, calls, remoteRegions } = this.#options;
     const partition = partitionOf(parseTreeToken(tree), placement.partitions);
     const replicaIds = placement.replicaIds(partition);
-    const others = [...config.members.map(({ id }) => id), ...removed].filter(
+    const otherMembers = [...config.members.map(({ id }) => id), ...removed].filter(
       (id) => !replicaIds.includes(id),
     );
-    const localPeers = [...replicaIds, ...others].filter((id) => id !== config.id && isUp(id));
+    const localPeers = [...replicaIds, ...otherMembers].filter((id) => id !== config.id && isUp(id));
     const remoteSources = (remoteRegions?.activeRegions ?? []).flatMap((region) =>
       region
         .replicasOf(partition)
@@ -125,16 +125,16 @@ export class PageExchange implements PageSources {
 
   async #requestPages(
     peer: NodeId,
-    calls: Source['calls'],
+    calls: PeerSource['calls'],
     tree: TreeName,
-    names: readonly PageId[],
+    ids: readonly PageId[],
   ): Promise<readonly StoredRecord[]> {
     const { config, checksum } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const reply = await calls.callOne(peer, { kind: 'get-pages', timeoutMs, tree, names }, timeoutMs);
+    const reply = await calls.callOne(peer, { kind: 'get-pages', timeoutMs, tree, names: ids }, timeoutMs);
     if (reply.kind !== 'pages') return [];
     const isValid = (record: StoredRecord): boolean =>
-      verifyRecord(record, checksum) && names.some((name) => equalBytes(name, record.key));
+      verifyRecord(record, checksum) && ids.some((id) => equalBytes(id, record.key));
     return reply.records.filter(isValid);
   }
 }

@@ -25,9 +25,9 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { TreeCompleteness } from './tree-completeness.ts';
 
-/** A tree is swept once it has more than `live * deadRatioMax + deadMin` dead pages. */
+/** A tree is swept once it has more than `live * deadRatioMax + deadPagesMin` dead pages. */
 const deadRatioMax = 1 / 2;
-const deadMin = 8;
+const deadPagesMin = 8;
 const sweepIntervalMs = 10_000;
 /** How long to wait for a committed version to reach the local disk, which may be the slowest of all replicas. */
 const localWriteWaitMs = 500;
@@ -65,7 +65,7 @@ export class PageSweep {
   readonly #completeness: TreeCompleteness;
   readonly #isAuthoritative: (partition: number) => boolean;
   readonly #task: BackgroundTask;
-  #swept = new Map<TreeName, SweptTree>();
+  #sweptTrees = new Map<TreeName, SweptTree>();
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -100,7 +100,7 @@ export class PageSweep {
   /** Sweeps the trees that have changed. Returns the delay before the next sweep, in ms. */
   async sweep(signal: AbortSignal): Promise<number> {
     const { clock, placement } = this.#nodeContext;
-    const swept = new Map<TreeName, SweptTree>();
+    const sweptTrees = new Map<TreeName, SweptTree>();
     const horizonMs = expiryHorizonMs(this.#nodeContext);
     for (const [index, storedTree] of this.#store.pages.stored().entries()) {
       if (index % treesPerTick === treesPerTick - 1) await yieldToEventLoop(clock);
@@ -109,21 +109,21 @@ export class PageSweep {
       // Capture the state before the visit, so that a concurrent change triggers another visit.
       const state = `${pages} ${corruptPages}${this.#store.pages.rootFingerprint(tree)}`;
       const floorMs = this.#store.floorOf(partitionOf(parseTreeToken(tree), placement.partitions));
-      const previous = this.#swept.get(tree);
+      const previous = this.#sweptTrees.get(tree);
       if (
         previous?.state === state &&
         (previous.floorMs ?? floorMs) === floorMs &&
         !isExpiredBy(previous, horizonMs)
       ) {
-        swept.set(tree, previous);
+        sweptTrees.set(tree, previous);
         continue;
       }
       const next = await this.#sweepTree(storedTree, signal);
       if (next === 'next-sweep') continue;
       const expiresAtMs = typeof next === 'object' ? next.expiresAtMs : 0;
-      swept.set(tree, { state, floorMs: next === 'floor-raised' ? floorMs : undefined, expiresAtMs });
+      sweptTrees.set(tree, { state, floorMs: next === 'floor-raised' ? floorMs : undefined, expiresAtMs });
     }
-    this.#swept = swept;
+    this.#sweptTrees = sweptTrees;
     return sweepIntervalMs;
   }
 
@@ -142,22 +142,22 @@ export class PageSweep {
     if (!replica.owns(token)) {
       // This node is no longer a replica of the key. Once the record has been handed over, the new replicas have the pages.
       if (records.length === 0)
-        await this.#store.pages.deleteUnreferenced(tree, { live: [], until: lastDotAt(Infinity) });
+        await this.#store.pages.deleteUnreferenced(tree, { live: [], until: maxDotAt(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
     // A transaction's write intent may need the pages of both the old and the new version. Intents are resolved quickly, so retry later.
     if (!this.#isAuthoritative(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
     // The round below replaces a long-expired tree with a tombstone, which releases all its pages.
-    if (root !== undefined && !this.#isAbandoned(root, partition)) {
+    if (root !== undefined && !this.#isPurgeOverdue(root, partition)) {
       const isComplete = corruptPages === 0 || (await this.#completeness.repair(root));
       const live = countPages(decodeTreeValue(root.version.value));
-      if (pages <= live * (1 + deadRatioMax) + deadMin)
+      if (pages <= live * (1 + deadRatioMax) + deadPagesMin)
         return isComplete ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
     }
     const [record, ...others] = records;
     // If several keys share the token, their dead pages are not collected. Such collisions are very rare.
     if (others.length > 0) return 'changed';
-    let until = lastDotAt(this.#store.floorOf(partition));
+    let until = maxDotAt(this.#store.floorOf(partition));
     let live: Awaited<ReturnType<TreeCompleteness['listReachablePages']>> = [];
     // If the key has no version written by consensus, all pages up to the tombstone GC watermark are dead.
     if (record?.isConsensus === true) {
@@ -176,7 +176,7 @@ export class PageSweep {
    * Whether a tree expired long ago, and the tombstone floor is late in purging it. While the floor advances, it purges expired trees without
    * the cost of a Paxos round.
    */
-  #isAbandoned(root: StoredRecord, partition: number): boolean {
+  #isPurgeOverdue(root: StoredRecord, partition: number): boolean {
     const { config, homes } = this.#nodeContext;
     const horizonMs = expiryHorizonMs(this.#nodeContext);
     const isFloorLate = this.#store.floorOf(partition) < horizonMs - 2 * config.timing.floorMs;
@@ -192,15 +192,17 @@ export class PageSweep {
     // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
     // own pages.
     if (homes?.runsConsensusFor(key) === false) return key;
-    const written = await consensus.settle(key, config.timing.requestTimeoutMs, signal);
-    if (written === undefined) return undefined;
-    if (!(await this.#hasLocally(written))) await sleep(clock, localWriteWaitMs, signal);
-    return (await this.#hasLocally(written)) ? written : undefined;
+    const chosenRecord = await consensus.settle(key, config.timing.requestTimeoutMs, signal);
+    if (chosenRecord === undefined) return undefined;
+    if (!(await this.#hasLocally(chosenRecord))) await sleep(clock, localWriteWaitMs, signal);
+    return (await this.#hasLocally(chosenRecord)) ? chosenRecord : undefined;
   }
 
-  async #hasLocally(written: StoredRecord): Promise<boolean> {
-    const { records } = await this.#store.readTokens([written.token], replicaLimits.recordBytesPerReply);
-    return records.some((record) => record.hasKey(written.key) && compareDots(record, written) >= 0);
+  async #hasLocally(chosenRecord: StoredRecord): Promise<boolean> {
+    const { records } = await this.#store.readTokens([chosenRecord.token], replicaLimits.recordBytesPerReply);
+    return records.some(
+      (record) => record.hasKey(chosenRecord.key) && compareDots(record, chosenRecord) >= 0,
+    );
   }
 }
 
@@ -210,6 +212,6 @@ function isRootOf(record: StoredRecord, tree: string): boolean {
   );
 }
 
-function lastDotAt(wallMs: number): Dot {
+function maxDotAt(wallMs: number): Dot {
   return { wallMs, counter: 0xffff, actor: lastActor };
 }

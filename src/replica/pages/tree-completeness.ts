@@ -27,8 +27,8 @@ import { pagesPerRequest } from '../../protocol/page-messages.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageSources } from './tree-pages.ts';
 
-/** The maximum number of trees in `#stored`. Remembering a tree's last whole version speeds up the check of its next version. */
-const storedMax = 1_024;
+/** The maximum number of trees in `#lastCompleteDots`. Remembering a tree's last whole version speeds up the check of its next version. */
+const trackedTreesMax = 1_024;
 
 /** Access to pages in the local store and on other nodes. */
 type PageAccess = Pick<PageSources, 'fetch'> & { readonly store: PageStore };
@@ -40,11 +40,11 @@ export class TreeCompleteness {
   readonly #exchange: PageAccess;
   readonly #checksum: Checksum;
   /** Partitions in the second, strict pass: this node is still fetching their pages, but already accepts only whole trees. */
-  readonly #strict = new Set<number>();
+  readonly #strictPartitions = new Set<number>();
   /** For each tree, the id of the last whole version that was stored locally. The least recently written tree comes first. */
-  readonly #stored = new Map<TreeName, Dot>();
+  readonly #lastCompleteDots = new Map<TreeName, Dot>();
   /** The latest `fill` in flight for each tree. */
-  readonly #filling = new Map<TreeName, Promise<boolean>>();
+  readonly #pendingFills = new Map<TreeName, Promise<boolean>>();
 
   constructor(options: { readonly exchange: PageAccess; readonly checksum: Checksum }) {
     this.#exchange = options.exchange;
@@ -52,7 +52,7 @@ export class TreeCompleteness {
   }
 
   isStrict(partition: number): boolean {
-    return this.#strict.has(partition);
+    return this.#strictPartitions.has(partition);
   }
 
   /** Whether every page of a version is either stored locally or included in `pages`. True for a version that is not a tree. */
@@ -62,13 +62,15 @@ export class TreeCompleteness {
     if (!record.isTree) return true;
     const { createdBy, roots } = splitTreeValue(record.version.value);
     const name = formatTreeName(record.token, createdBy);
-    const received = indexPages(name, pages);
+    const receivedPages = indexPages(name, pages);
     // If this version is derived from the stored version, the pages that it inherits are already present and need no check.
-    const stored = this.#stored.get(name);
+    const lastCompleteDot = this.#lastCompleteDots.get(name);
     const baseDot =
-      stored !== undefined && determineOutcome(stored, record, 0) === 'took-effect' ? stored : undefined;
+      lastCompleteDot !== undefined && determineOutcome(lastCompleteDot, record, 0) === 'took-effect'
+        ? lastCompleteDot
+        : undefined;
     const isPresent = (page: PageId): boolean => {
-      const record = received.get(page);
+      const record = receivedPages.get(page);
       if (record === undefined) return this.#exchange.store.has(name, page);
       return scanReferencedIds(record.version.value, baseDot).every(isPresent);
     };
@@ -80,10 +82,10 @@ export class TreeCompleteness {
     if (record.isIntent) for (const candidate of possibleRecords(record)) this.recordStored(candidate);
     if (!record.isTree) return;
     const name = formatTreeName(record.token, splitTreeValue(record.version.value).createdBy);
-    this.#stored.delete(name);
-    const [oldest] = this.#stored.size < storedMax ? [] : this.#stored.keys();
-    if (oldest !== undefined) this.#stored.delete(oldest);
-    this.#stored.set(name, record.version.dot);
+    this.#lastCompleteDots.delete(name);
+    const [oldest] = this.#lastCompleteDots.size < trackedTreesMax ? [] : this.#lastCompleteDots.keys();
+    if (oldest !== undefined) this.#lastCompleteDots.delete(oldest);
+    this.#lastCompleteDots.set(name, record.version.dot);
   }
 
   /**
@@ -101,29 +103,34 @@ export class TreeCompleteness {
     if (!record.isTree) return true;
     const { name, children } = decodeTopLevel(record);
     const fetchMissing = (): Promise<boolean> =>
-      this.#fetchMissing(name, toPageNames(children), indexPages(name, pages));
-    const before = this.#filling.get(name);
-    const filling = before === undefined ? fetchMissing() : before.then(fetchMissing, fetchMissing);
-    this.#filling.set(name, filling);
+      this.#fetchMissing(name, toPageIds(children), indexPages(name, pages));
+    const previousFill = this.#pendingFills.get(name);
+    const pendingFill =
+      previousFill === undefined ? fetchMissing() : previousFill.then(fetchMissing, fetchMissing);
+    this.#pendingFills.set(name, pendingFill);
     try {
-      return await filling;
+      return await pendingFill;
     } finally {
-      if (this.#filling.get(name) === filling) this.#filling.delete(name);
+      if (this.#pendingFills.get(name) === pendingFill) this.#pendingFills.delete(name);
     }
   }
 
-  /** Stores each page in `names` that is missing, after storing its descendants. Returns false if a page is unavailable. */
-  async #fetchMissing(tree: TreeName, names: readonly PageId[], received: ReceivedPages): Promise<boolean> {
+  /** Stores each page in `ids` that is missing, after storing its descendants. Returns false if a page is unavailable. */
+  async #fetchMissing(
+    tree: TreeName,
+    ids: readonly PageId[],
+    receivedPages: ReceivedPages,
+  ): Promise<boolean> {
     const { store } = this.#exchange;
-    const missing = names.filter((name) => !store.has(tree, name));
-    for (let start = 0; start < missing.length; start += pagesPerRequest) {
-      const batch = missing.slice(start, start + pagesPerRequest);
-      const records = batch.flatMap((name) => received.get(name) ?? []);
-      const notReceived = batch.filter((name) => !received.has(name));
-      if (notReceived.length > 0) records.push(...(await this.#exchange.fetch(tree, notReceived)));
+    const missingIds = ids.filter((name) => !store.has(tree, name));
+    for (let start = 0; start < missingIds.length; start += pagesPerRequest) {
+      const batch = missingIds.slice(start, start + pagesPerRequest);
+      const records = batch.flatMap((name) => receivedPages.get(name) ?? []);
+      const idsToFetch = batch.filter((name) => !receivedPages.has(name));
+      if (idsToFetch.length > 0) records.push(...(await this.#exchange.fetch(tree, idsToFetch)));
       if (records.length < batch.length) return false;
-      const childNames = records.flatMap((record) => scanReferencedIds(record.version.value));
-      if (!(await this.#fetchMissing(tree, childNames, received))) return false;
+      const childIds = records.flatMap((record) => scanReferencedIds(record.version.value));
+      if (!(await this.#fetchMissing(tree, childIds, receivedPages))) return false;
       const pages = records.map((record): RunPage => ({ tree, record }));
       await store.put(buildRun([], this.#checksum, pages));
     }
@@ -141,8 +148,8 @@ export class TreeCompleteness {
   ): Promise<boolean> {
     // During the first pass, new versions are still accepted without their pages. That pass fetches most pages, which keeps the second,
     // strict pass short.
-    if (!this.#strict.has(partition) && !(await this.#fillAll(partition, signal))) return false;
-    this.#strict.add(partition);
+    if (!this.#strictPartitions.has(partition) && !(await this.#fillAll(partition, signal))) return false;
+    this.#strictPartitions.add(partition);
     await flushAccepted();
     return await this.#fillAll(partition, signal);
   }
@@ -164,7 +171,7 @@ export class TreeCompleteness {
   }
 
   async #repairSubtrees(tree: TreeName, children: readonly PageRef[]): Promise<boolean> {
-    if (!(await this.#fetchMissing(tree, toPageNames(children), new PageMap()))) return false;
+    if (!(await this.#fetchMissing(tree, toPageIds(children), new PageMap()))) return false;
     for (const { name, pages } of children) {
       // A subtree of one page is a leaf.
       if (pages === 1) continue;
@@ -188,10 +195,10 @@ export class TreeCompleteness {
    */
   async listReachablePages(record: StoredRecord): Promise<readonly PageId[] | undefined> {
     const { name: tree, children: topLevel } = decodeTopLevel(record);
-    const names: PageId[] = [];
+    const ids: PageId[] = [];
     const visit = async (children: readonly PageRef[]): Promise<boolean> => {
       for (const { name, pages } of children) {
-        names.push(name);
+        ids.push(name);
         // A subtree of one page is a leaf.
         if (pages === 1) continue;
         const page = await this.#exchange.store.get(tree, name);
@@ -199,21 +206,21 @@ export class TreeCompleteness {
       }
       return true;
     };
-    return (await visit(topLevel)) ? names : undefined;
+    return (await visit(topLevel)) ? ids : undefined;
   }
 
   /** Stores pages that arrive ahead of their version. Skips any page whose descendants are not all present. Never rejects. */
   async storeEarlyPages(pages: readonly RunPage[]): Promise<void> {
-    const received = new PageMap<true>();
-    const storable = pages.filter(({ tree, record }) => {
+    const receivedPages = new PageMap<true>();
+    const storablePages = pages.filter(({ tree, record }) => {
       const isPresent = (name: PageId): boolean =>
-        received.has(name, tree) || this.#exchange.store.has(tree, name);
+        receivedPages.has(name, tree) || this.#exchange.store.has(tree, name);
       if (!scanReferencedIds(record.version.value).every(isPresent)) return false;
-      received.set(record.key, true, tree);
+      receivedPages.set(record.key, true, tree);
       return true;
     });
     // A failure is harmless: missing pages are fetched when their version is stored.
-    await this.#exchange.store.put(buildRun([], this.#checksum, storable)).catch(() => undefined);
+    await this.#exchange.store.put(buildRun([], this.#checksum, storablePages)).catch(() => undefined);
   }
 }
 
@@ -225,12 +232,12 @@ function decodeTopLevel(record: StoredRecord): {
   return { name: formatTreeName(record.token, createdBy), children: roots.flatMap(pageRefs) };
 }
 
-function toPageNames(children: readonly PageRef[]): readonly PageId[] {
+function toPageIds(children: readonly PageRef[]): readonly PageId[] {
   return children.map(({ name }) => name);
 }
 
 function indexPages(tree: TreeName, pages: readonly RunPage[]): ReceivedPages {
-  const received = new PageMap<StoredRecord>();
-  for (const page of pages) if (page.tree === tree) received.set(page.record.key, page.record);
-  return received;
+  const receivedPages = new PageMap<StoredRecord>();
+  for (const page of pages) if (page.tree === tree) receivedPages.set(page.record.key, page.record);
+  return receivedPages;
 }

@@ -29,7 +29,7 @@ export const treeThresholdBytes = 8_192;
  * The maximum number of decoded pages to keep for reuse. Commands read some pages several times, but a scan of a large collection reads
  * each page only once.
  */
-const decodedMax = 1_024;
+const decodedPagesMax = 1_024;
 
 /** The number of `load` calls that a command needs to get from the root to a leaf. Prefetching starts only after this many calls. */
 const loadsBeforePrefetch = 3;
@@ -51,7 +51,7 @@ export interface PageSources {
   /** The size limits of new pages. */
   readonly limits: PageLimits;
   /** Fetches pages that are not in the local store. The result omits unavailable pages. `valueBytes` is the size of the largest of them, if that holds a large value. */
-  fetch(tree: TreeName, names: readonly PageId[], valueBytes?: number): Promise<readonly StoredRecord[]>;
+  fetch(tree: TreeName, ids: readonly PageId[], valueBytes?: number): Promise<readonly StoredRecord[]>;
 }
 
 /** The pages of a record whose value is a B+tree; undefined for any other record. */
@@ -65,9 +65,9 @@ export class TreePages implements PageSource {
   readonly name: TreeName;
   readonly value: TreeValue;
   readonly #sources: PageSources;
-  readonly #decoded = new PageMap<Page>();
-  #missing = new PageMap<PageId>();
-  #loads = 0;
+  readonly #decodedPages = new PageMap<Page>();
+  #missingIds = new PageMap<PageId>();
+  #loadCount = 0;
   #loadedBytes = 0;
   #missingBytes = 0;
   /** The size of the largest missing page that holds a large value. */
@@ -94,25 +94,24 @@ export class TreePages implements PageSource {
     return new TreePages({ name: this.name, value, sources: this.#sources });
   }
 
-  page(name: PageId, bytes = 0): Page | undefined {
-    const decoded = this.#decoded.get(name);
+  page(id: PageId, bytes = 0): Page | undefined {
+    const decoded = this.#decodedPages.get(id);
     if (decoded !== undefined) return decoded;
     const page =
-      bytes > directValueBytesMax
-        ? undefined
-        : (this.#sources.cache.get(this.name, name) ?? this.#read(name));
+      bytes > directValueBytesMax ? undefined : (this.#sources.cache.get(this.name, id) ?? this.#read(id));
     if (page === undefined) {
-      if (!this.#missing.has(name)) this.#missingBytes += pageBytes + bytes;
+      if (!this.#missingIds.has(id)) this.#missingBytes += pageBytes + bytes;
       if (bytes > directValueBytesMax) this.#missingValueBytes = Math.max(this.#missingValueBytes, bytes);
-      this.#missing.set(name, name);
-    } else if (this.#decoded.size < decodedMax && bytes <= cachedValueBytesMax) this.#decoded.set(name, page);
+      this.#missingIds.set(id, id);
+    } else if (this.#decodedPages.size < decodedPagesMax && bytes <= cachedValueBytesMax)
+      this.#decodedPages.set(id, page);
     return page;
   }
 
   /** Reads a page from the local store; undefined if the page is absent or can't be read synchronously. */
-  #read(name: PageId): Page | undefined {
+  #read(id: PageId): Page | undefined {
     const { cache, store } = this.#sources;
-    const record = store.get(this.name, name);
+    const record = store.get(this.name, id);
     return record === undefined || record instanceof Promise
       ? undefined
       : decodePage(cache.put(this.name, record));
@@ -120,7 +119,7 @@ export class TreePages implements PageSource {
 
   /** Whether any page lookup has missed since the last `load`. */
   get hasMissing(): boolean {
-    return this.#missing.size > 0;
+    return this.#missingIds.size > 0;
   }
 
   /** The memory that the loaded pages will take after the next `load`, not counting what it prefetches. */
@@ -131,39 +130,40 @@ export class TreePages implements PageSource {
   /** Loads the missing pages from the local disk or from other nodes. Returns false if a page is unavailable. */
   async load(): Promise<boolean> {
     const { store } = this.#sources;
-    const missing = this.#missing.values();
+    const missing = this.#missingIds.values();
     const prefetched = this.#choosePrefetch(
-      Math.min(prefetchPagesMax, 2 ** (++this.#loads - loadsBeforePrefetch)),
+      Math.min(prefetchPagesMax, 2 ** (++this.#loadCount - loadsBeforePrefetch)),
     );
-    this.#missing = new PageMap();
+    this.#missingIds = new PageMap();
     const valueBytes = this.#missingValueBytes;
     this.#missingBytes = this.#missingValueBytes = 0;
-    const names = [...missing, ...prefetched];
-    const stored = await Promise.all(names.map(async (name) => await store.get(this.name, name)));
-    const notStored = names.filter((_, index) => stored[index] === undefined);
-    const fetched = notStored.length === 0 ? [] : await this.#sources.fetch(this.name, notStored, valueBytes);
+    const ids = [...missing, ...prefetched];
+    const stored = await Promise.all(ids.map(async (id) => await store.get(this.name, id)));
+    const idsToFetch = ids.filter((_, index) => stored[index] === undefined);
+    const fetched =
+      idsToFetch.length === 0 ? [] : await this.#sources.fetch(this.name, idsToFetch, valueBytes);
     for (const record of [...stored, ...fetched]) if (record !== undefined) this.#addLoaded(record);
-    return missing.every((name) => this.#decoded.has(name));
+    return missing.every((id) => this.#decodedPages.has(id));
   }
 
   /** Selects up to `count` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */
   #choosePrefetch(count: number): Iterable<PageId> {
-    const found = new PageMap<PageId>();
+    const prefetchIds = new PageMap<PageId>();
     let isPastMissing = false;
     // Large values are prefetched only in proportion to what the request has asked for.
     let bytesLeft = Math.min(prefetchBytesMax, this.bytes);
     const visit = (page: Page): void => {
       for (const { name, length = 0 } of pageRefs(page)) {
-        if (found.size >= count || bytesLeft < 0) return;
-        const child = this.#decoded.get(name) ?? this.#sources.cache.get(this.name, name);
-        if (this.#missing.has(name)) isPastMissing = true;
+        if (prefetchIds.size >= count || bytesLeft < 0) return;
+        const child = this.#decodedPages.get(name) ?? this.#sources.cache.get(this.name, name);
+        if (this.#missingIds.has(name)) isPastMissing = true;
         else if (child !== undefined) visit(child);
         else if (isPastMissing && (length <= cachedValueBytesMax || (bytesLeft -= length) >= 0))
-          found.set(name, name);
+          prefetchIds.set(name, name);
       }
     };
     for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) visit(root);
-    return found.values();
+    return prefetchIds.values();
   }
 
   /** Caches newly written pages, because the next update may need them before they reach the local disk. */
@@ -173,7 +173,7 @@ export class TreePages implements PageSource {
 
   #addLoaded(record: StoredRecord): void {
     this.#loadedBytes += Math.max(pageBytes, record.length);
-    this.#decoded.set(record.key, decodePage(this.#sources.cache.put(this.name, record)));
+    this.#decodedPages.set(record.key, decodePage(this.#sources.cache.put(this.name, record)));
   }
 }
 
@@ -189,7 +189,7 @@ export function withPages<Result>(
 }
 
 /** The error to report when `withPages` returns undefined because a page is unavailable. */
-export const pagesUnavailable = {
+export const pagesUnavailableRefusal = {
   code: 'QUORUM_NOT_MET',
   message: 'part of this value is not available on any reachable node',
 } as const;
@@ -243,8 +243,8 @@ async function loadAndRun<Result>(
   run: () => Result,
 ): Promise<{ readonly result: Result } | undefined> {
   while (await pages.load()) {
-    const done = runOnce(pages, run);
-    if (done !== undefined) return done;
+    const outcome = runOnce(pages, run);
+    if (outcome !== undefined) return outcome;
   }
   return undefined;
 }

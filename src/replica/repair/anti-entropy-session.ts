@@ -220,7 +220,7 @@ export class AntiEntropySession {
       if (this.#signal.aborted) return undefined;
       const workMs = nodeContext.clock.monotonicNow() - startMs;
       const bytes = this.#client.receivedBytes - bytesBefore;
-      const isComparison = query.kind === 'sums' || query.kind === 'versions';
+      const isComparison = query.kind === 'hashes' || query.kind === 'versions';
       await throttle.pauseAfter({ workMs, bytes, isUrgent, isComparison }, this.#signal);
       if (this.#signal.aborted) return undefined;
     }
@@ -240,7 +240,7 @@ export class AntiEntropySession {
   ): Promise<void> {
     const { store, throttle } = this.#dependencies;
     switch (query.kind) {
-      case 'sums': {
+      case 'hashes': {
         const { ranges } = query;
         const [remoteHashes, local] = await Promise.all([
           this.#client.fetchRangeHashes(ranges, scope.upToMs),

@@ -99,5 +99,5 @@ export function decodeList(value: Uint8Array, trees: readonly BTree[] | undefine
   const decoder = new TextDecoder();
   const [tree] = trees ?? [];
   if (tree === undefined) return decoder.decode(value).split(',').map(Number);
-  return tree.valuesOf(tree.slice(0, tree.length)).map((each) => Number(decoder.decode(each)));
+  return tree.readValues(tree.slice(0, tree.length)).map((each) => Number(decoder.decode(each)));
 }

@@ -42,7 +42,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 
   slice(start: number, end: number): readonly BinaryText[] {
     if (!(this.#content instanceof BTree)) return this.#content.slice(start, end);
-    return this.#content.valuesOf(this.#content.slice(start, end)).map(toBinaryText);
+    return this.#content.readValues(this.#content.slice(start, end)).map(toBinaryText);
   }
 
   /** Negative positions count from the end. */
@@ -88,7 +88,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 }
 
 function* iterateItems(tree: BTree, start: number, end: number): Generator<BinaryText> {
-  for (const entries of iterateBatches(tree, start, end)) yield* tree.valuesOf(entries).map(toBinaryText);
+  for (const entries of iterateBatches(tree, start, end)) yield* tree.readValues(entries).map(toBinaryText);
 }
 
 function toEntry(item: BinaryText): Entry {

@@ -133,7 +133,7 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   }
 
   #decodeEntries(entries: readonly Entry[]): readonly MapEntry<Value>[] {
-    const values = this.#tree.tree.valuesOf(entries);
+    const values = this.#tree.tree.readValues(entries);
     return entries.map((entry, index) => [
       this.#tree.nameOf(entry),
       this.#codec.decode(values[index] ?? entry.key),
@@ -148,7 +148,7 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   scan(hash: number, count: number): ScanBatch<MapEntry<Value>> {
     if (this.#map !== undefined) return scanMap(this.#map, hash, count);
     const { tree } = this.#tree;
-    const start = tree.rankOf(encodeHashKey(hash));
+    const start = tree.rank(encodeHashKey(hash));
     for (let limit = count; ; limit *= 2) {
       const found = tree.slice(start, start + limit + 1);
       if (found.length <= limit) return { elements: this.#decodeEntries(found), next: 0 };

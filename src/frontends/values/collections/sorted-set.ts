@@ -118,7 +118,7 @@ export class SortedSet extends MapCollection<number> {
 
   /** The rank of `member`, given its score. */
   rankOf(member: BinaryText, score: number): number {
-    if (this.isLarge) return this.#byScore.tree.rankOf(encodeScoreKey(score, toBytes(member)));
+    if (this.isLarge) return this.#byScore.tree.rank(encodeScoreKey(score, toBytes(member)));
     return this.#findFirst((scored) => compareScored(scored, [member, score]) >= 0);
   }
 
@@ -133,7 +133,7 @@ export class SortedSet extends MapCollection<number> {
    */
   #rankOfScore(score: number, isExclusive: boolean): number {
     if (this.isLarge)
-      return this.#byScore.tree.rankOf(isExclusive ? keyAfterScore(score) : encodeScoreKey(score));
+      return this.#byScore.tree.rank(isExclusive ? keyAfterScore(score) : encodeScoreKey(score));
     return this.#findFirst(([, other]) => (isExclusive ? other > score : other >= score));
   }
 

@@ -102,7 +102,7 @@ export class TreeEditor {
     this.prefetch(names);
     const entries = names.map((name) => this.#find(name).entry);
     const fitting = entries.slice(0, countFitting(entries, bytesMax));
-    const values = this.#base.valuesOf(fitting.flatMap((entry) => entry ?? []));
+    const values = this.#base.readValues(fitting.flatMap((entry) => entry ?? []));
     return fitting.map((entry) => entry && toBinaryText(values.shift() ?? entry.key));
   }
 
@@ -132,8 +132,8 @@ export class TreeEditor {
   /** The position range of the names from `from` (inclusive) to `before` (exclusive). Without `before`, the range extends to the end. */
   findRange(from: BinaryText, before?: BinaryText): TreeRange {
     const { tree } = this;
-    const start = tree.rankOf(toBytes(from));
-    return { start, end: before === undefined ? tree.length : Math.max(start, tree.rankOf(toBytes(before))) };
+    const start = tree.rank(toBytes(from));
+    return { start, end: before === undefined ? tree.length : Math.max(start, tree.rank(toBytes(before))) };
   }
 
   /**
@@ -150,7 +150,7 @@ export class TreeEditor {
 
   /** Converts entries of this tree to name-value pairs. */
   toPairs(entries: readonly Entry[]): (readonly [name: BinaryText, value: BinaryText])[] {
-    const values = this.tree.valuesOf(entries);
+    const values = this.tree.readValues(entries);
     return entries.map((entry, index) => [this.nameOf(entry), toBinaryText(values[index] ?? entry.key)]);
   }
 

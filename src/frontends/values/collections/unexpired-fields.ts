@@ -63,7 +63,7 @@ export class UnexpiredFields implements Indexable<Field> {
 
   slice(start: number, end: number): readonly Field[] {
     const entries = this.#entries(start, end);
-    const values = this.#trees.fields.valuesOf(entries);
+    const values = this.#trees.fields.readValues(entries);
     return entries.map(({ key }, index) => [
       toBinaryTextFrom(key, hashBytes),
       toBinaryText(values[index] ?? key),
@@ -112,7 +112,7 @@ export class UnexpiredFields implements Indexable<Field> {
     const position = Math.floor((from.position + to.position) / 2);
     const entry = fields.at(position);
     assert(entry !== undefined, 'expected a span to lie within the tree');
-    const middle = { position, persistent: position - expiring.rankOf(entry.key) };
+    const middle = { position, persistent: position - expiring.rank(entry.key) };
     return [
       { from, to: middle },
       { from: middle, to },
