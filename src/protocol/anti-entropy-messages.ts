@@ -74,7 +74,7 @@ export type AntiEntropyRequest =
     }
   /**
    * Like `list-versions`, but lists only versions that match `filter`, such as those with a key prefix. This request and `list-branches`
-   * require compatibility level `levelFor.keyFilters`.
+   * require compatibility level `featureLevels.keyFilters`.
    */
   | {
       readonly kind: 'list-filtered';

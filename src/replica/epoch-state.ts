@@ -75,7 +75,7 @@ export interface NodeServices extends Omit<
   /** Undefined if this member is the only worker of its node. */
   readonly workers: WorkerRequests | undefined;
   readonly groupKeys: GroupKeys;
-  readonly receiver: ArrivalLog;
+  readonly arrivals: ArrivalLog;
   readonly requestAge: RequestAge;
   readonly serving: ServingGate;
   readonly status: () => NodeStatus;
@@ -105,14 +105,15 @@ export interface EpochConfig {
 export function createEpochConfig(config: NodeConfig, record: ClusterRecord): EpochConfig {
   const placement = toPlacement(record, config.quorum.n);
   const { removed = [] } = record;
-  const self = removed.filter(({ id }) => id === config.id);
+  const removedSelf = removed.filter(({ id }) => id === config.id);
   return {
     // Only the cluster record enables key groups, so the groups of the nodes file are ignored.
-    config: { ...config, groups: [], ...record.settings, members: [...record.members, ...self] },
+    config: { ...config, groups: [], ...record.settings, members: [...record.members, ...removedSelf] },
     removed: removed.map(({ id }) => id).filter((id) => id !== config.id),
-    isRemoved: self.length > 0,
+    isRemoved: removedSelf.length > 0,
     isLeaving:
-      self.length > 0 || record.members.some((member) => member.id === config.id && hasLeft(record, member)),
+      removedSelf.length > 0 ||
+      record.members.some((member) => member.id === config.id && hasLeft(record, member)),
     hasRegions: record.regions !== undefined,
     placement,
   };
@@ -210,7 +211,7 @@ export class EpochState {
       regionSender: this.regionSender,
       blockingKeys: new BlockingKeys(services.clock),
     });
-    const receiver = (this.#regionReceiver = createRegionReceiver(nodeContext, services));
+    const arrivals = (this.#regionReceiver = createRegionReceiver(nodeContext, services));
     const antiEntropy = (this.antiEntropy = new AntiEntropy({
       nodeContext,
       store,
@@ -242,7 +243,7 @@ export class EpochState {
       epoch: placement.epoch,
       isReturningMember: (peer) => removed.includes(peer) && health.statusOf(peer)?.isAuthoritative === true,
     });
-    const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
+    const regionOptions = { ...services, nodeContext, authority, treeCompleteness, arrivals };
     this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);
     this.handoff = new HintedHandoff({ nodeContext, store });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });

@@ -297,7 +297,7 @@ export interface KeyValueApi {
   /** If the read returned a large collection, gives access to its B+tree pages. Returns undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
   /** True if this node acknowledges a write only after its fsync. */
-  readonly acknowledgesSynced: boolean;
+  readonly syncsBeforeAck: boolean;
 
   /**
    * Resolves to undefined once W replicas in another region hold the key's current version or a later version. Resolves to a refusal if

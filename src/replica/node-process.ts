@@ -13,7 +13,7 @@
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import { presetClusterId } from '../core/ring/cluster-id.ts';
-import { firstLevel, levelFor } from '../core/ring/cluster-level.ts';
+import { firstLevel, featureLevels } from '../core/ring/cluster-level.ts';
 import {
   describeKnownIncarnation,
   describeIncarnation,
@@ -106,7 +106,7 @@ export class NodeProcess {
   readonly #incarnationClosers = new CloserStack();
   #node: DynamoNode | undefined;
   /** Resolves when any switch to the next incarnation has finished. Never rejects. */
-  #restarting: Promise<void> = Promise.resolve();
+  #pendingRestart: Promise<void> = Promise.resolve();
   #isStopping = false;
 
   private constructor(
@@ -156,16 +156,16 @@ export class NodeProcess {
         }));
       }
       const { logEntries } = store.status();
-      const { foundingLevel, upgrade } = config;
+      const { foundingLevel: initialLevel, upgrade } = config;
       if (
         clusterFile.state === undefined &&
         logEntries === 0 &&
-        foundingLevel !== firstLevel &&
+        initialLevel !== firstLevel &&
         upgrade !== 'manual'
       ) {
         // Save an initial `head` (version and compatibility level). Until the members agree on a cluster record, this `head` is the proof
         // that no earlier release has used this disk.
-        const head = { version: initialVersion, level: foundingLevel ?? firstLevel };
+        const head = { version: initialVersion, level: initialLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
       const identity = await NodeIdentity.open({ disk, config, random, previous, logEntries });
@@ -174,7 +174,7 @@ export class NodeProcess {
         (member) => member.id,
       );
       const onPeersDropped = (peers: readonly NodeId[]): void =>
-        rejectReplicaLoss(config, clusterFile.state, peers);
+        assertNoReplicaLoss(config, clusterFile.state, peers);
       const knownPeers = await KnownPeers.open({ disk, members, observer, onRemoved: onPeersDropped });
       processClosers.add(() => knownPeers.close());
       const process = new NodeProcess(environment, processClosers, { store, knownPeers, clusterFile });
@@ -198,7 +198,7 @@ export class NodeProcess {
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    await this.#restarting;
+    await this.#pendingRestart;
     await this.#node?.master.handOver();
     await this.#processClosers.closeAll();
   }
@@ -208,7 +208,7 @@ export class NodeProcess {
     const [file, knownPeers, cluster] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
     const { self } = identity;
     // A peer may reject this incarnation during start-up. The switch to the next incarnation then waits until the start-up is complete.
-    const started = createDeferred<void>();
+    const startup = createDeferred<void>();
     const admission = new IncarnationCheck({
       self,
       store: knownPeers,
@@ -216,7 +216,7 @@ export class NodeProcess {
       monotonicNow: () => clock.monotonicNow(),
       events: {
         onRolledBack: (reporter, knownIncarnation) => {
-          this.#restarting = started.promise.then(() =>
+          this.#pendingRestart = startup.promise.then(() =>
             this.#restartAsNewIncarnation(identity, reporter, knownIncarnation),
           );
         },
@@ -234,8 +234,8 @@ export class NodeProcess {
       ...[...current.members, ...(current.removed ?? [])]
         .filter(({ id }) => id !== config.id)
         .map(({ id, address }) => ({ id, address: addressesOf(id)?.address ?? address })),
-      ...(current.regions?.others ?? []).flatMap(({ nodes, founding }) =>
-        nodes.map((node) => ({ ...node, founding })),
+      ...(current.regions?.others ?? []).flatMap(({ nodes, founding: foundingId }) =>
+        nodes.map((node) => ({ ...node, founding: foundingId })),
       ),
     ];
     const { transport, startFrontends } = createPorts({ self, admission, record, peers: listPeers(record) });
@@ -263,7 +263,7 @@ export class NodeProcess {
     await node.start();
     await startFrontends(node, this.#incarnationClosers);
     this.#node = node;
-    started.resolve();
+    startup.resolve();
   }
 
   /** Stops this node permanently. Marks the disk as unusable, because restarting from it would resurrect deleted keys. */
@@ -281,13 +281,13 @@ export class NodeProcess {
   async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#environment;
     const file = this.#clusterFile;
-    const authoritative = initialAuthority(
+    const authoritativePartitions = initialAuthority(
       file.state?.vouched,
       toPlacement(record, config.quorum.n),
       config.id,
     );
     try {
-      await file.update((state) => ({ ...state, vouched: authoritative }));
+      await file.update((state) => ({ ...state, vouched: authoritativePartitions }));
     } catch (error) {
       // A disk that refuses writes may still serve reads.
       observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
@@ -340,7 +340,7 @@ export class NodeProcess {
  * Throws if the nodes file was edited to drop so many nodes that some keys may have no replica left. No node could fetch those keys, and
  * this node would report that they don't exist.
  */
-function rejectReplicaLoss(
+function assertNoReplicaLoss(
   config: NodeConfig,
   state: ClusterState | undefined,
   droppedNodes: readonly NodeId[],
@@ -353,8 +353,10 @@ function rejectReplicaLoss(
     replicationFactor: quorum.n,
     epoch: initialVersion,
   });
-  const isGaining = ownedPartitions(placement, id).some(({ partition }) => !state.vouched.has(partition));
-  if (!isGaining) return;
+  const gainsPartitions = ownedPartitions(placement, id).some(
+    ({ partition }) => !state.vouched.has(partition),
+  );
+  if (!gainsPartitions) return;
   const names = droppedNodes.join(', ');
   throw new StoreError(
     'CONFIG_INVALID',
@@ -367,10 +369,10 @@ function rejectReplicaLoss(
 /** Returns the cluster's agreed version and compatibility level, for use while the membership still comes from the nodes file. */
 function resolveRecordHead(
   state: ClusterState | undefined,
-  { foundingLevel }: Pick<NodeConfig, 'foundingLevel'>,
+  { foundingLevel: initialLevel }: Pick<NodeConfig, 'foundingLevel'>,
 ): ClusterRecordHeader {
-  const head = state?.head ?? { version: initialVersion, level: foundingLevel ?? firstLevel };
-  const isPreset = head.version === initialVersion && head.level >= levelFor.clusterIds;
+  const head = state?.head ?? { version: initialVersion, level: initialLevel ?? firstLevel };
+  const isPreset = head.version === initialVersion && head.level >= featureLevels.clusterIds;
   return isPreset ? { ...head, id: presetClusterId } : head;
 }
 

@@ -30,7 +30,7 @@
  */
 
 import type { NodeConfig, NodeId, Timing } from '../core/config.ts';
-import { sourcesNeeded } from '../core/ring/cluster-record.ts';
+import { requiredSourceCount } from '../core/ring/cluster-record.ts';
 import { ownedPartitions, type OwnedPartition } from '../core/ring/owned-partitions.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -118,7 +118,7 @@ export class PartitionAuthority {
         this.#authorityFlags[partition] = 1;
         continue;
       }
-      const sourcesRequired = isNew ? sourcesNeeded(replicaCount, quorum) : quorum.n - quorum.w + 1;
+      const sourcesRequired = isNew ? requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w + 1;
       const isFromFile = !isNew && (isGained || this.#lossReason === 'fresh');
       this.#syncingPartitions.set(partition, {
         peers,

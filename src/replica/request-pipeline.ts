@@ -4,10 +4,10 @@
  * - reads and plain writes: `NotifyingRequests` → the key group layer (`GroupedKeys.requests`) → `Coordinator`;
  * - atomic updates: `NodeGroups` → `AtomicUpdates`.
  *
- * The layers outlive a change of the cluster record; `moveTo` gives them the components of the new epoch.
+ * The layers outlive a change of the cluster record; `switchEpoch` gives them the components of the new epoch.
  */
 
-import { levelFor } from '../core/ring/cluster-level.ts';
+import { featureLevels } from '../core/ring/cluster-level.ts';
 import { AtomicUpdates } from './consensus/atomic-updates.ts';
 import { NodeGroups, type NodeGroupsOptions } from './groups/node-groups.ts';
 import type { NodeContext } from './node-context.ts';
@@ -17,9 +17,9 @@ import type { ClientRequests } from './requests/api/client-request.ts';
 import { Coordinator } from './requests/coordinator/coordinator.ts';
 import type { NodeServices, EpochState } from './epoch-state.ts';
 
-interface PipelineParts {
-  readonly lasting: NodeServices;
-  readonly tenure: () => EpochState;
+interface RequestPipelineDependencies {
+  readonly services: NodeServices;
+  readonly currentEpoch: () => EpochState;
   readonly node: NodeGroupsOptions['node'];
   readonly isClusterNew: () => boolean;
 }
@@ -31,11 +31,18 @@ export class RequestPipeline {
   readonly coordinator: Coordinator;
   readonly #updates: AtomicUpdates;
 
-  constructor(options: NodeOptions, { lasting, tenure, node, isClusterNew }: PipelineParts) {
-    const { store, groupKeys, keyWatch, nodeClock } = lasting;
-    const writer = { nodeContext: tenure().nodeContext, actor: options.identity.actor };
-    const coordinator = new Coordinator({ ...writer, groupKeys, groupRequests: () => this.groups.requests });
-    const updates = new AtomicUpdates({ ...writer, coordinator, homes: store.homes });
+  constructor(
+    options: NodeOptions,
+    { services, currentEpoch, node, isClusterNew }: RequestPipelineDependencies,
+  ) {
+    const { store, groupKeys, keyWatch, nodeClock } = services;
+    const commonOptions = { nodeContext: currentEpoch().nodeContext, actor: options.identity.actor };
+    const coordinator = new Coordinator({
+      ...commonOptions,
+      groupKeys,
+      groupRequests: () => this.groups.requests,
+    });
+    const updates = new AtomicUpdates({ ...commonOptions, coordinator, homes: store.homes });
     this.coordinator = coordinator;
     this.#updates = updates;
     this.groups = new NodeGroups({
@@ -43,38 +50,38 @@ export class RequestPipeline {
       records: {
         requests: coordinator,
         updateRecords: (request) => updates.update(request),
-        supportsTransactions: () => tenure().placement.level >= levelFor.transactions,
-        storesWriteTimes: () => tenure().placement.level >= levelFor.lateWrites,
-        scan: (request) => coordinator.scan(request, () => tenure().merkle),
-        watch: (...watch) => keyWatch.watch(...watch),
+        supportsTransactions: () => currentEpoch().placement.level >= featureLevels.transactions,
+        storesWriteTimes: () => currentEpoch().placement.level >= featureLevels.lateWrites,
+        scan: (request) => coordinator.scan(request, () => currentEpoch().merkle),
+        watch: (...args) => keyWatch.watch(...args),
         wallNow: () => nodeClock.wallNow,
-        pagesOf: (record) => tenure().nodeContext.pages.pagesOf(record),
+        pagesOf: (record) => currentEpoch().nodeContext.pages.pagesOf(record),
       },
       store,
       fileConfig: options.config,
-      config: () => tenure().config,
+      config: () => currentEpoch().config,
       node,
-      isUp: lasting.isUp,
+      isUp: services.isUp,
       isNew: isClusterNew,
-      clock: lasting.clock,
-      observer: lasting.observer,
+      clock: services.clock,
+      observer: services.observer,
     });
-    this.requests = new NotifyingRequests(lasting.messages.keyNotifications, this.groups.requests);
+    this.requests = new NotifyingRequests(services.messages.keyNotifications, this.groups.requests);
   }
 
-  moveTo(nodeContext: NodeContext): void {
+  switchEpoch(nodeContext: NodeContext): void {
     this.coordinator.switchEpoch(nodeContext);
     this.#updates.switchEpoch(nodeContext);
   }
 
   /** Returns the entry to consensus for components that are built before the pipeline, and that the pipeline depends on. */
-  static agreementOf(pipeline: () => RequestPipeline): NodeContext['consensus'] {
+  static lazyConsensus(pipeline: () => RequestPipeline): NodeContext['consensus'] {
     return {
-      completePlainWrite: (...write) => pipeline().#updates.completePlainWrite(...write),
+      completePlainWrite: (...args) => pipeline().#updates.completePlainWrite(...args),
       replay: async (write, signal) =>
         (await pipeline().#updates.replay(write, signal)) && (await pipeline().groups.replay(write)),
-      adopt: (...written) => pipeline().#updates.adopt(...written),
-      settle: (...key) => pipeline().#updates.settle(...key),
+      adopt: (...args) => pipeline().#updates.adopt(...args),
+      settle: (...args) => pipeline().#updates.settle(...args),
     };
   }
 }

@@ -7,7 +7,7 @@
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
-import { firstLevel, latestLevel, levelFor } from '../core/ring/cluster-level.ts';
+import { firstLevel, latestLevel, featureLevels } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -256,7 +256,7 @@ export class SimNode {
     const observer = createObserver(this.id, incarnation, this.#world);
     const disk = this.disk.session();
     // Caches were introduced at the same compatibility level as transactions.
-    const hasCaches = config.caches !== undefined && maxLevel >= levelFor.transactions;
+    const hasCaches = config.caches !== undefined && maxLevel >= featureLevels.transactions;
     const caches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
       config,

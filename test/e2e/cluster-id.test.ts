@@ -12,7 +12,7 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { joinCluster } from '../../src/server/joined-node.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { levelFor } from '../../src/core/ring/cluster-level.ts';
+import { featureLevels } from '../../src/core/ring/cluster-level.ts';
 import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases } from '../support/releases/release-list.ts';
@@ -127,7 +127,7 @@ test('a member that announces its new address to another cluster is not admitted
   assert.equal((await callRouteOrUndefined(staging.node('n1').address, 'GET /cluster'))?.members.length, 1);
 });
 
-for (const release of releases.filter(({ level }) => level === levelFor.clusterIds - 1)) {
+for (const release of releases.filter(({ level }) => level === featureLevels.clusterIds - 1)) {
   const title = `a stranger of ${release.commit} does not get in, remembers no member, and is told to upgrade`;
   test(title, { skip: withoutRelease(release) }, async (t) => {
     const { main, folder } = await extractPreviousProgram(release);

@@ -11,7 +11,7 @@ import { formatAddress } from '../../src/program/address.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { firstLevel, levelFor } from '../../src/core/ring/cluster-level.ts';
+import { firstLevel, featureLevels } from '../../src/core/ring/cluster-level.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases, type Release } from '../support/releases/release-list.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
@@ -31,7 +31,7 @@ for (const release of releases) {
 async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const { main: former, folder } = await extractPreviousProgram(release);
   t.after(() => rm(folder, { recursive: true, force: true }));
-  const hasTransactions = release.level >= levelFor.transactions;
+  const hasTransactions = release.level >= featureLevels.transactions;
   // Under sloppy quorums a read may miss a write whose hint is in flight.
   const settings = {
     quorumMode: 'strict',
@@ -76,7 +76,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   await clients.goOn();
   const change = ['settings', '--siblings', `${siblingPrefix},more/`];
   assert.equal((await clusterPage(node)).level, release.level);
-  if (release.level < levelFor.sharedSettings) {
+  if (release.level < featureLevels.sharedSettings) {
     const early = await runCommand([...change, '--addr', formatAddress(cluster.node('n2').address)], {
       main: mainPath,
     });

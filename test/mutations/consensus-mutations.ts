@@ -305,7 +305,7 @@ export const consensusMutations: readonly Mutation[] = [
     name: 'quick-changes-known-to-all',
     guarantee: 'no replica of an earlier release gets a fast accept',
     file: 'src/replica/consensus/accept-batch.ts',
-    find: ' &&\n    placement.level >= levelFor.fastPath',
+    find: ' &&\n    placement.level >= featureLevels.fastPath',
     replace: '',
     tests: ['src/replica/consensus/accept-batch.test.ts'],
   },

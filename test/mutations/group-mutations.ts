@@ -174,8 +174,8 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-open-again',
     guarantee: 'keys that keep siblings no more are looked for outside of their groups',
     file: 'src/replica/members/members-service.ts',
-    find: 'before.siblings, before.groups), wholeGroups: [] };',
-    replace: 'before.siblings, before.groups) };',
+    find: 'previousSettings.siblings, previousSettings.groups),\n    wholeGroups: [],\n  };',
+    replace: 'previousSettings.siblings, previousSettings.groups) };',
     tests: [siblings],
   },
   {

@@ -24,8 +24,8 @@ export const repairMutations: readonly Mutation[] = [
     guarantee:
       'a node that lost data vouches only after comparing with replicas that must hold its acknowledged writes',
     file: 'src/replica/partition-authority.ts',
-    find: 'sourcesNeeded(replicaCount, quorum) : quorum.n - quorum.w + 1;',
-    replace: 'sourcesNeeded(replicaCount, quorum) : quorum.n - quorum.w;',
+    find: 'requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w + 1;',
+    replace: 'requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w;',
     tests: ['src/replica/partition-authority.test.ts'],
   },
   {

@@ -27,7 +27,7 @@ export const uptimeMutations: readonly Mutation[] = [
     name: 'stubs-need-level',
     guarantee: 'no stub is written while a node of an earlier release may read it',
     file: 'src/replica/floor/expiry-horizon.ts',
-    find: 'if (placement.level < levelFor.strippedValues) return 0;',
+    find: 'if (placement.level < featureLevels.strippedValues) return 0;',
     replace: '',
     tests: outage,
   },

@@ -121,7 +121,7 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-level-first',
     guarantee: 'no update is forwarded before every member understands it',
     file: 'src/replica/workers/worker-requests.ts',
-    find: 'if (placement.level < levelFor.workerForwarding) return undefined;',
+    find: 'if (placement.level < featureLevels.workerForwarding) return undefined;',
     replace: '',
     tests: ['src/replica/workers/worker-requests.test.ts'],
   },

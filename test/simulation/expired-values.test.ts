@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { defaultTiming } from '../../src/core/config.ts';
-import { levelFor } from '../../src/core/ring/cluster-level.ts';
+import { featureLevels } from '../../src/core/ring/cluster-level.ts';
 import { murmurHash } from '../../src/core/ring/token.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { crc32 } from '../../src/core/bytes/crc32.ts';
@@ -322,7 +322,7 @@ test('a stub that is replayed from a hint wins over the value that Paxos rewrote
   }));
 
 test('below the new compatibility level, values are kept whole', () =>
-  playOutage({ foundingLevel: levelFor.strippedValues - 1, upgrade: 'manual' }, async (outage) => {
+  playOutage({ foundingLevel: featureLevels.strippedValues - 1, upgrade: 'manual' }, async (outage) => {
     await outage.ask(`SET k ${value} EX 1`);
     await outage.wait(20);
     await outage.compact();

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { limits } from '../../src/core/limits.ts';
-import { levelFor } from '../../src/core/ring/cluster-level.ts';
+import { featureLevels } from '../../src/core/ring/cluster-level.ts';
 import type { NodeApi } from '../../src/replica/node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../../src/replica/requests/api/request-outcomes.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
@@ -195,7 +195,7 @@ async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
 async function listThroughUpgrade(world: World): Promise<void> {
   const cluster = createDefaultCluster(world, {
     nodes: 5,
-    config: { foundingLevel: levelFor.keyFilters - 1, upgrade: 'manual', partitions: 16 },
+    config: { foundingLevel: featureLevels.keyFilters - 1, upgrade: 'manual', partitions: 16 },
     store: {
       segmentBytesMax: 2_000,
       preallocatedBytes: 0,

@@ -1,6 +1,6 @@
 /** `mini-dynamo regions`: shows, adds and removes regions. */
 
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { Address } from '../../program/address.ts';
 import { formatAddress } from '../../program/address.ts';
 import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
@@ -96,7 +96,7 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
 async function isStable(member: ClusterAdminClient): Promise<boolean> {
   const { page } = await member.cluster();
   const areMembersReady = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
-  const awaitsId = page.cluster_id === null && page.level >= levelFor.clusterIds;
+  const awaitsId = page.cluster_id === null && page.level >= featureLevels.clusterIds;
   return areMembersReady && !awaitsId && !page.changing && page.groups_taking_in.length === 0;
 }
 

@@ -1,6 +1,6 @@
 /** Formats the output of the commands `members`, `plan` and `apply`. */
 
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { formatPartitions } from '../../core/ring/cluster-record.ts';
 import { formatDuration } from '../../core/text/format-duration.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
@@ -42,7 +42,7 @@ export function formatLevel({ level, members }: ClusterPage): string {
  */
 export function formatClusterId({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
-  if (level < levelFor.clusterIds) return undefined;
+  if (level < featureLevels.clusterIds) return undefined;
   const down = members.filter(({ up }) => !up).map(({ id }) => id);
   return `The cluster gets its id once all members are up${down.length === 0 ? '' : `: start ${down.join(', ')}`}.`;
 }

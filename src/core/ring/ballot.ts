@@ -58,17 +58,17 @@ export interface Voter {
  * have cast a conflicting vote that was lost with the old disk.
  */
 export function isEligibleVoter({ members }: ClusterRecord, { id, disk, isFirstDisk }: Voter): boolean {
-  const known = members.find((member) => member.id === id)?.disk ?? '';
-  return known === '' ? isFirstDisk : known === disk;
+  const recordedDisk = members.find((member) => member.id === id)?.disk ?? '';
+  return recordedDisk === '' ? isFirstDisk : recordedDisk === disk;
 }
 
 /** Whether the replies form a quorum: either all voters replied, or a majority of them cast valid votes (`isEligibleVoter`). */
 export function isMajority(
   record: ClusterRecord,
   voters: readonly NodeId[],
-  replied: readonly Voter[],
+  responders: readonly Voter[],
 ): boolean {
-  if (replied.length >= voters.length) return true;
-  const eligible = replied.filter((voter) => isEligibleVoter(record, voter));
+  if (responders.length >= voters.length) return true;
+  const eligible = responders.filter((voter) => isEligibleVoter(record, voter));
   return eligible.length > voters.length / 2;
 }

@@ -2,7 +2,7 @@
  * The cluster id: 128 random bits that distinguish clusters created from the same nodes file.
  *
  * The id is stored in the cluster record as soon as all members are connected and support
- * `levelFor.clusterIds`. Waiting for only a majority would be unsafe: nodes with empty disks could choose a second id, and lock out the
+ * `featureLevels.clusterIds`. Waiting for only a majority would be unsafe: nodes with empty disks could choose a second id, and lock out the
  * members that have the data.
  */
 
@@ -29,8 +29,10 @@ export function isClusterId(text: string): boolean {
  * A peer in another region must have that region's cluster id. If that id is not known yet, any id is accepted.
  */
 export function isExpectedCluster(
-  presented: string | undefined,
-  { ownId, region }: { readonly ownId: string | undefined; readonly region: RemoteRegion | undefined },
+  peerClusterId: string | undefined,
+  { localId, region }: { readonly localId: string | undefined; readonly region: RemoteRegion | undefined },
 ): boolean {
-  return region === undefined ? presented === ownId : region.id === undefined || region.id === presented;
+  return region === undefined
+    ? peerClusterId === localId
+    : region.id === undefined || region.id === peerClusterId;
 }

@@ -16,7 +16,7 @@ export const firstLevel = 1;
 export const latestLevel = 6;
 
 /** The minimum compatibility level for each feature that earlier releases do not support. */
-export const levelFor = {
+export const featureLevels = {
   /** The cluster record lists removed members that may still return. */
   removedMembers: 2,
   /** Large collections are stored as B+trees, whose pages are kept separately from the key's record. */

@@ -109,13 +109,13 @@ function regionsToJson(regions: Regions): object {
 
 /** Puts a member's fields in canonical order. `JSON.stringify` omits undefined fields. */
 function memberToJson({ id, weight, zone, address, clients, disk, node, wish }: ClusterMember): object {
-  const wishJson = wish && {
+  const stagedChangeJson = wish && {
     go: wish.go,
     weight: wish.weight,
     replacedBy: wish.replacedBy,
     zone: wish.zone,
   };
-  return { id, weight, zone, address, clients, disk, node, wish: wishJson };
+  return { id, weight, zone, address, clients, disk, node, wish: stagedChangeJson };
 }
 
 /** Parses and validates a cluster record. Throws `RECORD_INVALID` if it is malformed. */
@@ -127,8 +127,8 @@ export function parseClusterRecord(text: string): ClusterRecord {
   if (new Set(members.map(({ id }) => id)).size < members.length)
     throw invalidRecordError('a member is listed twice');
   const ids = members.map(({ id }) => id);
-  const owners = readArray(fields, 'owners').map((replicaIds) => parseReplicaIds(replicaIds, ids));
-  const { length } = owners;
+  const replicaTable = readArray(fields, 'owners').map((replicaIds) => parseReplicaIds(replicaIds, ids));
+  const { length } = replicaTable;
   if (length === 0 || length > limits.partitionsMax || (length & (length - 1)) !== 0) {
     throw invalidRecordError(
       `the partition count must be a power of two up to ${limits.partitionsMax}, got ${length}`,
@@ -148,7 +148,7 @@ export function parseClusterRecord(text: string): ClusterRecord {
     level: readLevel(fields),
     followsFile: fields.get('followsFile') === true || version === initialVersion,
     members,
-    owners,
+    owners: replicaTable,
     ...(nextReplicas === undefined
       ? {}
       : { next: { owners: nextReplicas, acceptLoss: next?.get('acceptLoss') === true } }),
@@ -177,19 +177,19 @@ function parseSettings(fields: Fields): SharedSettings {
 }
 
 function parseRegions(fields: Fields): Regions {
-  const others = readArray(fields, 'others')
+  const remoteRegions = readArray(fields, 'others')
     .map(toFieldMap)
-    .map((other): RemoteRegion => {
-      const nodes = readArray(other, 'nodes')
+    .map((region): RemoteRegion => {
+      const nodes = readArray(region, 'nodes')
         .map(toFieldMap)
         .map((node): RegionNode => {
           return { id: readNodeId(node, 'id'), address: readString(node, 'address') };
         });
-      const metAt = other.get('metAt') === undefined ? {} : { metAt: readUint32(other, 'metAt') };
-      const [name, founding] = [readString(other, 'name'), readUint32(other, 'founding')];
-      return { name, ...readClusterId(other), founding, nodes, ...metAt };
+      const metAt = region.get('metAt') === undefined ? {} : { metAt: readUint32(region, 'metAt') };
+      const [name, founding] = [readString(region, 'name'), readUint32(region, 'founding')];
+      return { name, ...readClusterId(region), founding, nodes, ...metAt };
     });
-  const isNew = fields.get('beganEmpty') === true;
+  const startedEmpty = fields.get('beganEmpty') === true;
   const has = (name: string): boolean => fields.get(name) !== undefined;
   const parseFormerRegion = (region: Fields): RemovedRegion => {
     return { founding: readUint32(region, 'founding'), since: readUint32(region, 'since') };
@@ -198,8 +198,8 @@ function parseRegions(fields: Fields): Regions {
     here: readString(fields, 'here'),
     home: readString(fields, 'home'),
     ...(has('homes') ? { homes: readArray(fields, 'homes').map(parseHome) } : {}),
-    ...(isNew ? { beganEmpty: true } : {}),
-    others,
+    ...(startedEmpty ? { beganEmpty: true } : {}),
+    others: remoteRegions,
     ...(has('former') ? { former: readArray(fields, 'former').map(toFieldMap).map(parseFormerRegion) } : {}),
     ...(has('formerNodes') ? { formerNodes: readNodeIds(fields, 'formerNodes') } : {}),
     ...(has('givenUpBy') ? { givenUpBy: readString(fields, 'givenUpBy') } : {}),
@@ -276,7 +276,7 @@ function parseMember(value: unknown): ClusterMember {
   const weight = fields.get('weight');
   if (!isWeight(weight))
     throw invalidRecordError(`"weight" must be a positive number, got ${JSON.stringify(weight)}`);
-  const wish = fields.get('wish');
+  const stagedChange = fields.get('wish');
   return {
     id: readNodeId(fields, 'id'),
     weight,
@@ -285,18 +285,18 @@ function parseMember(value: unknown): ClusterMember {
     clients: readString(fields, 'clients'),
     disk: readString(fields, 'disk'),
     ...(fields.get('node') === undefined ? {} : { node: readNodeId(fields, 'node') }),
-    ...(wish === undefined ? {} : { wish: parseStagedChange(toFieldMap(wish)) }),
+    ...(stagedChange === undefined ? {} : { wish: parseStagedChange(toFieldMap(stagedChange)) }),
   };
 }
 
 function parseStagedChange(fields: Fields): StagedChange {
-  const [go, weight] = [fields.get('go'), fields.get('weight')];
-  if (go !== undefined && go !== 'leave' && go !== 'remove')
-    throw invalidRecordError(`"wish.go" must be "leave" or "remove", got ${JSON.stringify(go)}`);
+  const [departure, weight] = [fields.get('go'), fields.get('weight')];
+  if (departure !== undefined && departure !== 'leave' && departure !== 'remove')
+    throw invalidRecordError(`"wish.go" must be "leave" or "remove", got ${JSON.stringify(departure)}`);
   if (weight !== undefined && !isWeight(weight))
     throw invalidRecordError(`"wish.weight" must be a positive number, got ${JSON.stringify(weight)}`);
   return {
-    ...(go === undefined ? {} : { go }),
+    ...(departure === undefined ? {} : { go: departure }),
     ...(weight === undefined ? {} : { weight }),
     ...(fields.get('replacedBy') === undefined ? {} : { replacedBy: readNodeId(fields, 'replacedBy') }),
     ...(fields.get('zone') === undefined ? {} : { zone: readString(fields, 'zone') }),
@@ -309,11 +309,11 @@ function isWeight(value: unknown): value is number {
 
 function parseReplicaIds(text: unknown, ids: readonly NodeId[]): readonly NodeId[] {
   const indexes = typeof text === 'string' ? text.split(' ').map(Number) : [];
-  const owners = indexes.flatMap((number) => ids[number] ?? []);
-  if (owners.length === 0 || new Set(owners).size < indexes.length) {
+  const replicaIds = indexes.flatMap((index) => ids[index] ?? []);
+  if (replicaIds.length === 0 || new Set(replicaIds).size < indexes.length) {
     throw invalidRecordError(`owners must be distinct member indexes, got ${JSON.stringify(text)}`);
   }
-  return owners;
+  return replicaIds;
 }
 
 function parseJson(text: string): unknown {

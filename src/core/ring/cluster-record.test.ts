@@ -9,7 +9,7 @@ import {
   cancelPlan,
   finishRebalance,
   addMembers,
-  dropLeftMember,
+  dropDepartedMember,
   countOwnedPartitions,
   toPlacement,
   planRebalance,
@@ -26,7 +26,7 @@ import {
   type ClusterRecord,
   type StagedChange,
 } from './cluster-record.ts';
-import { latestLevel, levelFor } from './cluster-level.ts';
+import { latestLevel, featureLevels } from './cluster-level.ts';
 import { computePlacement } from './placement.ts';
 import { parseClusterRecord, toCliRecord, serializeClusterRecord } from './cluster-record-json.ts';
 import type { PrefixHome } from './regions.ts';
@@ -85,7 +85,7 @@ describe('a member that leaves', () => {
   test('stays in the record until it has handed over its data, unless it is dead', () => {
     const leaving = finishRebalance(apply(stage(initialRecord(4), 1, { go: 'leave' })));
     assert.deepEqual(owning(leaving), [0, 64, 64, 64]);
-    assert.equal(dropLeftMember(leaving, id(1)).members.length, 3);
+    assert.equal(dropDepartedMember(leaving, id(1)).members.length, 3);
     const removed = finishRebalance(apply(stage(initialRecord(4), 1, { go: 'remove' })));
     assert.deepEqual(
       removed.members.map((each) => each.id),
@@ -316,8 +316,8 @@ test('a removed member is awaited only from the compatibility level at which all
       (each) => each.id,
     );
   };
-  assert.equal(removedAt(levelFor.removedMembers - 1), undefined);
-  assert.deepEqual(removedAt(levelFor.removedMembers), [id(4)]);
+  assert.equal(removedAt(featureLevels.removedMembers - 1), undefined);
+  assert.deepEqual(removedAt(featureLevels.removedMembers), [id(4)]);
 });
 
 test('departed members are remembered while this region is the home of keys that another region also has', () => {

@@ -19,7 +19,7 @@
 import { badRequest, StoreError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import type { Member, NodeConfig, NodeId, QuorumSettings, SharedSettings } from '../config.ts';
-import { firstLevel, levelFor } from './cluster-level.ts';
+import { firstLevel, featureLevels } from './cluster-level.ts';
 import { computePlacement, placementFingerprint, createPlacement, type PlacementTable } from './placement.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
@@ -145,7 +145,10 @@ export function createInitialRecord(
 
 export function toPlacement(record: ClusterRecord, replicationFactor: number): PlacementTable {
   const { version, level, members, owners: replicaIds, next } = record;
-  const removedMembers = next?.acceptLoss === true ? members.filter(({ wish }) => wish?.go === 'remove') : [];
+  const removedMembers =
+    next?.acceptLoss === true
+      ? members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove')
+      : [];
   const lost = new Set(removedMembers.map(({ id }) => id));
   return createPlacement({
     epoch: version,
@@ -173,22 +176,22 @@ export function hasVoterMajority(
 }
 
 /** Adds members, which own no partitions yet. Joining is idempotent: for an existing member, only the addresses are updated. */
-export function addMembers(record: ClusterRecord, joining: readonly ClusterMember[]): ClusterRecord {
-  const added = joining.filter(({ id }) => !record.members.some((member) => member.id === id));
-  if (added.length === 0) {
-    const members = record.members.map((member) => withAddresses(member, joining));
+export function addMembers(record: ClusterRecord, joiningMembers: readonly ClusterMember[]): ClusterRecord {
+  const newMembers = joiningMembers.filter(({ id }) => !record.members.some((member) => member.id === id));
+  if (newMembers.length === 0) {
+    const members = record.members.map((member) => withAddresses(member, joiningMembers));
     return members.every((member, index) => member === record.members[index])
       ? record
       : withMembers(record, members);
   }
-  rejectIfMoving(record);
-  if (record.members.length + added.length > limits.membersMax) {
+  throwIfRebalancing(record);
+  if (record.members.length + newMembers.length > limits.membersMax) {
     throw new StoreError('LIMIT_EXCEEDED', `a cluster can have at most ${limits.membersMax} members`);
   }
-  const isRejoining = ({ id }: ClusterMember): boolean => added.some((member) => member.id === id);
+  const isRejoining = ({ id }: ClusterMember): boolean => newMembers.some((member) => member.id === id);
   return withMembers(
     withRemoved(record, (member) => !isRejoining(member)),
-    [...record.members, ...added],
+    [...record.members, ...newMembers],
   );
 }
 
@@ -201,12 +204,12 @@ export function stageChanges(
   changes: ReadonlyMap<NodeId, StagedChange>,
   quorum: QuorumSettings,
 ): ClusterRecord {
-  rejectIfMoving(record);
-  const isAbandoned = (id: NodeId, { go }: StagedChange): boolean =>
-    go === 'remove' && record.removed?.some((member) => member.id === id) === true;
-  for (const [id, wish] of changes) {
-    const { replacedBy } = wish;
-    if (isAbandoned(id, wish)) continue;
+  throwIfRebalancing(record);
+  const isAbandoned = (id: NodeId, { go: departure }: StagedChange): boolean =>
+    departure === 'remove' && record.removed?.some((member) => member.id === id) === true;
+  for (const [id, stagedChange] of changes) {
+    const { replacedBy } = stagedChange;
+    if (isAbandoned(id, stagedChange)) continue;
     requireMember(record, id);
     if (replacedBy === undefined) continue;
     const successor = requireMember(record, replacedBy);
@@ -217,14 +220,14 @@ export function stageChanges(
     }
   }
   const members = record.members.map((member) => {
-    const wish = changes.get(member.id);
-    return wish === undefined ? member : { ...member, wish: { ...member.wish, ...wish } };
+    const stagedChange = changes.get(member.id);
+    return stagedChange === undefined ? member : { ...member, wish: { ...member.wish, ...stagedChange } };
   });
-  const remaining = members.filter((member) => !isLeaving(member)).length;
-  const needed = Math.max(quorum.r, quorum.w);
-  if (remaining < needed) {
+  const remainingCount = members.filter((member) => !isLeaving(member)).length;
+  const requiredCount = Math.max(quorum.r, quorum.w);
+  if (remainingCount < requiredCount) {
     throw badRequest(
-      `too few members would remain: ${remaining}, but quorums need ${needed} (r = ${quorum.r}, w = ${quorum.w}): ` +
+      `too few members would remain: ${remainingCount}, but quorums need ${requiredCount} (r = ${quorum.r}, w = ${quorum.w}): ` +
         'add new members first',
     );
   }
@@ -237,26 +240,30 @@ export function stageChanges(
 /** Computes the partition moves that the staged changes require, without changing the record. */
 export function planRebalance(record: ClusterRecord, rules: QuorumRules): RebalancePlan {
   const replicationFactor = rules.quorum.n;
-  const { version, members, owners: current } = record;
+  const { version, members, owners: currentReplicas } = record;
   const successors = new Map(
-    members.flatMap(({ id, wish }) => (wish?.replacedBy ? [[id, wish.replacedBy]] : [])),
+    members.flatMap(({ id, wish: stagedChange }) =>
+      stagedChange?.replacedBy ? [[id, stagedChange.replacedBy]] : [],
+    ),
   );
   const previous = createPlacement({
     epoch: version,
     replicationFactor,
     members,
-    replicaIds: current.map((owners) => owners.map((replicaId) => successors.get(replicaId) ?? replicaId)),
+    replicaIds: currentReplicas.map((replicaIds) =>
+      replicaIds.map((replicaId) => successors.get(replicaId) ?? replicaId),
+    ),
   });
   const table = computePlacement({
     members: members.filter((member) => !isLeaving(member)).map(applyStagedChange),
-    partitions: current.length,
+    partitions: currentReplicas.length,
     replicationFactor,
     epoch: version + 1,
     previous,
   });
   return buildPlan(
     record,
-    current.map((_, partition) => table.replicaIds(partition)),
+    currentReplicas.map((_, partition) => table.replicaIds(partition)),
     rules,
   );
 }
@@ -266,10 +273,10 @@ export function findGainingMembers(
   { owners }: Pick<ClusterRecord, 'owners'>,
   next: Pick<ClusterRecord, 'owners'>,
 ): readonly NodeId[] {
-  const gains = next.owners.flatMap((after, partition) =>
-    after.filter((id) => owners[partition]?.includes(id) !== true),
+  const gainingIds = next.owners.flatMap((nextReplicaIds, partition) =>
+    nextReplicaIds.filter((id) => owners[partition]?.includes(id) !== true),
   );
-  return [...new Set(gains)];
+  return [...new Set(gainingIds)];
 }
 
 /**
@@ -278,21 +285,21 @@ export function findGainingMembers(
  */
 function endangered(
   record: ClusterRecord,
-  owners: ReplicaTable,
+  nextReplicas: ReplicaTable,
   { quorum, quorumMode }: QuorumRules,
 ): readonly number[] {
-  const removing = record.members.filter(({ wish }) => wish?.go === 'remove');
-  const removedMembers = new Set(removing.map(({ id }) => id));
+  const membersToRemove = record.members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove');
+  const removedIds = new Set(membersToRemove.map(({ id }) => id));
   // A member with no recorded disk id has never run in this cluster, so it holds no data.
-  const lost = removing.filter(({ disk }) => disk !== '').length;
-  const absent = lost + (record.removed?.length ?? 0);
-  if (quorumMode === 'sloppy' && lost > 0 && absent >= quorum.w && hasFallbacks(record)) {
+  const lostCount = membersToRemove.filter(({ disk }) => disk !== '').length;
+  const absentCount = lostCount + (record.removed?.length ?? 0);
+  if (quorumMode === 'sloppy' && lostCount > 0 && absentCount >= quorum.w && hasFallbacks(record)) {
     return [...record.owners.keys()];
   }
-  return record.owners.flatMap((before, partition) => {
-    const isGaining = owners[partition]?.some((replicaId) => !before.includes(replicaId)) === true;
-    const sources = before.filter((replicaId) => !removedMembers.has(replicaId)).length;
-    return isGaining && sources < sourcesNeeded(before.length, quorum) ? [partition] : [];
+  return record.owners.flatMap((replicaIds, partition) => {
+    const isGaining = nextReplicas[partition]?.some((replicaId) => !replicaIds.includes(replicaId)) === true;
+    const sourceCount = replicaIds.filter((replicaId) => !removedIds.has(replicaId)).length;
+    return isGaining && sourceCount < requiredSourceCount(replicaIds.length, quorum) ? [partition] : [];
   });
 }
 
@@ -314,8 +321,8 @@ export function formatPartitions(partitions: readonly number[]): string {
  * acknowledged write, every value returned by a read, and every value chosen by consensus. The result is based on the replication factor
  * `n` even if there are fewer owners now, since there may have been `n` owners when the data was written.
  */
-export function sourcesNeeded(owners: number, { n, r, w }: QuorumSettings): number {
-  return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
+export function requiredSourceCount(replicaCount: number, { n, r, w }: QuorumSettings): number {
+  return Math.min(replicaCount, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
 }
 
 /** Starts the change that `planRebalance` previewed for `options.version`. Throws if the record has changed since then. */
@@ -324,7 +331,7 @@ export function applyPlan(
   rules: QuorumRules,
   options: { readonly version: number; readonly acceptLoss: boolean },
 ): ClusterRecord {
-  rejectIfMoving(record);
+  throwIfRebalancing(record);
   if (options.version !== record.version) {
     throw new StoreError(
       'CONDITION_FAILED',
@@ -342,7 +349,7 @@ export function applyPlan(
 /** Restores the owners from before the change, and drops all staged changes. */
 export function cancelPlan(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
-  if (next === undefined && record.members.every(({ wish }) => wish === undefined)) {
+  if (next === undefined && record.members.every(({ wish: stagedChange }) => stagedChange === undefined)) {
     throw badRequest('there is nothing to cancel');
   }
   return withMembers(rest, record.members.map(clearStagedChange));
@@ -355,11 +362,11 @@ export function cancelPlan(record: ClusterRecord): ClusterRecord {
  */
 export function removeLostMembers(
   record: ClusterRecord,
-  lost: readonly NodeId[],
+  lostIds: readonly NodeId[],
   replicationFactor: number,
 ): ClusterRecord {
-  for (const id of lost) requireMember(record, id);
-  const members = record.members.filter(({ id }) => !lost.includes(id)).map(clearStagedChange);
+  for (const id of lostIds) requireMember(record, id);
+  const members = record.members.filter(({ id }) => !lostIds.includes(id)).map(clearStagedChange);
   const version = record.version + recoveryVersionJump;
   const { length: partitions } = record.owners;
   const previous = createPlacement({
@@ -370,23 +377,25 @@ export function removeLostMembers(
   });
   const table = computePlacement({ members, partitions, replicationFactor, epoch: version, previous });
   const owners = record.owners.map((_, partition) => table.replicaIds(partition));
-  const { next: _, ...others } = record;
-  return { ...others, version, followsFile: false, members, owners };
+  const { next: _, ...rest } = record;
+  return { ...rest, version, followsFile: false, members, owners };
 }
 
 /** Completes the change, once the future owners have fetched all their data. They become the only owners. */
 export function finishRebalance(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
   if (next === undefined) throw new StoreError('INTERNAL', 'expected a membership change to be in progress');
-  const isRemoved = ({ wish }: ClusterMember): boolean => wish?.go === 'remove';
+  const isRemoved = ({ wish: stagedChange }: ClusterMember): boolean => stagedChange?.go === 'remove';
   const members = record.members
     .filter((member) => !isRemoved(member))
     .map((member) => (isLeaving(member) ? member : applyStagedChange(member)));
   // A member with no recorded disk id has never run in this cluster, so it has no data to hand over.
-  const awaited = record.members
-    .filter((member) => isRemoved(member) && member.disk !== '' && record.level >= levelFor.removedMembers)
+  const awaitedMembers = record.members
+    .filter(
+      (member) => isRemoved(member) && member.disk !== '' && record.level >= featureLevels.removedMembers,
+    )
     .map(clearStagedChange);
-  const removed = [...(record.removed ?? []), ...awaited].slice(-limits.membersMax);
+  const removed = [...(record.removed ?? []), ...awaitedMembers].slice(-limits.membersMax);
   return withMembers({ ...rest, owners: next.owners, ...(removed.length === 0 ? {} : { removed }) }, members);
 }
 
@@ -401,12 +410,12 @@ export function forgetRemovedMember(record: ClusterRecord, id: NodeId): ClusterR
 /** Keeps only those entries of `removed` for which `isAwaited` is true. */
 function withRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) => boolean): ClusterRecord {
   const { removed = [], ...rest } = record;
-  const awaited = removed.filter(isAwaited);
-  return awaited.length === 0 ? rest : { ...rest, removed: awaited };
+  const awaitedMembers = removed.filter(isAwaited);
+  return awaitedMembers.length === 0 ? rest : { ...rest, removed: awaitedMembers };
 }
 
 /** Removes a leaving member once it owns no partitions and has handed over all its data. */
-export function dropLeftMember(record: ClusterRecord, id: NodeId): ClusterRecord {
+export function dropDepartedMember(record: ClusterRecord, id: NodeId): ClusterRecord {
   if (!hasLeft(record, requireMember(record, id)))
     throw new StoreError('INTERNAL', `expected ${id} to have finished leaving`);
   return withMembers(
@@ -422,19 +431,19 @@ export function hasLeft({ owners, next }: ClusterRecord, member: ClusterMember):
 
 /** Raises the compatibility level. All members must support it. */
 export function raiseLevel(record: ClusterRecord, level: number): ClusterRecord {
-  rejectIfMoving(record);
+  throwIfRebalancing(record);
   return level <= record.level ? record : { ...withNextVersion(record), level };
 }
 
 /** Whether the compatibility level supports a cluster id, but the cluster has none yet. */
-export function lacksId({ id, level }: ClusterRecord): boolean {
-  return id === undefined && level >= levelFor.clusterIds;
+export function needsClusterId({ id, level }: ClusterRecord): boolean {
+  return id === undefined && level >= featureLevels.clusterIds;
 }
 
 /** Updates the cluster-wide settings. Settings that are absent from `settings` keep their values. */
 export function withSettings(record: ClusterRecord, settings: SharedSettings): ClusterRecord {
-  rejectIfMoving(record);
-  if (record.level < levelFor.sharedSettings) {
+  throwIfRebalancing(record);
+  if (record.level < featureLevels.sharedSettings) {
     const message =
       'settings can be changed once all members run this version and the upgrade has finished: run "mini-dynamo members" ' +
       'to see what the upgrade is waiting for';
@@ -452,15 +461,15 @@ export function withRegions(
   regions: Regions | undefined,
   settings: SharedSettings | undefined = record.settings,
 ): ClusterRecord {
-  rejectIfMoving(record);
-  if (record.level < levelFor.regions) {
+  throwIfRebalancing(record);
+  if (record.level < featureLevels.regions) {
     const message =
       'adding regions requires a higher compatibility level: run "mini-dynamo members" to see what the upgrade is waiting for';
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
-  const { regions: _, lastRegions: _last, ...others } = record;
+  const { regions: _, lastRegions: _last, ...rest } = record;
   return {
-    ...withNextVersion(others),
+    ...withNextVersion(rest),
     followsFile: false,
     ...(settings === undefined ? {} : { settings }),
     ...(regions === undefined ? {} : { regions }),
@@ -487,23 +496,23 @@ export function withHomes(record: ClusterRecord, homes: readonly PrefixHome[]): 
 }
 
 /** Marks this region as removed by another region. This is allowed even while partitions are moving. */
-export function markRegionRemoved(record: ClusterRecord, by: string): ClusterRecord {
+export function markRegionRemoved(record: ClusterRecord, removedBy: string): ClusterRecord {
   const { regions } = record;
   if (regions === undefined) return record;
-  return { ...withNextVersion(record), regions: { ...regions, givenUpBy: by } };
+  return { ...withNextVersion(record), regions: { ...regions, givenUpBy: removedBy } };
 }
 
 /**
- * Adds to `formerNodes` the members that are in `before` but no longer in `record`. Other regions may still send back data that these
+ * Adds to `formerNodes` the members that are in `previous` but no longer in `record`. Other regions may still send back data that these
  * members wrote, and this region must recognise that data as its own.
  */
-export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
+export function withFormerNodes(previous: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
   if (regions?.homes?.some(({ home }) => home === regions.here) !== true) return record;
   const current = new Set(knownNodeIds(record));
-  const departed = knownNodeIds(before).filter((id) => !current.has(id));
-  if (departed.length === 0) return record;
-  const formerNodes = [...new Set([...(regions.formerNodes ?? []), ...departed])].slice(-formerNodesMax);
+  const departedIds = knownNodeIds(previous).filter((id) => !current.has(id));
+  if (departedIds.length === 0) return record;
+  const formerNodes = [...new Set([...(regions.formerNodes ?? []), ...departedIds])].slice(-formerNodesMax);
   return { ...record, regions: { ...regions, formerNodes } };
 }
 
@@ -518,18 +527,21 @@ export function withNextVersion(record: ClusterRecord): ClusterRecord {
 }
 
 /** Records the members' current disk ids, where known. A record that is still derived from the nodes file has no disk ids. */
-export function withDisks(record: ClusterRecord, diskOf: (id: NodeId) => string | undefined): ClusterRecord {
+export function withDisks(
+  record: ClusterRecord,
+  getDiskId: (id: NodeId) => string | undefined,
+): ClusterRecord {
   if (record.followsFile) return record;
-  const members = record.members.map((member) => ({ ...member, disk: diskOf(member.id) ?? member.disk }));
+  const members = record.members.map((member) => ({ ...member, disk: getDiskId(member.id) ?? member.disk }));
   return { ...record, members };
 }
 
-export function isLeaving({ wish }: Pick<ClusterMember, 'wish'>): boolean {
-  return wish?.go !== undefined || wish?.replacedBy !== undefined;
+export function isLeaving({ wish: stagedChange }: Pick<ClusterMember, 'wish'>): boolean {
+  return stagedChange?.go !== undefined || stagedChange?.replacedBy !== undefined;
 }
 
-export function countOwnedPartitions(owners: ReplicaTable, id: NodeId): number {
-  return owners.reduce((sum, replicaIds) => sum + Number(replicaIds.includes(id)), 0);
+export function countOwnedPartitions(replicaTable: ReplicaTable, id: NodeId): number {
+  return replicaTable.reduce((sum, replicaIds) => sum + Number(replicaIds.includes(id)), 0);
 }
 
 function buildPlan(record: ClusterRecord, owners: ReplicaTable, rules: QuorumRules): RebalancePlan {
@@ -539,8 +551,8 @@ function buildPlan(record: ClusterRecord, owners: ReplicaTable, rules: QuorumRul
     willOwn: countOwnedPartitions(owners, id),
   }));
   const moving = owners.reduce(
-    (sum, after, partition) =>
-      sum + after.filter((replicaId) => !record.owners[partition]?.includes(replicaId)).length,
+    (sum, nextReplicaIds, partition) =>
+      sum + nextReplicaIds.filter((replicaId) => !record.owners[partition]?.includes(replicaId)).length,
     0,
   );
   // `moving` can be 0 even though the owners change, since a partition that only loses owners needs no data transfer.
@@ -553,31 +565,35 @@ function withMembers(record: ClusterRecord, members: readonly ClusterMember[]): 
   return { ...record, version: record.version + 1, followsFile: false, members };
 }
 
-function withAddresses(member: ClusterMember, joining: readonly ClusterMember[]): ClusterMember {
-  const { address, clients } = joining.find(({ id }) => id === member.id) ?? member;
+function withAddresses(member: ClusterMember, joiningMembers: readonly ClusterMember[]): ClusterMember {
+  const { address, clients } = joiningMembers.find(({ id }) => id === member.id) ?? member;
   const isUnchanged = address === member.address && clients === member.clients;
   return isUnchanged ? member : { ...member, address, clients };
 }
 
 function clearStagedChange(member: ClusterMember): ClusterMember {
-  const { wish, ...rest } = member;
-  return wish === undefined ? member : rest;
+  const { wish: stagedChange, ...rest } = member;
+  return stagedChange === undefined ? member : rest;
 }
 
-function applyStagedChange({ wish, ...member }: ClusterMember): ClusterMember {
-  return { ...member, weight: wish?.weight ?? member.weight, zone: wish?.zone ?? member.zone };
+function applyStagedChange({ wish: stagedChange, ...member }: ClusterMember): ClusterMember {
+  return {
+    ...member,
+    weight: stagedChange?.weight ?? member.weight,
+    zone: stagedChange?.zone ?? member.zone,
+  };
 }
 
 function requireMember({ members }: ClusterRecord, id: NodeId): ClusterMember {
-  const member = members.find((each) => each.id === id);
+  const member = members.find((candidate) => candidate.id === id);
   if (member !== undefined) return member;
   throw new StoreError(
     'UNKNOWN_NODE',
-    `${id} is not a member (${members.map((each) => each.id).join(', ')})`,
+    `${id} is not a member (${members.map((candidate) => candidate.id).join(', ')})`,
   );
 }
 
-function rejectIfMoving({ next }: ClusterRecord): void {
+function throwIfRebalancing({ next }: ClusterRecord): void {
   if (next === undefined) return;
   throw new StoreError(
     'CONDITION_FAILED',

@@ -20,7 +20,7 @@
 import { badRequest, StoreError } from '../errors.ts';
 import { hashTagGroups } from '../groups/named-groups.ts';
 import { limits } from '../limits.ts';
-import { levelFor } from './cluster-level.ts';
+import { featureLevels } from './cluster-level.ts';
 import type { RemovedRegion, PrefixHome, Regions } from './regions.ts';
 
 /** The placeholder home region of active-active keys, which every region may write. No region has this name. */
@@ -53,7 +53,7 @@ export function forceFailover(
     measuredMs,
     ...homes.map((entry) => (entry.home === here && entry.hadUpToMs) || 0),
   );
-  const reconciling = level >= levelFor.reconciledFailovers && ({ isReconciling: true } as const);
+  const reconciling = level >= featureLevels.reconciledFailovers && ({ isReconciling: true } as const);
   return prefixes.flatMap((prefix): PrefixHome | readonly [] => {
     const current = findCoveringEntry(regions, prefix);
     const currentHome = current?.home ?? regions.home;

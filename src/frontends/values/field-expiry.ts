@@ -1,7 +1,7 @@
 /** Helpers for hashes with expiring fields (collections/hash.ts). They operate on stored values and read results. */
 
 import { StoreError } from '../../core/errors.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
@@ -19,7 +19,7 @@ export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesF
   if (storesFieldExpiries) return;
   throw new StoreError(
     'NOT_SUPPORTED',
-    `hash fields that expire need compatibility level ${levelFor.fieldExpiries}, which the cluster reaches once all nodes run this release (check with mini-dynamo members)`,
+    `hash fields that expire need compatibility level ${featureLevels.fieldExpiries}, which the cluster reaches once all nodes run this release (check with mini-dynamo members)`,
   );
 }
 

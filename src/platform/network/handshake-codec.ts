@@ -43,7 +43,7 @@ import { FieldReader, FieldWriter } from '../../core/bytes/field-io.ts';
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { isClusterId } from '../../core/ring/cluster-id.ts';
-import { firstLevel, latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
+import { firstLevel, latestLevel, featureLevels } from '../../core/ring/cluster-level.ts';
 import { isPartitionerName, type PartitionerName } from '../../core/ring/partitioner.ts';
 import { isGeneration, type IncarnationWithLog, type IncarnationId } from '../../core/ring/incarnation.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
@@ -190,7 +190,7 @@ export function encodeRefusal(refusal: HandshakeRefusal, version = supportedProt
   body[0] = refusalCodes.indexOf(refusal.code);
   body.set(text, 1);
   const { known, recordVersion, offer } = refusal;
-  const isOffered = offer !== undefined && levelForProtocol(version) >= levelFor.clusterIds;
+  const isOffered = offer !== undefined && levelForProtocol(version) >= featureLevels.clusterIds;
   const message = concatBytes(
     isOffered ? encodeOffer(offer) : new Uint8Array(0),
     encodeMessage(kindRefusal, body),

@@ -84,9 +84,9 @@ export function checkClusterId(hello: Hello, context: HandshakeContext): Handsha
   const region = founding === undefined ? undefined : context.classifyUnknownPeer?.(founding).region;
   // A node of an unknown cluster is refused later with `UNKNOWN_NODE`. That refusal also reports whether the node's region was removed.
   if (!isMember && region === undefined && hello.fingerprint !== self.fingerprint) return undefined;
-  const [presentedId, ownId] = [hello.clusterId, context.cluster?.id];
-  if (isExpectedCluster(presentedId, { ownId, region })) {
-    const isUnverified = isMember && founding === undefined && ownId === undefined;
+  const [presentedId, localId] = [hello.clusterId, context.cluster?.id];
+  if (isExpectedCluster(presentedId, { localId, region })) {
+    const isUnverified = isMember && founding === undefined && localId === undefined;
     if (
       !isUnverified ||
       context.cluster?.knowsPeer(hello) !== false ||
@@ -106,17 +106,17 @@ export function checkClusterId(hello: Hello, context: HandshakeContext): Handsha
         'if that region was re-created or restored, run "mini-dynamo regions add" again',
     );
   }
-  if (presentedId !== undefined && ownId !== undefined) {
+  if (presentedId !== undefined && localId !== undefined) {
     return refusal(
       'WRONG_CLUSTER',
-      `${self.id} belongs to cluster ${ownId}, ${hello.id} to cluster ${presentedId}: check the addresses and data ` +
+      `${self.id} belongs to cluster ${localId}, ${hello.id} to cluster ${presentedId}: check the addresses and data ` +
         'directories of both nodes',
     );
   }
   const [withId, withoutId] = presentedId === undefined ? [self.id, hello.id] : [hello.id, self.id];
   return refusal(
     'NO_CLUSTER_ID',
-    `${withId} belongs to cluster ${presentedId ?? ownId}, and ${withoutId} has no cluster id yet. A member normally adopts the id ` +
+    `${withId} belongs to cluster ${presentedId ?? localId}, and ${withoutId} has no cluster id yet. A member normally adopts the id ` +
       'within seconds. If this persists, check that each node has the correct address for the other',
   );
 }

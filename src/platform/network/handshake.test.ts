@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../../core/config.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import { Handshake, type HandshakeOutcome, type PersistPause } from './handshake.ts';
@@ -507,7 +507,7 @@ test('cluster ids in hellos and refusals are read as they were written', () => {
       assert.deepEqual(read(encodeHello(sent)), { kind: 'hello', hello: sent });
       const earlier = { code: 'UNKNOWN_NODE', message: 'no', recordVersion } as const;
       const refusal = { ...earlier, offer };
-      const { oldest } = protocolRangeAt(levelFor.clusterIds);
+      const { oldest } = protocolRangeAt(featureLevels.clusterIds);
       assert.deepEqual(read(encodeRefusal(refusal, oldest)), { kind: 'refusal', refusal });
       assert.deepEqual(read(encodeRefusal(refusal, oldest - 1)), { kind: 'refusal', refusal: earlier });
     }),

@@ -6,14 +6,14 @@ import { withTcpMembers, type TcpMember } from '../../../test/support/platform/t
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import { withTlsMembers } from '../../../test/support/platform/transport-contract-tls.ts';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { TransportConfig } from '../../ports/transport.ts';
 import { ClusterIdentity } from '../../replica/peers/identity/cluster-identity.ts';
 import { protocolRangeAt } from './handshake-codec.ts';
 
 const [n1, n2] = [nodeId('n1'), nodeId('n2')];
 const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
-const record: TransportConfig = { version: 2, level: levelFor.clusterIds };
+const record: TransportConfig = { version: 2, level: featureLevels.clusterIds };
 
 type Pair = readonly [TcpMember, TcpMember];
 

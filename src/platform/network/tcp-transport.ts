@@ -504,7 +504,7 @@ export class TcpTransport implements Transport {
     const founding = this.#peers.get(peerId)?.founding;
     const region = this.#record.regions?.others.find((other) => other.founding === founding);
     // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
-    if (!isExpectedCluster(offer?.clusterId, { ownId: this.#admission.cluster?.id, region })) return;
+    if (!isExpectedCluster(offer?.clusterId, { localId: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined)
       this.#handler?.onRefusedAsUnknown(peerId, recordVersion);
     if (known === undefined) return;

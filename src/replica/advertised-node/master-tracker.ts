@@ -7,7 +7,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
@@ -264,7 +264,7 @@ export class MasterTracker implements MasterApi {
   }
 
   get #canGossip(): boolean {
-    return this.#dependencies().epoch.placement.level >= levelFor.advertisedMaster;
+    return this.#dependencies().epoch.placement.level >= featureLevels.advertisedMaster;
   }
 
   /** The id of this member's node. It differs from the member's id only for a worker. */

@@ -22,7 +22,7 @@ import {
 import type { Timing } from '../../core/config.ts';
 import { badRequest, errorMessageOf, StoreError } from '../../core/errors.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -196,7 +196,7 @@ export class CacheTrimmer implements CachesApi {
    */
   #totals(record: ClusterRecord): Totals | undefined {
     const [first = ''] = this.#liveMembers(record);
-    const isCollecting = first === this.#options.node.id || record.level < levelFor.cacheTotals;
+    const isCollecting = first === this.#options.node.id || record.level < featureLevels.cacheTotals;
     if (!isCollecting) {
       const report = this.#reports.get(first);
       return this.#createFreshnessCheck(record, Number.NEGATIVE_INFINITY)(report) ? report.totals : undefined;
@@ -308,7 +308,7 @@ export class CacheTrimmer implements CachesApi {
       (entry) => entry.reportsTo === node.id && entry.atMs > sinceMs,
     );
     // compat(level 4): each node computes the totals itself, so reports are broadcast.
-    const isBroadcast = reportsTo === node.id || record.level < levelFor.cacheTotals;
+    const isBroadcast = reportsTo === node.id || record.level < featureLevels.cacheTotals;
     const recipients = isBroadcast
       ? undefined
       : new Set([reportsTo, ...reporters.map((entry) => entry.node)]);

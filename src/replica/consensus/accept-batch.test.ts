@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
-import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
+import { latestLevel, featureLevels } from '../../core/ring/cluster-level.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import { quorumSizes } from './quorum-sizes.ts';
@@ -45,7 +45,11 @@ test('the fast path is used where two replicas are a majority and the proposer i
   );
   assert.equal(canReachConsensus({ owners: nodes.slice(1, 4) }), false, 'this node is none of them');
   assert.equal(canReachConsensus({ ownersToBe: nodes.slice(1, 4) }), false, 'the owners change');
-  assert.equal(canReachConsensus({ level: levelFor.fastPath - 1 }), false, 'a member knows no such message');
+  assert.equal(
+    canReachConsensus({ level: featureLevels.fastPath - 1 }),
+    false,
+    'a member knows no such message',
+  );
   assert.equal(canReachConsensus({ up: nodes.slice(0, 2) }), true);
   assert.equal(canReachConsensus({ up: nodes.slice(0, 1) }), false);
 });

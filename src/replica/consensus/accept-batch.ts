@@ -17,10 +17,10 @@ import { assert } from '../../core/errors.ts';
 import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
-import { contextFor, type NodeContext } from '../node-context.ts';
+import { withSpan, type NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { computeRefusalGraceMs, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
@@ -40,7 +40,7 @@ export function canUseFastPath(
     !isMoving &&
     replicaIds.includes(config.id) &&
     liveCount >= Math.max(quorums.prepare, quorums.accept) &&
-    placement.level >= levelFor.fastPath
+    placement.level >= featureLevels.fastPath
   );
 }
 
@@ -88,10 +88,7 @@ export class AcceptBatch {
 
   constructor(options: AcceptBatchOptions) {
     const { proposals, replicaSet, quorumSize, path } = options;
-    const nodeContext = contextFor(
-      options.nodeContext,
-      proposals.find(({ span }) => span !== undefined)?.span,
-    );
+    const nodeContext = withSpan(options.nodeContext, proposals.find(({ span }) => span !== undefined)?.span);
     this.#options = nodeContext === options.nodeContext ? options : { ...options, nodeContext };
     const pages: RunPage[] = [];
     for (const proposal of proposals) for (const page of proposal.pages) pages.push(page);

@@ -13,7 +13,7 @@ import {
   type SimHarness,
 } from '../../../test/support/replica/sim-harness.ts';
 import { ancestorsMax } from '../../core/record/history.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 
@@ -60,7 +60,7 @@ test('a history grows only while several nodes contend for the key', () =>
   }));
 
 test('no history grows while a member may run an earlier release', () =>
-  withSimCluster({ foundingLevel: levelFor.longHistories - 1, upgrade: 'manual' }, async (stage) => {
+  withSimCluster({ foundingLevel: featureLevels.longHistories - 1, upgrade: 'manual' }, async (stage) => {
     assert.equal((await increment(stage, [1, 2, 3])).ancestors, ancestorsMax);
   }));
 

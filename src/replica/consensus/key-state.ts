@@ -25,7 +25,7 @@ import {
   type WriteTimes,
 } from '../../core/record/history.ts';
 import { encodeLegacyFields } from '../../core/record/legacy-fields.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
@@ -212,10 +212,10 @@ export class KeyState {
     const { placement } = format;
     const { content, pages } = this.buildContent(key.token, dot);
     const countMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
-    const mayGrow = content.isTree !== true && placement.level >= levelFor.longHistories;
+    const mayGrow = content.isTree !== true && placement.level >= featureLevels.longHistories;
     const limit = mayGrow ? { dot, isContended: this.isContended } : countMax;
     const history =
-      placement.level >= levelFor.recordFields
+      placement.level >= featureLevels.recordFields
         ? (this.#copyHistory(limit, transaction) ?? this.#buildHistory(limit, transaction))
         : encodeLegacyFields(this.#buildHistory(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;

@@ -19,7 +19,7 @@ import { mergeOrJoin, toSingleValueRecord } from '../../core/siblings/sibling-re
 import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, ReplicaRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
-import { contextFor, type NodeContext } from '../node-context.ts';
+import { withSpan, type NodeContext } from '../node-context.ts';
 import { RouteBatches } from '../requests/coordinator/request-routes.ts';
 import { isIntact } from '../requests/coordinator/reconcile-read.ts';
 import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
@@ -236,7 +236,7 @@ export class PaxosPhases {
 
   #sendPrepareBatch(replicaIds: readonly NodeId[], prepares: readonly PendingPrepare[]): void {
     const tracedSpan = prepares.find(({ span }) => span !== undefined)?.span;
-    const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, tracedSpan);
+    const { config, calls, replica, checksum, isUp } = withSpan(this.nodeContext, tracedSpan);
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = buildRun(
       prepares.map(({ record }) => record),

@@ -1,7 +1,7 @@
 /** Decides from when the value of an expired version may be dropped, although the tombstone floor has not passed the version yet. */
 
 import type { Timing } from '../../core/config.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 
 export interface HorizonInputs {
@@ -20,6 +20,6 @@ export function expiryHorizonMs(
   { nodeClock, placement, config }: HorizonInputs,
   time = nodeClock.timeBounds(),
 ): number {
-  if (placement.level < levelFor.strippedValues) return 0;
+  if (placement.level < featureLevels.strippedValues) return 0;
   return Math.max(0, time.earliestMs - config.timing.floorLagMs);
 }

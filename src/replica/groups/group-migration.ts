@@ -20,7 +20,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { copyKey, keyBytes } from '../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -83,7 +83,7 @@ export class GroupMigration {
     const { record } = members;
     const { groups } = record.settings ?? {};
     const needsEnabling = configuredGroups.length > 0 && groups === undefined;
-    const canEnable = needsEnabling && record.level >= levelFor.groups;
+    const canEnable = needsEnabling && record.level >= featureLevels.groups;
     const isDone = groups === undefined || keys.isMigrated;
     if (record.next !== undefined || !isFirstLiveMember() || (isDone && !canEnable)) {
       // Poll more often while the configured groups are not enabled yet, because clients of a new cluster are waiting for them.

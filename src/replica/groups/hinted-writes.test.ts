@@ -17,7 +17,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { originalWriteTime } from '../../core/record/imported-dot.ts';
 import { encodeRecord, readsAsDeleted } from '../../core/record/record.ts';
-import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
+import { latestLevel, featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
@@ -109,7 +109,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.healAndRead(), 'new');
     }));
 
-  for (const level of [levelFor.lateWrites - 1, latestLevel]) {
+  for (const level of [featureLevels.lateWrites - 1, latestLevel]) {
     const options = { foundingLevel: level, upgrade: 'manual' } as const;
     for (const neighbours of [0, 1]) {
       test(`wins over a moved value that has expired in a group with ${neighbours} other keys, at level ${level}`, () =>

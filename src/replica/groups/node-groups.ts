@@ -7,7 +7,7 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { BranchList } from '../../core/keys/key-branch.ts';
 import { inFlightMsMax } from '../../core/record/imported-dot.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -132,7 +132,7 @@ export class NodeGroups extends GroupedKeys {
 
   /** Applies the group settings of the current cluster configuration. */
   applyConfig(config: NodeConfig, { level }: Pick<PlacementTable, 'level'>): void {
-    const { groups = [], wholeGroups = [] } = level >= levelFor.groups ? config : {};
+    const { groups = [], wholeGroups = [] } = level >= featureLevels.groups ? config : {};
     const { fileConfig, isNew } = this.#options;
     const { groups: configuredGroups = [] } = fileConfig;
     // Only a new cluster waits for the groups in its nodes file. An existing cluster treats the keys of those groups as ungrouped until the

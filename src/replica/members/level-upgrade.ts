@@ -17,7 +17,7 @@ import { newClusterId } from '../../core/ring/cluster-id.ts';
 import {
   hasVoterMajority,
   initialVersion,
-  lacksId,
+  needsClusterId,
   raiseLevel,
   withNextVersion,
   type ClusterRecord,
@@ -36,14 +36,14 @@ export interface LevelUpgradeOptions {
   /** Returns the cluster id that this node has adopted from a peer. It is used while this node's cluster record has no id. */
   readonly adoptedId: () => string | undefined;
   /** The highest level that both a member and this node support; undefined while the member is unreachable. */
-  readonly levelWith: (member: NodeId) => number | undefined;
+  readonly commonLevel: (member: NodeId) => number | undefined;
   /** Whether a member started from an empty disk, on this release or a later one. Undefined while the member is unreachable. */
   readonly isNew: (member: NodeId) => boolean | undefined;
   /** The key groups to enable when a new cluster is bootstrapped. */
   readonly groups?: readonly string[] | undefined;
   /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
   readonly queryPeers: () => Promise<ReadonlyMap<NodeId, ClusterRecordReply | undefined>>;
-  readonly change: (edit: (record: ClusterRecord) => ClusterRecord) => Promise<ClusterRecord>;
+  readonly changeRecord: (edit: (record: ClusterRecord) => ClusterRecord) => Promise<ClusterRecord>;
 }
 
 /** The delay before the next attempt to raise the level, if a member is configured for manual upgrades. */
@@ -89,11 +89,11 @@ export class LevelUpgrade {
    * `BAD_REQUEST` if another member is unreachable or supports no higher level.
    */
   async raise(): Promise<ClusterRecord> {
-    const { config, change, levelWith } = this.#options;
-    return await change((record) => {
+    const { config, changeRecord, commonLevel } = this.#options;
+    return await changeRecord((record) => {
       const laggingMembers = this.#findLaggingMembers(record);
       if (laggingMembers.length === 0) {
-        const level = Math.min(...record.members.map(({ id }) => levelWith(id) ?? latestLevel));
+        const level = Math.min(...record.members.map(({ id }) => commonLevel(id) ?? latestLevel));
         return this.#withId(this.#withGroups(raiseLevel(record, level), record));
       }
       if (laggingMembers.includes(config.id)) return record;
@@ -107,29 +107,29 @@ export class LevelUpgrade {
   }
 
   /** True if the cluster has no id yet, and one can be assigned now because all members are reachable. */
-  isIdDue(record: ClusterRecord): boolean {
-    const { levelWith } = this.#options;
-    return lacksId(record) && record.members.every(({ id }) => levelWith(id) !== undefined);
+  canAssignId(record: ClusterRecord): boolean {
+    const { commonLevel } = this.#options;
+    return needsClusterId(record) && record.members.every(({ id }) => commonLevel(id) !== undefined);
   }
 
-  /** Returns the next version of the cluster record, with a cluster id assigned. Returns `record` unchanged if `isIdDue` is false. */
+  /** Returns the next version of the cluster record, with a cluster id assigned. Returns `record` unchanged if `canAssignId` is false. */
   assignId(record: ClusterRecord): ClusterRecord {
-    return this.isIdDue(record) ? this.#withId(withNextVersion(record)) : record;
+    return this.canAssignId(record) ? this.#withId(withNextVersion(record)) : record;
   }
 
   #withId(next: ClusterRecord): ClusterRecord {
     const { adoptedId, random } = this.#options;
-    if (!this.isIdDue(next)) return next;
+    if (!this.canAssignId(next)) return next;
     return { ...next, id: adoptedId() ?? newClusterId((bound) => random.below(bound)) };
   }
 
   /** The members that are not known to support a higher level than the current one. */
   #findLaggingMembers(record: ClusterRecord): readonly NodeId[] {
-    const { clock, levelWith } = this.#options;
+    const { clock, commonLevel } = this.#options;
     const { members, level } = record;
     const hasWaited = clock.monotonicNow() - this.#startedAtMs >= bootstrapWaitMs;
     const unreachableLevel = hasWaited && this.#isBootstrapping(record) ? latestLevel : 0;
-    return members.map(({ id }) => id).filter((id) => (levelWith(id) ?? unreachableLevel) <= level);
+    return members.map(({ id }) => id).filter((id) => (commonLevel(id) ?? unreachableLevel) <= level);
   }
 
   /** True if the reachable members are bootstrapping a new cluster, and form a majority. */

@@ -35,7 +35,7 @@ export interface MembersServiceOptions {
   /** This node's software version. */
   readonly softwareVersion: string | undefined;
   /** The highest compatibility level that both a member and this node support. */
-  readonly levelWith: (node: NodeId) => number | undefined;
+  readonly commonLevel: (node: NodeId) => number | undefined;
   readonly isUp: (node: NodeId) => boolean;
   readonly silentMs: (node: NodeId) => number | undefined;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
@@ -62,25 +62,25 @@ export class MembersService implements MembersApi {
   }
 
   async status(): Promise<readonly MemberStatus[]> {
-    const { config, membership, softwareVersion, levelWith, isUp, silentMs, statusOf } = this.#options;
+    const { config, membership, softwareVersion, commonLevel, isUp, silentMs, statusOf } = this.#options;
     const replies = await membership.queryPeers();
-    const { version, members, owners } = this.record;
+    const { version, members, owners: replicaLists } = this.record;
     // Ignore a report based on another version of the cluster record, because its count refers to a different partition assignment.
-    const toFetch = (id: NodeId): number | undefined => {
+    const partitionsToFetch = (id: NodeId): number | undefined => {
       const peerStatus = statusOf(id);
       return peerStatus?.epoch === version ? peerStatus.partitionsToFetch : undefined;
     };
     return members.map((member) => ({
       member,
-      partitionCount: countOwnedPartitions(owners, member.id),
+      partitionCount: countOwnedPartitions(replicaLists, member.id),
       isUp: isUp(member.id),
       silentMs: silentMs(member.id),
       reachableBy: members
         .map(({ id }) => id)
         .filter((id) => replies.get(id)?.hears.includes(member.id) === true),
-      toFetch: toFetch(member.id),
+      toFetch: partitionsToFetch(member.id),
       softwareVersion: member.id === config.id ? softwareVersion : replies.get(member.id)?.program,
-      maxLevel: levelWith(member.id),
+      maxLevel: commonLevel(member.id),
     }));
   }
 
@@ -121,19 +121,21 @@ export class MembersService implements MembersApi {
   }
 
   async wish(changes: ReadonlyMap<NodeId, StagedChange>): Promise<ClusterRecord> {
-    const removed = [...changes].flatMap(([id, { go }]) => (go === 'remove' ? [id] : []));
-    const status = removed.length === 0 ? [] : await this.status();
-    for (const { member, isUp, reachableBy } of status) {
-      if (!removed.includes(member.id) || (!isUp && reachableBy.length === 0)) continue;
+    const removedIds = [...changes].flatMap(([id, { go: departure }]) =>
+      departure === 'remove' ? [id] : [],
+    );
+    const statuses = removedIds.length === 0 ? [] : await this.status();
+    for (const { member, isUp, reachableBy } of statuses) {
+      if (!removedIds.includes(member.id) || (!isUp && reachableBy.length === 0)) continue;
       const reachableFrom = isUp ? this.#options.config.id : reachableBy.join(', ');
       throw badRequest(
         `${member.id} is alive (reachable from ${reachableFrom}) and can't be removed. Use "leave" instead, so that it hands over its data`,
       );
     }
-    const returned = this.removed().find(({ member, isUp }) => isUp && removed.includes(member.id));
-    if (returned !== undefined) {
+    const returnedMember = this.removed().find(({ member, isUp }) => isUp && removedIds.includes(member.id));
+    if (returnedMember !== undefined) {
       throw badRequest(
-        `${returned.member.id} was already removed, but is running again. It will exit once it has handed over its data`,
+        `${returnedMember.member.id} was already removed, but is running again. It will exit once it has handed over its data`,
       );
     }
     const { membership, config } = this.#options;
@@ -163,10 +165,10 @@ export class MembersService implements MembersApi {
           { retryable: true },
         );
       }
-      const lost = plan.endangered;
-      if (lost.length === 0 || options.acceptLoss) return next;
+      const endangeredPartitions = plan.endangered;
+      if (endangeredPartitions.length === 0 || options.acceptLoss) return next;
       throw badRequest(
-        `writes may be lost in partitions ${formatPartitions(lost)}: too few of their replicas ` +
+        `writes may be lost in partitions ${formatPartitions(endangeredPartitions)}: too few of their replicas ` +
           'can hand over their data. Start the missing nodes, or accept the loss',
       );
     });
@@ -186,7 +188,7 @@ export class MembersService implements MembersApi {
   }
 
   async set(
-    { siblings, groups, wholeGroups }: SharedSettings,
+    { siblings, groups, wholeGroups: migratedGroups }: SharedSettings,
     expected?: Pick<ClusterRecord, 'settings'>,
   ): Promise<ClusterRecord> {
     const { membership, lastTimestampMs } = this.#options;
@@ -200,8 +202,9 @@ export class MembersService implements MembersApi {
     return await membership.change((record) => {
       if (expected !== undefined && JSON.stringify(expected.settings) !== JSON.stringify(record.settings))
         return record;
-      const before = this.#effectiveSettings(record);
-      const problem = groups && (validateGroupNames(groups) ?? validateGroupChange(before.groups, groups));
+      const previousSettings = this.#effectiveSettings(record);
+      const problem =
+        groups && (validateGroupNames(groups) ?? validateGroupChange(previousSettings.groups, groups));
       if (problem !== undefined) throw badRequest(`invalid list of key groups: ${problem}`);
       const activeActivePrefix = groups && findActiveActiveOverlap(knownRegions(record), groups);
       if (activeActivePrefix !== undefined) {
@@ -210,9 +213,9 @@ export class MembersService implements MembersApi {
         );
       }
       return withSettings(record, {
-        ...(siblings === undefined ? {} : withSiblingPrefixes(nowMs, siblings, before)),
+        ...(siblings === undefined ? {} : withSiblingPrefixes(nowMs, siblings, previousSettings)),
         ...(groups === undefined ? {} : { groups }),
-        ...(wholeGroups === undefined ? {} : { wholeGroups }),
+        ...(migratedGroups === undefined ? {} : { wholeGroups: migratedGroups }),
       });
     });
   }
@@ -221,15 +224,17 @@ export class MembersService implements MembersApi {
     return await this.#options.membership.levelUpgrade.raise();
   }
 
-  async forceRemove(lost: readonly NodeId[]): Promise<ClusterRecord> {
+  async forceRemove(lostIds: readonly NodeId[]): Promise<ClusterRecord> {
     const { membership, config } = this.#options;
-    const alive = (await this.status())
-      .filter(({ member, isUp, reachableBy }) => lost.includes(member.id) && (isUp || reachableBy.length > 0))
+    const aliveIds = (await this.status())
+      .filter(
+        ({ member, isUp, reachableBy }) => lostIds.includes(member.id) && (isUp || reachableBy.length > 0),
+      )
       .map(({ member }) => member.id);
-    if (alive.length > 0)
-      throw badRequest(`can't declare nodes lost while they are still reachable: ${alive.join(', ')}`);
-    if (lost.includes(config.id)) throw badRequest(`${config.id} can't declare itself lost`);
-    return await membership.forceRecord(removeLostMembers(this.record, lost, config.quorum.n));
+    if (aliveIds.length > 0)
+      throw badRequest(`can't declare nodes lost while they are still reachable: ${aliveIds.join(', ')}`);
+    if (lostIds.includes(config.id)) throw badRequest(`${config.id} can't declare itself lost`);
+    return await membership.forceRecord(removeLostMembers(this.record, lostIds, config.quorum.n));
   }
 }
 
@@ -241,17 +246,21 @@ export class MembersService implements MembersApi {
 function withSiblingPrefixes(
   nowMs: number,
   siblings: readonly SiblingPrefix[],
-  before: Required<SharedSettings>,
+  previousSettings: Required<SharedSettings>,
 ): SharedSettings {
-  if (before.groups.length === 0) return { siblings: withStartTimes(nowMs, siblings, before.siblings) };
+  if (previousSettings.groups.length === 0)
+    return { siblings: withStartTimes(nowMs, siblings, previousSettings.siblings) };
   const isNarrower = ({ prefix }: SiblingPrefix): boolean =>
     siblings.some((next) => next.prefix !== prefix && prefix.startsWith(next.prefix));
-  const narrower = before.siblings.find(isNarrower);
-  if (narrower !== undefined) {
+  const narrowerPrefix = previousSettings.siblings.find(isNarrower);
+  if (narrowerPrefix !== undefined) {
     const message =
-      `keys under ${JSON.stringify(narrower.prefix)} already keep siblings. That prefix can't be widened, because the additional keys ` +
+      `keys under ${JSON.stringify(narrowerPrefix.prefix)} already keep siblings. That prefix can't be widened, because the additional keys ` +
       'may be in key groups. Choose a prefix that does not overlap with it';
     throw badRequest(message);
   }
-  return { siblings: withStartTimes(nowMs, siblings, before.siblings, before.groups), wholeGroups: [] };
+  return {
+    siblings: withStartTimes(nowMs, siblings, previousSettings.siblings, previousSettings.groups),
+    wholeGroups: [],
+  };
 }

@@ -88,7 +88,7 @@ class Cluster {
         },
       }),
       isUp: (peer) => this.isUp(peer),
-      levelWith: (member) => (member === id || this.isUp(member) ? this.speaks(member) : undefined),
+      commonLevel: (member) => (member === id || this.isUp(member) ? this.speaks(member) : undefined),
       isNew: () => false,
       diskIdOf: (peer) => peer,
       statusOf: () => undefined,

@@ -28,7 +28,7 @@ import {
   findGainingMembers,
   finishRebalance,
   hasLeft,
-  dropLeftMember,
+  dropDepartedMember,
   toPlacement,
   listVoters,
   withDisks,
@@ -71,7 +71,7 @@ export interface MembershipOptions {
   /** The generation (random id) of a peer's disk, as reported in its handshake. */
   readonly diskIdOf: (peer: NodeId) => string | undefined;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
-  readonly levelWith: LevelUpgradeOptions['levelWith'];
+  readonly commonLevel: LevelUpgradeOptions['commonLevel'];
   readonly isNew: LevelUpgradeOptions['isNew'];
   readonly adoptedId: LevelUpgradeOptions['adoptedId'];
   /** The key groups listed in the nodes file. */
@@ -104,12 +104,12 @@ export class Membership {
   readonly #options: MembershipOptions;
   #record: ClusterRecord;
   /** The latest version of the record that this node knows of. The node may not have switched to it yet. */
-  #latest: ClusterRecord;
-  #switching: Promise<void> | undefined;
+  #latestRecord: ClusterRecord;
+  #pendingSwitch: Promise<void> | undefined;
   /** This node's proposals run sequentially, since concurrent proposals would preempt each other's ballots. */
-  #proposing: Promise<unknown> = Promise.resolve();
+  #proposalQueue: Promise<unknown> = Promise.resolve();
   /** Aborted as soon as this node switches to another version of the record. */
-  #superseded = new AbortController();
+  #supersededController = new AbortController();
   /** When this node switched to the current version, in monotonic time. */
   #switchedAtMs = Number.NEGATIVE_INFINITY;
   /** The highest ballot number that this process has used or seen. */
@@ -117,23 +117,23 @@ export class Membership {
   readonly #fetchingFrom = new Set<NodeId>();
   #isAutoChangeRunning = false;
   /** The number of consecutive heartbeats at which an automatic change was due. */
-  #heartbeatsDue = 0;
+  #heartbeatsWaited = 0;
   /** When peers first rejected this node as a non-member, in monotonic time. Cleared once this node reaches a majority. */
   #rejectedSinceMs: number | undefined;
   /**
    * For each removed member, when the wait for its return began, in monotonic time: at the last contact with it, or else at the start of
    * this process.
    */
-  readonly #awaitedSinceMs = new Map<NodeId, number>();
-  readonly #stopping = new AbortController();
+  readonly #waitingSinceMs = new Map<NodeId, number>();
+  readonly #stopController = new AbortController();
 
   constructor(options: MembershipOptions) {
     this.#options = options;
-    this.#record = this.#latest = options.file.state?.record ?? options.initialRecord;
+    this.#record = this.#latestRecord = options.file.state?.record ?? options.initialRecord;
     this.levelUpgrade = new LevelUpgrade({
       ...options,
       queryPeers: () => this.queryPeers(),
-      change: (edit) => this.change(edit),
+      changeRecord: (edit) => this.change(edit),
     });
   }
 
@@ -142,21 +142,23 @@ export class Membership {
   }
 
   stop(): void {
-    this.#stopping.abort();
-    this.#superseded.abort();
+    this.#stopController.abort();
+    this.#supersededController.abort();
   }
 
   /** Handles a member's request about the cluster record. Rejects if a vote can't be persisted. */
   async handle(request: ClusterRecordAction): Promise<ClusterRecordReply> {
     const { config, voter, isUp, softwareVersion } = this.#options;
     const { disk, isFirstDisk } = voter;
-    const hears = this.#record.members.map(({ id }) => id).filter((id) => id !== voter.id && isUp(id));
+    const reachablePeers = this.#record.members
+      .map(({ id }) => id)
+      .filter((id) => id !== voter.id && isUp(id));
     const upgrade = config.upgrade === 'manual' ? { awaitsOperator: true } : {};
     const reply = {
       kind: 'record',
       disk,
       isFirstDisk,
-      hears,
+      hears: reachablePeers,
       program: softwareVersion,
       ...upgrade,
       isTaken: false,
@@ -171,14 +173,14 @@ export class Membership {
       case 'accept': {
         const { step, version, ballot } = request;
         if (version <= this.#record.version) return { ...reply, record: this.#record };
-        const { isAccepted, before } = await this.#vote(version, (vote) =>
+        const { isAccepted, previousVote } = await this.#vote(version, (vote) =>
           step === 'prepare' ? applyPromise(vote, ballot) : applyAccept(vote, request),
         );
         return {
           ...reply,
           isTaken: isAccepted,
-          ...(before === undefined ? {} : { promised: before.promised }),
-          ...(before?.accepted === undefined ? {} : { accepted: before.accepted }),
+          ...(previousVote === undefined ? {} : { promised: previousVote.promised }),
+          ...(previousVote?.accepted === undefined ? {} : { accepted: previousVote.accepted }),
         };
       }
     }
@@ -199,7 +201,7 @@ export class Membership {
    * changed the membership without a majority, and now belongs to a different cluster.
    */
   onRejectedBy(peer: NodeId, recordVersion: number): void {
-    if (recordVersion <= this.#latest.version) return;
+    if (recordVersion <= this.#latestRecord.version) return;
     this.#exitUnlessMajority(
       `${this.#options.config.id} is no longer a member of the cluster: it was removed while it was cut off, according to ${peer}, ` +
         `which has version ${recordVersion} of the cluster record`,
@@ -214,19 +216,19 @@ export class Membership {
     this.#exitUnlessMajority(this.#formatRegionRemoval(region));
   }
 
-  #formatRegionRemoval(by: string): string {
+  #formatRegionRemoval(removingRegion: string): string {
     const { here: localRegion = '' } = this.#record.regions ?? {};
-    return `${this.#options.config.id} is exiting: region ${by} has removed this node's region (${localRegion}) from the cluster`;
+    return `${this.#options.config.id} is exiting: region ${removingRegion} has removed this node's region (${localRegion}) from the cluster`;
   }
 
   /** Shuts this node down after a grace period, unless a majority of the members is up. */
   #exitUnlessMajority(reason: string): void {
     const { clock, onRemoved } = this.#options;
-    if (this.#stopping.signal.aborted || this.#hasMajority()) return;
+    if (this.#stopController.signal.aborted || this.#hasMajority()) return;
     const nowMs = clock.monotonicNow();
     this.#rejectedSinceMs ??= nowMs;
     if (nowMs - this.#rejectedSinceMs < replicaLimits.rejectionGraceMs) return;
-    this.#stopping.abort();
+    this.#stopController.abort();
     onRemoved(reason);
   }
 
@@ -253,15 +255,15 @@ export class Membership {
     // The records proposed so far. A proposal with an unknown outcome may still be chosen in a later round, by any member.
     const proposedRecords = new Set<string>();
     for (let failures = 0; ; failures++) {
-      let [startMs, { signal }] = [startedAtMs, this.#superseded];
-      const attempt = this.#proposing.then(async () => {
-        [startMs, { signal }] = [clock.monotonicNow(), this.#superseded];
+      let [startMs, { signal }] = [startedAtMs, this.#supersededController];
+      const attempt = this.#proposalQueue.then(async () => {
+        [startMs, { signal }] = [clock.monotonicNow(), this.#supersededController];
         return isLate() ? undefined : await this.#propose(edit, proposedRecords);
       });
-      this.#proposing = attempt.catch(() => undefined);
+      this.#proposalQueue = attempt.catch(() => undefined);
       const record = await attempt;
       if (record !== undefined) return record;
-      if (this.#stopping.signal.aborted) throw this.#createStoppingError();
+      if (this.#stopController.signal.aborted) throw this.#createStoppingError();
       if (isLate()) throw this.#createNoMajorityError(this.#record);
       if (signal.aborted) failures = 0;
       // Back off. A competing proposer needs about as long as this attempt took, and retrying sooner with a higher ballot would preempt
@@ -278,20 +280,22 @@ export class Membership {
   /** Makes one attempt at a change. Returns undefined if the attempt failed or its outcome is unknown. */
   async #propose(edit: RecordEdit, proposedRecords: Set<string>): Promise<ClusterRecord | undefined> {
     const { diskIdOf, voter } = this.#options;
-    await this.#switching;
+    await this.#pendingSwitch;
     const base = this.#record;
     // Another member has already completed one of this node's earlier proposals.
     if (proposedRecords.has(serializeClusterRecord(base))) return base;
-    const edited = edit(base);
-    if (edited === base) return base;
-    const withDiskIds = withDisks(edited, (id) => (id === voter.id ? voter.disk : diskIdOf(id)));
-    const proposed = withFormerNodes(base, withDiskIds);
-    proposedRecords.add(serializeClusterRecord(proposed));
-    const decided = await this.#runPaxos(base, proposed);
-    if (decided === undefined) return undefined;
-    await this.#broadcast(base, decided);
-    const hasSwitched = this.#record.version >= decided.version;
-    return hasSwitched && proposedRecords.has(serializeClusterRecord(decided)) ? this.#record : undefined;
+    const editedRecord = edit(base);
+    if (editedRecord === base) return base;
+    const withDiskIds = withDisks(editedRecord, (id) => (id === voter.id ? voter.disk : diskIdOf(id)));
+    const proposedRecord = withFormerNodes(base, withDiskIds);
+    proposedRecords.add(serializeClusterRecord(proposedRecord));
+    const chosenRecord = await this.#runPaxos(base, proposedRecord);
+    if (chosenRecord === undefined) return undefined;
+    await this.#broadcast(base, chosenRecord);
+    const hasSwitched = this.#record.version >= chosenRecord.version;
+    return hasSwitched && proposedRecords.has(serializeClusterRecord(chosenRecord))
+      ? this.#record
+      : undefined;
   }
 
   /** Makes all reachable members switch to a record, without a vote. */
@@ -308,23 +312,23 @@ export class Membership {
   /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
   async queryPeers(): Promise<ReadonlyMap<NodeId, ClusterRecordReply | undefined>> {
     const { voter, isUp } = this.#options;
-    const others = this.#record.members.map(({ id }) => id).filter((id) => id !== voter.id && isUp(id));
-    const replies = await Promise.all(others.map((id) => this.#call(id, { step: 'ask' })));
-    return new Map(others.map((id, index) => [id, replies[index]]));
+    const peers = this.#record.members.map(({ id }) => id).filter((id) => id !== voter.id && isUp(id));
+    const replies = await Promise.all(peers.map((id) => this.#call(id, { step: 'ask' })));
+    return new Map(peers.map((id, index) => [id, replies[index]]));
   }
 
   /** Called at each heartbeat. Completes a finished rebalance, and raises the compatibility level when that is possible. */
   onHeartbeat(): void {
     const { config, observer, isUp } = this.#options;
     if (this.#rejectedSinceMs !== undefined) this.#hasMajority();
-    const autoChange = this.#isAutoChangeRunning ? undefined : this.#findDueChange();
+    const autoChange = this.#isAutoChangeRunning ? undefined : this.#findAutoChange();
     if (autoChange === undefined) {
-      this.#heartbeatsDue = 0;
+      this.#heartbeatsWaited = 0;
       return;
     }
     // Members try one after another, so their ballots hardly ever collide.
     const rank = listVoters(this.#record).filter(isUp).indexOf(config.id);
-    if (this.#heartbeatsDue++ < rank * heartbeatsBetweenMembers) return;
+    if (this.#heartbeatsWaited++ < rank * heartbeatsBetweenMembers) return;
     this.#isAutoChangeRunning = true;
     void autoChange()
       .catch((error: unknown) => {
@@ -338,33 +342,33 @@ export class Membership {
 
   /** Adopts `record` if it is newer. Resolves once this node has switched to the latest known version. */
   #learn(record: ClusterRecord): Promise<void> {
-    if (record.version > this.#latest.version) this.#latest = record;
-    this.#switching ??= this.#switchToLatest()
+    if (record.version > this.#latestRecord.version) this.#latestRecord = record;
+    this.#pendingSwitch ??= this.#switchToLatest()
       .catch((error: unknown) => {
         // Ignore a failed save during shutdown: the node learns the record again after it restarts.
-        if (!this.#stopping.signal.aborted) throw error;
+        if (!this.#stopController.signal.aborted) throw error;
       })
       .finally(() => {
-        this.#switching = undefined;
+        this.#pendingSwitch = undefined;
       });
-    return this.#switching;
+    return this.#pendingSwitch;
   }
 
   async #switchToLatest(): Promise<void> {
     const { config, file, clock, observer, switchTo, onRemoved, resetFloors } = this.#options;
-    while (this.#latest.version > this.#record.version && !this.#stopping.signal.aborted) {
-      const record = this.#latest;
+    while (this.#latestRecord.version > this.#record.version && !this.#stopController.signal.aborted) {
+      const record = this.#latestRecord;
       const includesSelf = (members: ClusterRecord['removed']): boolean =>
         members?.some(({ id }) => id === config.id) === true;
       const { givenUpBy: removedBy } = record.regions ?? {};
       if (removedBy !== undefined) {
-        this.#stopping.abort();
+        this.#stopController.abort();
         onRemoved(this.#formatRegionRemoval(removedBy));
         return;
       }
       const wasRemoved = includesSelf(this.#record.removed);
       if (!includesSelf(record.members) && !includesSelf(record.removed)) {
-        this.#stopping.abort();
+        this.#stopController.abort();
         const reason = wasRemoved
           ? ': it was removed while it was cut off, and has handed over its data'
           : `, as of version ${record.version} of the cluster record`;
@@ -379,22 +383,22 @@ export class Membership {
       const placement = toPlacement(record, config.quorum.n);
       // A region that starts empty must fetch all its data.
       const needsFullSync = record.regions?.beganEmpty === true && this.#record.regions === undefined;
-      const next = ({ vouched }: ClusterState): ClusterState => ({
+      const toNextState = ({ vouched: authoritativePartitions }: ClusterState): ClusterState => ({
         ...toStoredFields(record),
-        vouched: needsFullSync ? new Set() : retainAuthority(vouched, placement, config.id),
+        vouched: needsFullSync ? new Set() : retainAuthority(authoritativePartitions, placement, config.id),
       });
       const save = async (): Promise<void> => {
         if (needsFullSync) await resetFloors?.();
-        await file.update(next);
+        await file.update(toNextState);
       };
       await switchTo(record, () => this.#saveWithRetry(save));
       this.#record = record;
-      for (const id of this.#awaitedSinceMs.keys()) {
-        if (record.removed?.some((member) => member.id === id) !== true) this.#awaitedSinceMs.delete(id);
+      for (const id of this.#waitingSinceMs.keys()) {
+        if (record.removed?.some((member) => member.id === id) !== true) this.#waitingSinceMs.delete(id);
       }
       this.#switchedAtMs = clock.monotonicNow();
-      this.#superseded.abort();
-      this.#superseded = new AbortController();
+      this.#supersededController.abort();
+      this.#supersededController = new AbortController();
       observer.count('members.records');
       const members = record.members.map(({ id }) => id).join(', ');
       const { version, level, id } = record;
@@ -411,10 +415,10 @@ export class Membership {
         await save();
         return;
       } catch (error) {
-        if (this.#stopping.signal.aborted) throw error;
+        if (this.#stopController.signal.aborted) throw error;
         const message = `failed to save the cluster record; requests are blocked until a retry succeeds: ${errorMessageOf(error)}`;
         observer.log('error', 'members.not-saved', message);
-        await sleep(clock, config.timing.heartbeatMs, this.#stopping.signal);
+        await sleep(clock, config.timing.heartbeatMs, this.#stopController.signal);
       }
     }
   }
@@ -423,10 +427,10 @@ export class Membership {
    * Runs prepare and accept. Resolves to the chosen record, which may be another member's proposal. Undefined if too few voters replied, or
    * a higher ballot won.
    */
-  async #runPaxos(base: ClusterRecord, proposed: ClusterRecord): Promise<ClusterRecord | undefined> {
+  async #runPaxos(base: ClusterRecord, proposedRecord: ClusterRecord): Promise<ClusterRecord | undefined> {
     const { id: node, incarnation } = this.#options.voter;
     const ballot: Ballot = { round: ++this.#round, node, incarnation };
-    const { version } = proposed;
+    const { version } = proposedRecord;
     const promises = await this.#collectVotes(base, { step: 'prepare', version, ballot });
     if (promises === undefined) return undefined;
     let accepted: Proposal | undefined;
@@ -435,7 +439,7 @@ export class Membership {
       if (other !== undefined && (accepted === undefined || isLowerBallot(accepted.ballot, other.ballot)))
         accepted = other;
     }
-    const record = accepted?.record ?? proposed;
+    const record = accepted?.record ?? proposedRecord;
     const votes = await this.#collectVotes(base, { step: 'accept', version, ballot, record });
     return votes === undefined ? undefined : record;
   }
@@ -445,29 +449,29 @@ export class Membership {
    */
   async #collectVotes(
     base: ClusterRecord,
-    step: ClusterRecordAction,
+    action: ClusterRecordAction,
   ): Promise<readonly ClusterRecordReply[] | undefined> {
     const voters = listVoters(base);
-    const accepted: (ClusterRecordReply & Voter)[] = [];
+    const votes: (ClusterRecordReply & Voter)[] = [];
     let pendingCount = voters.length;
     return await new Promise((resolve) => {
       const onReply = (id: NodeId, reply: ClusterRecordReply | undefined): void => {
         pendingCount--;
         if (reply?.record !== undefined) void this.#learn(reply.record);
         if (reply?.promised !== undefined) this.#round = Math.max(this.#round, reply.promised.round);
-        if (reply?.isTaken === true) accepted.push({ ...reply, id });
-        if (isMajority(base, voters, accepted)) resolve([...accepted]);
+        if (reply?.isTaken === true) votes.push({ ...reply, id });
+        if (isMajority(base, voters, votes)) resolve([...votes]);
         else if (pendingCount === 0) resolve(undefined);
       };
-      for (const id of voters) void this.#call(id, step).then((reply) => onReply(id, reply));
+      for (const id of voters) void this.#call(id, action).then((reply) => onReply(id, reply));
     });
   }
 
-  async #call(id: NodeId, step: ClusterRecordAction): Promise<ClusterRecordReply | undefined> {
+  async #call(id: NodeId, action: ClusterRecordAction): Promise<ClusterRecordReply | undefined> {
     const { config, calls, voter } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    if (id === voter.id) return await this.handle(step).catch(() => undefined);
-    const request: ClusterRecordRequest = { ...step, kind: 'record', timeoutMs };
+    if (id === voter.id) return await this.handle(action).catch(() => undefined);
+    const request: ClusterRecordRequest = { ...action, kind: 'record', timeoutMs };
     const reply = await calls().callOne(id, request, timeoutMs);
     return reply.kind === 'record' ? reply : undefined;
   }
@@ -488,32 +492,32 @@ export class Membership {
   async #vote(
     version: number,
     change: (vote: Vote | undefined) => Vote | undefined,
-  ): Promise<{ readonly isAccepted: boolean; readonly before: Vote | undefined }> {
+  ): Promise<{ readonly isAccepted: boolean; readonly previousVote: Vote | undefined }> {
     const { file, initialRecord } = this.#options;
     let isAccepted = false;
-    let before: Vote | undefined;
+    let previousVote: Vote | undefined;
     await file.update((state) => {
-      before = state.vote;
+      previousVote = state.vote;
       // Only a node that knows the preceding version may vote.
       if ((state.record ?? state.head ?? initialRecord).version !== version - 1) return state;
-      const vote = change(before);
+      const vote = change(previousVote);
       if (vote === undefined) return state;
       isAccepted = true;
       return { ...state, vote };
     });
-    return { isAccepted, before };
+    return { isAccepted, previousVote };
   }
 
   /** The next automatic change that this node can make for the cluster; undefined if there is none. */
-  #findDueChange(): (() => Promise<unknown>) | undefined {
-    const edit = this.#findDueEdit();
+  #findAutoChange(): (() => Promise<unknown>) | undefined {
+    const edit = this.#findAutoEdit();
     if (edit !== undefined) return () => this.change(edit);
     const canRaiseLevel = this.#record.next === undefined && this.levelUpgrade.isDue(this.#record);
     return canRaiseLevel ? () => this.levelUpgrade.tryRaise() : undefined;
   }
 
   /** The next automatic edit of the record; undefined if none is needed, or its preconditions are not met yet. */
-  #findDueEdit(): RecordEdit | undefined {
+  #findAutoEdit(): RecordEdit | undefined {
     const record = this.#record;
     const { version, next } = record;
     const { statusOf, isUp, voter } = this.#options;
@@ -523,27 +527,29 @@ export class Membership {
     const regionEdit = this.#options.findRegionEdit?.(record);
     if (regionEdit !== undefined) return ifUnchanged(regionEdit);
     if (next === undefined) {
-      if (this.levelUpgrade.isIdDue(record))
+      if (this.levelUpgrade.canAssignId(record))
         return ifUnchanged((current) => this.levelUpgrade.assignId(current));
-      const departed = record.members.find((member) => {
+      const departedMember = record.members.find((member) => {
         const status = statusOf(member.id);
         return hasLeft(record, member) && status?.epoch === version && status.recordsToHandOff === 0;
       });
-      if (departed !== undefined) return ifUnchanged((current) => dropLeftMember(current, departed.id));
-      const done = record.removed?.find(({ id }) => this.#canStopAwaiting(id));
-      if (done !== undefined) return ifUnchanged((current) => forgetRemovedMember(current, done.id));
+      if (departedMember !== undefined)
+        return ifUnchanged((current) => dropDepartedMember(current, departedMember.id));
+      const finishedMember = record.removed?.find(({ id }) => this.#canStopAwaiting(id));
+      if (finishedMember !== undefined)
+        return ifUnchanged((current) => forgetRemovedMember(current, finishedMember.id));
       // A member whose disk was replaced can't vote until the record contains the new disk's id. Every new version of the record updates
       // the disk ids. So propose a new version, unless the record is still derived from the nodes file.
       const isMember = record.members.some(({ id }) => id === voter.id);
       const lacksVote = !record.followsFile && isMember && !isEligibleVoter(record, voter);
       return lacksVote ? ifUnchanged(withNextVersion) : undefined;
     }
-    const areDone = findGainingMembers(record, next).every((id) => {
+    const areAllFetched = findGainingMembers(record, next).every((id) => {
       const status = statusOf(id);
       return status?.epoch === version && status.partitionsToFetch === 0;
     });
     // The members of the new placement must have a live majority, so that they can decide on later changes.
-    return areDone && hasVoterMajority(next, isUp) ? ifUnchanged(finishRebalance) : undefined;
+    return areAllFetched && hasVoterMajority(next, isUp) ? ifUnchanged(finishRebalance) : undefined;
   }
 
   /**
@@ -553,8 +559,8 @@ export class Membership {
   #canStopAwaiting(id: NodeId): boolean {
     const { config, clock, statusOf, isUp } = this.#options;
     const nowMs = clock.monotonicNow();
-    const sinceMs = this.#awaitedSinceMs.get(id);
-    if (sinceMs === undefined || isUp(id)) this.#awaitedSinceMs.set(id, nowMs);
+    const sinceMs = this.#waitingSinceMs.get(id);
+    if (sinceMs === undefined || isUp(id)) this.#waitingSinceMs.set(id, nowMs);
     else if (nowMs - sinceMs >= config.timing.awaitRemovedMs) return true;
     const status = statusOf(id);
     return isUp(id) && status?.epoch === this.#record.version && status.recordsToHandOff === 0;

@@ -9,9 +9,9 @@ import type { NodeServices, EpochState } from '../epoch-state.ts';
 import { MembersService } from './members-service.ts';
 import { Membership, type MembershipOptions } from './membership.ts';
 
-interface MembershipParts extends Pick<MembershipOptions, 'switchTo'> {
+interface MembershipDependencies extends Pick<MembershipOptions, 'switchTo'> {
   readonly config: NodeConfig;
-  readonly lasting: NodeServices;
+  readonly services: NodeServices;
   readonly liveness: PeerLiveness;
   readonly epoch: () => EpochState;
   readonly scan: KeyValueApi['scan'];
@@ -19,15 +19,15 @@ interface MembershipParts extends Pick<MembershipOptions, 'switchTo'> {
 
 export function createMembership(
   options: NodeOptions,
-  { config, lasting, liveness, epoch, switchTo, scan }: MembershipParts,
+  { config, services, liveness, epoch: currentEpoch, switchTo, scan }: MembershipDependencies,
 ): { readonly membership: Membership; readonly requests: MembersService } {
   const { identity, random, softwareVersion, store } = options;
-  const { clock, nodeClock, observer, health, regions } = lasting;
+  const { clock, nodeClock, observer, health, regions } = services;
   const { isUp, statusOf, levelWith } = liveness;
-  const states = { isUp, statusOf, levelWith };
-  const moves = new HomeMoves({ ...states, config, peers: regions, nodeClock });
+  const peerQueries = { isUp, statusOf, commonLevel: levelWith };
+  const homeMoves = new HomeMoves({ ...peerQueries, config, peers: regions, nodeClock });
   const membership = new Membership({
-    ...states,
+    ...peerQueries,
     config,
     groups: options.config.groups,
     isNew: (node) => liveness.isNewMember(node),
@@ -42,13 +42,13 @@ export function createMembership(
       disk: identity.self.log.generation,
       isFirstDisk: identity.self.log.since === 0,
     },
-    calls: () => epoch().nodeContext.calls,
+    calls: () => currentEpoch().nodeContext.calls,
     switchTo,
-    findRegionEdit: (record) => moves.findDueEdit(record),
+    findRegionEdit: (record) => homeMoves.findDueEdit(record),
     resetFloors: () => store.resetFloors(),
   });
   const requests = new MembersService({
-    ...states,
+    ...peerQueries,
     config,
     membership,
     softwareVersion,

@@ -40,7 +40,7 @@ export interface RegionAntiEntropyOptions {
   readonly health: Pick<PeerHealth, 'statusOf'>;
   /** The status that this node reports in heartbeats. */
   readonly status: () => NodeStatus;
-  readonly receiver: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
+  readonly arrivals: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
 }
 
 /** This node's partitions, grouped by the remote replica with which they are compared. */
@@ -173,7 +173,7 @@ export class RegionAntiEntropy {
     partitions: readonly number[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { nodeContext, regions, receiver } = this.#options;
+    const { nodeContext, regions, arrivals } = this.#options;
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const startedAtMs = clock.monotonicNow();
@@ -182,13 +182,13 @@ export class RegionAntiEntropy {
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs;
     const countsForMove = latestMs >= this.#lastWriteBoundMs(region);
     const isExhaustive = this.#homes?.isReconciling === true && this.#homes.needsFetch;
-    const { unresolvedCount } = receiver;
+    const { unresolvedCount } = arrivals;
     const session = new AntiEntropySession({
       dependencies: {
         ...this.#options,
         throttle: this.#pace,
         isExhaustive,
-        storeRecords: (records) => receiver.storeFetched(records, peer),
+        storeRecords: (records) => arrivals.storeFetched(records, peer),
       },
       client: new AntiEntropyClient({
         peer,
@@ -201,7 +201,7 @@ export class RegionAntiEntropy {
       progress: {
         onPartition: ({ partition, kind, peerAuthority }) => {
           if (kind === 'failed') return;
-          if (countsForMove && peerAuthority === 'yes' && receiver.unresolvedCount === unresolvedCount)
+          if (countsForMove && peerAuthority === 'yes' && arrivals.unresolvedCount === unresolvedCount)
             this.#homeSync.markSynced(partition, peer);
           // The comparison excluded versions younger than `inFlightGraceMs`.
           this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);

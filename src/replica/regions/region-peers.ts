@@ -19,7 +19,7 @@ import {
   toPlacement,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
@@ -612,7 +612,7 @@ export function regionIdField(
   { level }: ClusterRecord,
   { id }: Pick<RemoteRegion, 'id'>,
 ): Pick<RemoteRegion, 'id'> {
-  return id === undefined || level < levelFor.clusterIds ? {} : { id };
+  return id === undefined || level < featureLevels.clusterIds ? {} : { id };
 }
 
 function isRegionRequest(request: Request): request is RegionRequest {

@@ -16,7 +16,7 @@ import {
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 
 function play(
@@ -34,7 +34,7 @@ function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
   );
 }
 
-const previousLevel = { foundingLevel: levelFor.lateWrites - 1, upgrade: 'manual' } as const;
+const previousLevel = { foundingLevel: featureLevels.lateWrites - 1, upgrade: 'manual' } as const;
 
 for (const [name, options] of [
   ['five nodes', {}],

@@ -12,7 +12,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { getReplicaSet } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { hasSiblings } from '../../core/siblings/sibling-record.ts';
@@ -53,7 +53,7 @@ export async function deliverHints(
   const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
   // compat(level 4): below this protocol level, replicas don't fsync a replayed write, so the write is also sent to the target with
   // `handOver`.
-  const supportsReplay = nodeContext.placement.level >= levelFor.lateWrites;
+  const supportsReplay = nodeContext.placement.level >= featureLevels.lateWrites;
   const directHints = hints.filter((hint) => !supportsReplay || !writes.has(hint));
   const outcome = directHints.length === 0 ? undefined : await handOver(nodeContext, target, directHints);
   if (outcome?.kind === 'failed') return outcome;
@@ -130,7 +130,7 @@ async function sendToReplica(
   writes: readonly StoredRecord[],
 ): Promise<RefusalsByRecord> {
   // compat(level 4): earlier releases lack the `replay` path. Their `write` path refuses records by the same rule, so use that instead.
-  const path = nodeContext.placement.level >= levelFor.lateWrites ? 'replay' : 'write';
+  const path = nodeContext.placement.level >= featureLevels.lateWrites ? 'replay' : 'write';
   const outcome = await handOver(nodeContext, replicaId, writes, path);
   return new Map(
     outcome.kind === 'failed' ? [] : writes.map((write, index) => [write, outcome.refusals[index]]),

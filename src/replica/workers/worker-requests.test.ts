@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { WorkerRequests } from './worker-requests.ts';
 
 interface Situation {
@@ -14,7 +14,12 @@ interface Situation {
 }
 
 /** The choice of worker `a1`. The first letter of a member's id names its node. */
-function choose({ replicas, level = levelFor.workerForwarding, down, full }: Situation): string | undefined {
+function choose({
+  replicas,
+  level = featureLevels.workerForwarding,
+  down,
+  full,
+}: Situation): string | undefined {
   const members = ['a1', 'a2', 'a3', 'b1', 'b2'].map((id) => ({ id, node: `${id[0]}1` }));
   const options = {
     terms: () => ({ config: { id: 'a1', members }, placement: { level } }),
@@ -41,5 +46,5 @@ test('an update goes to the first healthy replica on the same node', () => {
 test('an update is not forwarded to another node, from a replica, or below the compatibility level', () => {
   assert.equal(choose({ replicas: ['b1', 'b2'] }), undefined);
   assert.equal(choose({ replicas: ['a2', 'a1'] }), undefined);
-  assert.equal(choose({ replicas: ['a2'], level: levelFor.workerForwarding - 1 }), undefined);
+  assert.equal(choose({ replicas: ['a2'], level: featureLevels.workerForwarding - 1 }), undefined);
 });

@@ -9,7 +9,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
@@ -104,7 +104,7 @@ export class WorkerRequests implements WorkersApi {
 
   workerFor(key: Uint8Array): NodeId | undefined {
     const { config, placement } = this.#options.terms();
-    if (placement.level < levelFor.workerForwarding) return undefined;
+    if (placement.level < featureLevels.workerForwarding) return undefined;
     const replicas = this.#options.replicasOf(key);
     if (replicas.includes(config.id)) return undefined;
     const workers = this.#workers;
@@ -138,7 +138,7 @@ export class WorkerRequests implements WorkersApi {
     ageMs: number,
     send: (reply: Reply) => boolean,
   ): void {
-    const isCurrent = this.#options.terms().placement.level >= levelFor.workerForwarding;
+    const isCurrent = this.#options.terms().placement.level >= featureLevels.workerForwarding;
     const isWelcome = isCurrent && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
     const replying = this.#requests.outcome(from, request, isWelcome ? undefined : refusal);
     if (replying !== undefined) void this.#reply(from, replying, send);

@@ -187,7 +187,7 @@ export class SimTransport implements Transport, Endpoint {
   isSameCluster(peer: Endpoint): boolean {
     const region = this.#findRegion(peer);
     if (region === undefined && peer.record.founding !== this.record.founding) return true;
-    return isExpectedCluster(peer.offerTo(this)?.clusterId, { ownId: this.#admission.cluster?.id, region });
+    return isExpectedCluster(peer.offerTo(this)?.clusterId, { localId: this.#admission.cluster?.id, region });
   }
 
   #findRegion({ record }: Endpoint): UnknownPeerInfo['region'] {

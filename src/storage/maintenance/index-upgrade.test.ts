@@ -8,14 +8,14 @@ import { countKeysByBranch, countReads, keysUnder } from '../../../test/support/
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
 import { createDeferred } from '../../core/async/deferred.ts';
-import { levelFor } from '../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import type { LogStore } from '../log-store.ts';
 
 const fixture = join(import.meta.dirname, '../../../test/fixtures/checkpoint-2');
 const [segment, checkpoint] = ['log/00000001-00000001.1.seg', 'snapshot/00000001.ckpt'];
-const legacyLevel = { level: levelFor.wideCheckpoints - 1 };
+const legacyLevel = { level: featureLevels.wideCheckpoints - 1 };
 
 async function legacyDisk(): Promise<SimDisk> {
   const disk = new SimDisk();

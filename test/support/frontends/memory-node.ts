@@ -143,7 +143,7 @@ export class MemoryNode implements NodeApi {
   currentReadiness: Readiness = { ready: true, read: true, write: true, message: 'ready' };
   isSaturated = false;
   storesFieldExpiries = true;
-  acknowledgesSynced = true;
+  syncsBeforeAck = true;
   wallMs = 1_700_000_000_000;
   /** How far the clocks of a majority of nodes are ahead of this node's clock. */
   majorityAheadMs = 0;

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { levelFor } from '../../../src/core/ring/cluster-level.ts';
+import { featureLevels } from '../../../src/core/ring/cluster-level.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { runSeed, derivePlan } from '../../../src/sim/plans/run-seed.ts';
@@ -29,7 +29,7 @@ export function upgradePlan(seed: number, scenario: string): SwarmPlan {
  * consensus fast path if the release supports it.
  */
 export function consensusPaths({ level }: OtherRelease): readonly string[] {
-  const counters = ['steps.done', ...(level >= levelFor.fastPath ? ['agreement.quick'] : [])];
+  const counters = ['steps.done', ...(level >= featureLevels.fastPath ? ['agreement.quick'] : [])];
   return counters.map((counter) => `earlier-release ${counter}`);
 }
 

@@ -96,7 +96,7 @@ export function createReplica(
     observer,
     isAuthoritative,
     closedTimestamp,
-    receiver: new ArrivalLog(config.members.map(({ id }) => id)),
+    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
     keyWatch: { onVersion: () => undefined },
     groupKeys: new GroupKeys(store.siblingKeys, groups),
     trees,

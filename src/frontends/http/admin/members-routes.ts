@@ -18,7 +18,7 @@ import {
   knownRegions,
   formatPartitions,
   countOwnedPartitions,
-  sourcesNeeded,
+  requiredSourceCount,
   type ClusterMember,
   type ClusterRecord,
   type StagedChange,
@@ -234,7 +234,7 @@ export async function replyToChange(
 function checkNoDataLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
   const partitions = owners.flatMap((replicas, partition) => {
     const remaining = replicas.filter((replica) => !lost.includes(replica)).length;
-    return remaining < sourcesNeeded(replicas.length, quorum) ? [partition] : [];
+    return remaining < requiredSourceCount(replicas.length, quorum) ? [partition] : [];
   });
   if (partitions.length === 0) return;
   throw badRequest(

@@ -182,7 +182,7 @@ function waitForSync(session: Session, args: Args): Reply {
     throw new CommandError('ERR value is out of range, value must between 0 and 1');
   if (replicas < 0) throw new CommandError('ERR value is out of range, must be positive');
   const ackCount = takeAckCount(session, args[3]);
-  if (session.node.acknowledgesSynced)
+  if (session.node.syncsBeforeAck)
     return arrayReply([Math.min(1, ackCount), Math.max(0, ackCount - 1)].map(integerReply));
   if (local + replicas === 0) return arrayReply([0, 0].map(integerReply));
   throw new CommandError('ERR WAITAOF cannot be used unless "durability" in nodes.json is "always"');

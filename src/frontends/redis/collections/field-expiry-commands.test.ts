@@ -196,7 +196,7 @@ test('below compatibility level 5 no field gets an expiry, and the refusal chang
 
 test('WAITAOF is refused where writes are acknowledged before their fsync', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.acknowledgesSynced = false;
+  harness.node.syncsBeforeAck = false;
   assert.match(
     await harness.call('WAITAOF', '1', '0', '0'),
     /^-ERR WAITAOF cannot be used unless "durability"/,

@@ -22,7 +22,7 @@ import { defaultTiming, type NodeConfig, type NodeId, type Timing } from '../../
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
 import { formatRoughDuration } from '../../../core/text/format-duration.ts';
 import { HybridLogicalClock, type HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
-import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import { owningMembers, type PlacementTable } from '../../../core/ring/placement.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Clock } from '../../../ports/clock.ts';
@@ -137,7 +137,7 @@ export class NodeClock {
     const voters = owningMembers(placement);
     const votingPeers = voters.filter((id) => id !== config.id).sort();
     this.#majority.setVoters({ peers: votingPeers, hasSelf: voters.includes(config.id) }, this.monotonicNow);
-    this.#sharesConfirmed = placement.level >= levelFor.confirmedTimestamps;
+    this.#sharesConfirmed = placement.level >= featureLevels.confirmedTimestamps;
   }
 
   /** True once the clocks of a majority of the members are known, including this node's. */

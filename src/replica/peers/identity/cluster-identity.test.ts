@@ -17,7 +17,7 @@ import {
 } from '../../../../test/support/replica/sim-harness.ts';
 import { first, withTwoRegions } from '../../../../test/support/sim/two-regions.ts';
 import { isClusterId } from '../../../core/ring/cluster-id.ts';
-import { firstLevel, latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
+import { firstLevel, latestLevel, featureLevels } from '../../../core/ring/cluster-level.ts';
 
 /** Founded as in production: at the first compatibility level, which rises immediately. */
 const initialRecord = { foundingLevel: undefined } as const;
@@ -85,7 +85,7 @@ test('a majority with empty disks takes the id and the data of the member that s
   }));
 
 test('regions that met before they had ids get one each, and learn that of the other', () =>
-  withTwoRegions({ foundingLevel: levelFor.clusterIds - 1, upgrade: 'manual' }, async (regions) => {
+  withTwoRegions({ foundingLevel: featureLevels.clusterIds - 1, upgrade: 'manual' }, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     await first(eu).members.upgrade();

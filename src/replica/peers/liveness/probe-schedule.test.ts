@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
-import { latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
+import { latestLevel, featureLevels } from '../../../core/ring/cluster-level.ts';
 import { heartbeatsPerRotation, ProbeSchedule, type PeerView } from './probe-schedule.ts';
 
 const [self, dead, other] = ['n10', 'n11', 'n12'] as [NodeId, NodeId, NodeId];
@@ -30,7 +30,7 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
 });
 
 test('below the level of rumours every heartbeat probes all peers', () => {
-  const { peers, suspects } = createSchedule(30, levelFor.gossip - 1).beat({
+  const { peers, suspects } = createSchedule(30, featureLevels.gossip - 1).beat({
     ...silent,
     hasStatusChanged: true,
   });

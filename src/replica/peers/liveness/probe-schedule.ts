@@ -12,13 +12,13 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 
 /** How many heartbeats it takes to probe each peer once. */
 export function heartbeatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
   // compat(level 4): earlier releases do not support rumours, so every heartbeat probes all peers.
-  if (cluster.level < levelFor.gossip) return 1;
+  if (cluster.level < featureLevels.gossip) return 1;
   return Math.max(1, Math.ceil(cluster.peers / replicaLimits.probesPerHeartbeat));
 }
 

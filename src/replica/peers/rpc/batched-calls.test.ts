@@ -7,7 +7,7 @@ import { limits } from '../../../core/limits.ts';
 import { buildRun } from '../../../core/record/entry-run.ts';
 import { Fingerprints, packTokens, tokenWords } from '../../../core/record/fingerprint.ts';
 import { encodeRecord, type StoredRecord } from '../../../core/record/record.ts';
-import { latestLevel, levelFor } from '../../../core/ring/cluster-level.ts';
+import { latestLevel, featureLevels } from '../../../core/ring/cluster-level.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { decodeMessage, encodeReply, encodeRequest } from '../../../protocol/message-codec.ts';
 import type { ReplicaRecords, RefusedRecord, Reply, Request } from '../../../protocol/messages.ts';
@@ -94,7 +94,7 @@ test('each caller gets the reply that its own message would have got, in time or
   fc.assert(
     fc.property(
       someCalls,
-      fc.constantFrom(levelFor.mixedReads - 1, latestLevel),
+      fc.constantFrom(featureLevels.mixedReads - 1, latestLevel),
       failures,
       (wanted, level, failure) => {
         const { calls, sent } = callsAt(level, failure);

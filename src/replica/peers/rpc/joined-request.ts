@@ -9,7 +9,7 @@ import { buildRun, type RunPage } from '../../../core/record/entry-run.ts';
 import { Fingerprints, fingerprintWords, tokenWords } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
-import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import type {
   PrepareRequest,
   GetFingerprintsRequest,
@@ -75,7 +75,7 @@ export class JoinedRequest {
       return first.path === request.path && first.hintFor === request.hintFor && isSameAge;
     }
     const areReads = !('run' in first) && !('run' in request);
-    return first.kind === request.kind || (areReads && this.#options.level >= levelFor.mixedReads);
+    return first.kind === request.kind || (areReads && this.#options.level >= featureLevels.mixedReads);
   }
 
   /** Adds a request for which `isCompatible` is true. Returns false if the message would be too large. */

@@ -6,7 +6,7 @@
 
 import type { BranchList } from '../../../core/keys/key-branch.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
-import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { NodeContext } from '../../node-context.ts';
 
@@ -22,7 +22,7 @@ export async function coordinateBranches(
     atMs: Math.floor(clock.wallNow()),
   } as const;
   const peers =
-    placement.level < levelFor.keyFilters ? [] : members.filter(({ id }) => id !== self && isUp(id));
+    placement.level < featureLevels.keyFilters ? [] : members.filter(({ id }) => id !== self && isUp(id));
   const replies = await Promise.all(peers.map(({ id }) => calls.callOne(id, request, request.timeoutMs)));
   const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
   const copiesPerKey = (Math.min(quorum.n, members.length) * lists.length) / members.length;

@@ -17,7 +17,7 @@
 import type { NodeId } from '../../../core/config.ts';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
-import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
@@ -325,7 +325,7 @@ class PageScan {
           endToken === undefined || compareTokens(this.#remainingRange(partition, from).first, endToken) < 0,
       );
     const timeoutMs = this.#timeoutMs;
-    const filter = this.#nodeContext.placement.level >= levelFor.keyFilters ? this.#filter : undefined;
+    const filter = this.#nodeContext.placement.level >= featureLevels.keyFilters ? this.#filter : undefined;
     const queryReplica = async ([replicaId, ownedPartitions]: readonly [
       NodeId,
       readonly number[],

@@ -9,7 +9,7 @@
 import type { NodeId } from '../../../core/config.ts';
 import { packTokens, type Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
-import { levelFor } from '../../../core/ring/cluster-level.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import type { CancelTimer } from '../../../ports/clock.ts';
 import type { GetRequest, ReplicaRecords } from '../../../protocol/messages.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
@@ -147,7 +147,8 @@ export class ReadFanOut {
   #createGetRequest(timeoutMs: number): GetRequest {
     const { keys, recordSize } = this.#options;
     if (recordSize === 'large') return { kind: 'get', timeoutMs, keys, isUnbatched: true };
-    const isBounded = recordSize === 'small' && this.#nodeContext.placement.level >= levelFor.boundedReads;
+    const isBounded =
+      recordSize === 'small' && this.#nodeContext.placement.level >= featureLevels.boundedReads;
     return isBounded ? { kind: 'get', timeoutMs, keys, isBounded } : { kind: 'get', timeoutMs, keys };
   }
 

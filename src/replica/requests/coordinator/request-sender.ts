@@ -38,7 +38,7 @@ import type { ClientRequest, ReadRequest, WriteRequest } from '../api/client-req
 import { coordinateReads } from './coordinate-read.ts';
 import { coordinateScan, type LocalResponder } from './coordinate-scan.ts';
 import { coordinateWrites } from './coordinate-write.ts';
-import { contextFor, type NodeContext } from '../../node-context.ts';
+import { withSpan, type NodeContext } from '../../node-context.ts';
 import { RouteBatches, RequestRoutes, type Route } from './request-routes.ts';
 import { createClockAheadRefusal, validateHome, deadlineRefusal } from '../api/write-validation.ts';
 import { WriteOrder } from './write-order.ts';
@@ -99,7 +99,7 @@ export class RequestSender {
       const nodeContext = this.#nodeContext;
       const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - nodeContext.clock.monotonicNow()));
       const pageRequest = { from, limit, filter, r, timeoutMs: remainingMs() };
-      const page = await coordinateScan(contextFor(nodeContext, client?.span), localResponder(), pageRequest);
+      const page = await coordinateScan(withSpan(nodeContext, client?.span), localResponder(), pageRequest);
       if (!this.#shouldDiscard(nodeContext, page.kind === 'unavailable')) return page;
       if (!(await this.#waitForPlacement(nodeContext, remainingMs()))) return page;
     }
@@ -129,7 +129,7 @@ export class RequestSender {
     this.#routes.refresh();
     const startBatch = (route: Route, batch: readonly ReadRequest[]): void => {
       const { r, strict, timeoutMs } = this.#resolveSettings(batch[0]?.options, waitedMs);
-      coordinateReads(contextFor(nodeContext, batch[0]?.span), this.#readRepair, {
+      coordinateReads(withSpan(nodeContext, batch[0]?.span), this.#readRepair, {
         reads: batch,
         largeFetches: this.#largeFetches,
         nodes: this.#routes.nextOrder(route),
@@ -254,7 +254,7 @@ export class RequestSender {
       if (originalDot === undefined) batch[0]?.options?.onDotAssigned?.(dot);
       const isPlain = ({ contentType }: WriteRequest): boolean => contentType !== siblingsContentType;
       if (batch.some((write) => siblingKeys.has(write) && isPlain(write))) siblingKeys.recordLwwWrite();
-      coordinateWrites(contextFor(nodeContext, batch[0]?.span), {
+      coordinateWrites(withSpan(nodeContext, batch[0]?.span), {
         run: encodeRun(batch, dot, checksum),
         writes: batch,
         replicaSet,

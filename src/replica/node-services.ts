@@ -23,7 +23,7 @@ import { ServingGate } from './serving-gate.ts';
 import { listPeers, type NodeServices, type EpochState, type EpochConfig } from './epoch-state.ts';
 import { WorkerRequests } from './workers/worker-requests.ts';
 
-interface Dependencies {
+interface NodeServicesDependencies {
   readonly clock: Clock;
   readonly nodeClock: NodeClock;
   readonly observer: Counters;
@@ -36,25 +36,35 @@ interface Dependencies {
   readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
 }
 
-export function createLastingParts(
+export function createNodeServices(
   options: NodeOptions,
   { config }: EpochConfig,
-  dependencies: Dependencies,
+  dependencies: NodeServicesDependencies,
 ): NodeServices {
   const { identity, store, random, checksum, members } = options;
-  const { clock, nodeClock, observer, liveness, master, epoch, membership, pipeline, status } = dependencies;
+  const {
+    clock,
+    nodeClock,
+    observer,
+    liveness,
+    master,
+    epoch: currentEpoch,
+    membership,
+    pipeline,
+    status,
+  } = dependencies;
   const { health, suspicion, heartbeat } = liveness;
   const inFlightWrites = new InFlightWrites();
-  const serving = createServing(dependencies);
+  const serving = createServingGate(dependencies);
   const { messages, keyWatch } = createMessaging(options, {
     ...{ clock, observer, nodeClock, health, suspicion },
-    peers: () => listPeers(epoch().config),
+    peers: () => listPeers(currentEpoch().config),
     replicasOf: (token) => pipeline().coordinator.replicaSetOf(token).replicaIds,
   });
   const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
     status: () => ({ ...status(), ...master.report() }),
-    current: () => ({ membership: membership(), epoch: epoch() }),
+    current: () => ({ membership: membership(), epoch: currentEpoch() }),
   });
   return {
     incarnation: identity.incarnation,
@@ -84,10 +94,10 @@ export function createLastingParts(
     keyWatch,
     workers: createWorkerRequests(options, config, dependencies),
     groupKeys: new GroupKeys(store.siblingKeys),
-    receiver: new ArrivalLog(config.members.map(({ id }) => id)),
+    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
     requestAge: new RequestAge(),
     serving,
-    consensus: RequestPipeline.agreementOf(pipeline),
+    consensus: RequestPipeline.lazyConsensus(pipeline),
     isUp: liveness.isUp,
     silentMs: (peer) => heartbeat.stalledMs(peer),
     onSuspectGossip: (...suspects) =>
@@ -106,7 +116,7 @@ export function createLastingParts(
 function createWorkerRequests(
   { config: file, identity, transport, serialStart = 0 }: NodeOptions,
   config: NodeConfig,
-  { clock, nodeClock, observer, liveness, epoch, pipeline, replicasOf }: Dependencies,
+  { clock, nodeClock, observer, liveness, epoch, pipeline, replicasOf }: NodeServicesDependencies,
 ): WorkerRequests | undefined {
   const isWorker = [...file.members, ...config.members].some(
     ({ id, node }) => id === config.id && node !== undefined,
@@ -122,13 +132,19 @@ function createWorkerRequests(
   });
 }
 
-function createServing({ clock, nodeClock, liveness, epoch, pipeline }: Dependencies): ServingGate {
+function createServingGate({
+  clock,
+  nodeClock,
+  liveness,
+  epoch: currentEpoch,
+  pipeline,
+}: NodeServicesDependencies): ServingGate {
   return new ServingGate({
-    config: () => epoch().config,
+    config: () => currentEpoch().config,
     clock,
-    liveMemberCount: () => epoch().config.members.filter((member) => liveness.isUp(member.id)).length,
+    liveMemberCount: () => currentEpoch().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
-    isEpochStale: () => listPeers(epoch().config).some((peer) => liveness.isBehind(peer)),
+    isEpochStale: () => listPeers(currentEpoch().config).some((peer) => liveness.isBehind(peer)),
     awaitsGroups: () => pipeline().groups.arePending,
   });
 }
