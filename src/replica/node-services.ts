@@ -102,7 +102,7 @@ export function createNodeServices(
     silentMs: (peer) => heartbeat.stalledMs(peer),
     onSuspectGossip: (...suspects) =>
       [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...suspects)),
-    status: () => ({ ...status(), ...nodeClock.reportConfirmed(), ...master.report() }),
+    status: () => ({ ...status(), ...nodeClock.reportConfirmedTimestamp(), ...master.report() }),
     onPeerLog: options.onPeerLog,
     tracing: options.tracing,
     crossEpoch: {

@@ -251,18 +251,17 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'clock-bound-before-use',
     guarantee: 'no clock reading is used before a bound above it is on the disk',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: `      await this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave());
-      this.#boundMs = Math.max(this.#boundMs, bound);`,
-    replace: `      this.#boundMs = Math.max(this.#boundMs, bound);
-      this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave()).catch(() => undefined);`,
+    find: '      await this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave());\n      this.#boundMs = Math.max(this.#boundMs, bound);',
+    replace:
+      '      this.#boundMs = Math.max(this.#boundMs, bound);\n      this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave()).catch(() => undefined);',
     tests: ['src/replica/peers/clock/node-clock.test.ts'],
   },
   {
     name: 'clock-starts-at-bound',
     guarantee: 'after a restart the clock goes on from the bound of the life before',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: 'this.#hybrid = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });',
-    replace: 'this.#hybrid = new HybridLogicalClock();',
+    find: 'this.#hybridClock = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });',
+    replace: 'this.#hybridClock = new HybridLogicalClock();',
     tests: ['src/replica/peers/clock/node-clock.test.ts'],
   },
   {

@@ -48,7 +48,7 @@ export class MajorityClock {
   /**
    * A sliding-window maximum of recent upper bounds, stored as offsets from the monotonic time. The first entry is the oldest and highest.
    */
-  readonly #recent: { readonly offsetMs: number; readonly untilMs: number }[] = [];
+  readonly #recentUpperBounds: { readonly offsetMs: number; readonly untilMs: number }[] = [];
   /** The bounds for the current millisecond. */
   #cached: { readonly local: LocalClocks; readonly bounds: TimeBounds } | undefined;
 
@@ -74,7 +74,7 @@ export class MajorityClock {
   /** Records the latest reading of a peer's clock. */
   recordReading(peer: NodeId, offset: ClockOffset): void {
     // Discard the earlier upper bounds. They were computed without this peer's clock, so they may be far too high.
-    if (!this.#offsets.has(peer)) this.#recent.length = 0;
+    if (!this.#offsets.has(peer)) this.#recentUpperBounds.length = 0;
     this.#offsets.set(peer, offset);
     this.#cached = undefined;
   }
@@ -104,8 +104,8 @@ export class MajorityClock {
   }
 
   #computeBounds({ peers, hasSelf }: ClockVoters, { machineMs, monotonicMs }: LocalClocks): ClockReading {
-    const all: ClockReading[] = hasSelf ? [{ minMs: machineMs, maxMs: machineMs }] : [];
-    const fresh = [...all];
+    const readings: ClockReading[] = hasSelf ? [{ minMs: machineMs, maxMs: machineMs }] : [];
+    const freshReadings = [...readings];
     for (const peer of peers) {
       const offset = this.#offsets.get(peer);
       if (offset === undefined) continue;
@@ -114,32 +114,32 @@ export class MajorityClock {
         minMs: monotonicMs + offset.minMs - driftMs,
         maxMs: monotonicMs + offset.maxMs + driftMs,
       };
-      all.push(reading);
-      if (monotonicMs - offset.sentAtMs <= this.#freshMs) fresh.push(reading);
+      readings.push(reading);
+      if (monotonicMs - offset.sentAtMs <= this.#readingTtlMs) freshReadings.push(reading);
     }
-    const clocks = peers.length + Number(hasSelf);
-    const allBounds = majorityBounds(all, clocks);
-    if (fresh.length === all.length) return allBounds;
-    const freshMinMs = majorityBounds(fresh, clocks).minMs;
+    const clockCount = peers.length + Number(hasSelf);
+    const allBounds = majorityBounds(readings, clockCount);
+    if (freshReadings.length === readings.length) return allBounds;
+    const freshMinMs = majorityBounds(freshReadings, clockCount).minMs;
     const minMs =
       freshMinMs > -Infinity
         ? freshMinMs
-        : Math.min(allBounds.minMs, ...fresh.map((reading) => reading.minMs));
+        : Math.min(allBounds.minMs, ...freshReadings.map((reading) => reading.minMs));
     return { minMs, maxMs: allBounds.maxMs };
   }
 
   /** How long a reading stays fresh: the time until the next probe, plus the wait after which an unresponsive peer is considered down. */
-  get #freshMs(): number {
+  get #readingTtlMs(): number {
     return this.#timing.peerDownAfterMs + (this.heartbeatsPerReading - 1) * this.#timing.heartbeatMs;
   }
 
-  /** Records `maxMs`, and returns the highest upper bound seen within the last `#freshMs` plus one heartbeat. */
+  /** Records `maxMs`, and returns the highest upper bound seen within the last `#readingTtlMs` plus one heartbeat. */
   #recentMax(maxMs: number, { monotonicMs }: LocalClocks): number {
-    const recent = this.#recent;
+    const recent = this.#recentUpperBounds;
     const offsetMs = maxMs - monotonicMs;
     while ((recent[0]?.untilMs ?? Infinity) < monotonicMs) recent.shift();
     while ((recent.at(-1)?.offsetMs ?? Infinity) <= offsetMs) recent.pop();
-    recent.push({ offsetMs, untilMs: monotonicMs + this.#freshMs + this.#timing.heartbeatMs });
+    recent.push({ offsetMs, untilMs: monotonicMs + this.#readingTtlMs + this.#timing.heartbeatMs });
     const maxOffsetMs = recent[0]?.offsetMs ?? offsetMs;
     return maxOffsetMs === offsetMs ? maxMs : monotonicMs + maxOffsetMs;
   }

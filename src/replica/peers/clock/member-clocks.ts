@@ -46,7 +46,7 @@ export class MemberClocks {
   /** `toleranceMs` is how far this node's clock may lie outside the range that the other clocks allow before it is outvoted. */
   constructor(options: { readonly members: number; readonly toleranceMs: number }) {
     this.#toleranceMs = options.toleranceMs;
-    this.#setSize(options.members);
+    this.#setMemberCount(options.members);
   }
 
   /** Sets the members other than this node. Timestamps of former members still count, because their versions may be stored here. */
@@ -54,11 +54,11 @@ export class MemberClocks {
     for (const byPeer of [this.#offsets, this.#peakReadings]) {
       for (const id of [...byPeer.keys()]) if (!peers.includes(id)) byPeer.delete(id);
     }
-    this.#setSize(peers.length + 1);
+    this.#setMemberCount(peers.length + 1);
   }
 
-  #setSize(members: number): void {
-    this.#majority = Math.floor(members / 2) + 1;
+  #setMemberCount(memberCount: number): void {
+    this.#majority = Math.floor(memberCount / 2) + 1;
     this.#recomputeBounds();
   }
 

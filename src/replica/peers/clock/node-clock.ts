@@ -78,9 +78,9 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
 
 export class NodeClock {
   readonly #clock: Clock;
-  readonly #hybrid: HybridLogicalClock;
-  readonly #members: MemberClocks;
-  readonly #majority: MajorityClock;
+  readonly #hybridClock: HybridLogicalClock;
+  readonly #memberClocks: MemberClocks;
+  readonly #majorityClock: MajorityClock;
   readonly #clockSkewMsMax: number;
   /** True in a single-node cluster, where there are no other clocks to compare with. */
   #isSingleNode: boolean;
@@ -94,13 +94,13 @@ export class NodeClock {
   #anchor = { readingMs: 0, sinceMs: 0 };
   #confirmedMs: number;
   /** Whether the compatibility level allows saving and sending `#confirmedMs`. */
-  #sharesConfirmed = false;
+  #sharesConfirmedTimestamp = false;
   #isConfigured = false;
   #promisedUntilMs: number;
   /** True if a ballot has been promised in memory since the bound was last extended. */
   #isPromising = false;
   #hasPromised = false;
-  #extending: Promise<void> | undefined;
+  #pendingExtension: Promise<void> | undefined;
   #boundError: unknown;
   /** The highest wall time that this machine has reported to peers. They may have derived timestamps from that time. */
   #reportedMs = 0;
@@ -112,13 +112,13 @@ export class NodeClock {
     this.#boundMs = options.boundAtStartMs;
     this.#promisedUntilMs = options.promisedUntilMs ?? 0;
     this.#confirmedMs = options.confirmedMs ?? 0;
-    this.#hybrid = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });
+    this.#hybridClock = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });
     const { members = 1 } = options;
     this.#isSingleNode = members === 1;
     // Half of the allowed skew is for this clock and half for a peer's, so two members never differ by more than the allowed skew.
     const toleranceMs = options.clockSkewMsMax / 2;
-    this.#members = new MemberClocks({ members, toleranceMs });
-    this.#majority = new MajorityClock({ ...defaultTiming, ...options });
+    this.#memberClocks = new MemberClocks({ members, toleranceMs });
+    this.#majorityClock = new MajorityClock({ ...defaultTiming, ...options });
   }
 
   /** Applies the members, partition owners and compatibility level of a new cluster record. */
@@ -129,25 +129,28 @@ export class NodeClock {
     this.#isConfigured = true;
     const peers = config.members.map(({ id }) => id).filter((id) => id !== config.id);
     this.#isSingleNode = peers.length === 0;
-    this.#members.setPeers(peers);
-    this.#majority.heartbeatsPerReading = heartbeatsPerRotation({
+    this.#memberClocks.setPeers(peers);
+    this.#majorityClock.heartbeatsPerReading = heartbeatsPerRotation({
       peers: peers.length + removed.length,
       level: placement.level,
     });
     const voters = owningMembers(placement);
     const votingPeers = voters.filter((id) => id !== config.id).sort();
-    this.#majority.setVoters({ peers: votingPeers, hasSelf: voters.includes(config.id) }, this.monotonicNow);
-    this.#sharesConfirmed = placement.level >= featureLevels.confirmedTimestamps;
+    this.#majorityClock.setVoters(
+      { peers: votingPeers, hasSelf: voters.includes(config.id) },
+      this.monotonicNow,
+    );
+    this.#sharesConfirmedTimestamp = placement.level >= featureLevels.confirmedTimestamps;
   }
 
   /** True once the clocks of a majority of the members are known, including this node's. */
   get hasMajorityReadings(): boolean {
-    return this.#members.hasMajority;
+    return this.#memberClocks.hasMajority;
   }
 
   /** True once a peer has reported its time, or if this node is the only member. */
   get hasPeerReading(): boolean {
-    return this.#members.hasPeerReading;
+    return this.#memberClocks.hasPeerReading;
   }
 
   /**
@@ -155,19 +158,19 @@ export class NodeClock {
    * timestamp.
    */
   get hasVoterReading(): boolean {
-    return this.#majority.hasVoterReading;
+    return this.#majorityClock.hasVoterReading;
   }
 
   /** The bounds on the current time that atomic updates use to set expiries and to decide whether a key has expired. */
   timeBounds(): TimeBounds {
     const [machineMs, monotonicMs] = [this.#clock.wallNow(), this.#clock.monotonicNow()];
-    const clusterMs = this.#members.clusterTimeMs(machineMs, monotonicMs);
-    return this.#majority.bounds({ machineMs, clusterMs, monotonicMs });
+    const clusterMs = this.#memberClocks.clusterTimeMs(machineMs, monotonicMs);
+    return this.#majorityClock.bounds({ machineMs, clusterMs, monotonicMs });
   }
 
   /** The cluster time. It is this machine's own clock, unless most other members show a different time. */
   get wallNow(): number {
-    return this.#members.clusterTimeMs(this.#clock.wallNow(), this.#clock.monotonicNow());
+    return this.#memberClocks.clusterTimeMs(this.#clock.wallNow(), this.#clock.monotonicNow());
   }
 
   get monotonicNow(): number {
@@ -176,7 +179,7 @@ export class NodeClock {
 
   /** A lower bound on the next timestamp. */
   get nextMs(): number {
-    return Math.max(this.wallNow, this.#hybrid.lastMs);
+    return Math.max(this.wallNow, this.#hybridClock.lastMs);
   }
 
   /** The current time on the scale of new timestamps. It is ahead of `wallNow` after all clocks have been set back. */
@@ -185,7 +188,7 @@ export class NodeClock {
   }
 
   get last(): HlcTime {
-    return this.#hybrid.last;
+    return this.#hybridClock.last;
   }
 
   /** Why this node can't mint timestamps; undefined if it can. */
@@ -204,7 +207,7 @@ export class NodeClock {
   /** Like `mintProblem`, but also reports a wrong machine clock that the other members have outvoted. */
   get problem(): ClockProblem | undefined {
     const wallMs = this.#clock.wallNow();
-    const skewMs = wallMs - this.#members.clusterTimeMs(wallMs, this.#clock.monotonicNow());
+    const skewMs = wallMs - this.#memberClocks.clusterTimeMs(wallMs, this.#clock.monotonicNow());
     if (skewMs === 0) return this.mintProblem;
     const difference = `${formatRoughDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
     const message = `the clock of this machine is ${difference} the clocks of most members, so the node uses their time instead; check NTP`;
@@ -231,12 +234,12 @@ export class NodeClock {
     this.#isPromising ||= forPromises;
     this.#hasPromised ||= forPromises;
     const untilMs = forPromises ? Math.min(this.#boundMs, this.#promisedUntilMs) : this.#boundMs;
-    const remainingMs = untilMs - Math.max(this.#hybrid.lastMs, this.wallNow);
+    const remainingMs = untilMs - Math.max(this.#hybridClock.lastMs, this.wallNow);
     if (remainingMs > this.#leadMs / 2) return undefined;
-    const extending = this.#extend();
-    if (remainingMs <= 1) return extending;
+    const extension = this.#extend();
+    if (remainingMs <= 1) return extension;
     // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
-    extending.catch(() => undefined);
+    extension.catch(() => undefined);
     return undefined;
   }
 
@@ -263,16 +266,16 @@ export class NodeClock {
    * speed each other up.
    */
   #advanceFutureTime(): void {
-    const { lastMs } = this.#hybrid;
+    const { lastMs } = this.#hybridClock;
     const nowMs = this.monotonicNow;
-    const dueMs = this.#anchor.readingMs + Math.floor((nowMs - this.#anchor.sinceMs) * futureRate);
+    const targetMs = this.#anchor.readingMs + Math.floor((nowMs - this.#anchor.sinceMs) * futureRate);
     const wallMs = this.wallNow;
-    if (lastMs > dueMs || !this.#isAhead(lastMs, wallMs) || this.isAheadOfMembers) {
+    if (lastMs > targetMs || !this.#isAhead(lastMs, wallMs) || this.isAheadOfMembers) {
       this.#anchor = { readingMs: lastMs, sinceMs: nowMs };
       return;
     }
     this.reserve()?.catch(() => undefined);
-    const nextMs = Math.min(dueMs, this.#boundMs - 1);
+    const nextMs = Math.min(targetMs, this.#boundMs - 1);
     if (nextMs > lastMs) this.observe({ wallMs: nextMs, counter: 0 }, wallMs);
   }
 
@@ -282,7 +285,7 @@ export class NodeClock {
    */
   mint(count = 1): HlcTime | undefined {
     const wallMs = this.wallNow;
-    return this.#hybrid.issue(wallMs, this.#limitMs(wallMs), count);
+    return this.#hybridClock.issue(wallMs, this.#limitMs(wallMs), count);
   }
 
   /**
@@ -290,7 +293,7 @@ export class NodeClock {
    * `wallNow` once and pass it as `wallMs`.
    */
   observe(timestamp: HlcTime, wallMs = this.wallNow): boolean {
-    if (!this.#hybrid.observe(timestamp, this.#limitMs(wallMs))) return false;
+    if (!this.#hybridClock.observe(timestamp, this.#limitMs(wallMs))) return false;
     // Persist a future timestamp immediately, because it could not be recovered from any wall clock after a restart.
     if (timestamp.wallMs > this.#boundMs && this.#isAhead(timestamp.wallMs, wallMs)) {
       this.#extend().catch(() => undefined);
@@ -301,7 +304,8 @@ export class NodeClock {
   /** Like `observe`, for a peer's highest timestamp. */
   observePeer(peer: NodeId, timestamp: HlcTime): boolean {
     const wallMs = this.wallNow;
-    if (this.#isAhead(timestamp.wallMs, wallMs)) this.#members.recordFutureTimestamp(peer, timestamp.wallMs);
+    if (this.#isAhead(timestamp.wallMs, wallMs))
+      this.#memberClocks.recordFutureTimestamp(peer, timestamp.wallMs);
     return this.observe(timestamp, wallMs);
   }
 
@@ -313,9 +317,9 @@ export class NodeClock {
   }
 
   /** The latest confirmed timestamp, for a reply to a member. Returns an empty object unless the timestamp is in the future. */
-  reportConfirmed(): { readonly confirmedMs?: number } {
+  reportConfirmedTimestamp(): { readonly confirmedMs?: number } {
     const confirmedMs = this.#confirm();
-    return this.#sharesConfirmed && this.#isAhead(confirmedMs, this.wallNow) ? { confirmedMs } : {};
+    return this.#sharesConfirmedTimestamp && this.#isAhead(confirmedMs, this.wallNow) ? { confirmedMs } : {};
   }
 
   /** Records a peer's machine time, and its confirmed timestamp if it sent one. The request was sent at `sentAtMs`, in monotonic time. */
@@ -324,21 +328,21 @@ export class NodeClock {
     this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);
     // Use the next millisecond, which exceeds every timestamp in the confirmed millisecond, whatever its counter.
     if (isNewer) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
-    if (this.#isAhead(wallMs, this.wallNow)) this.#members.recordFutureReading(peer, wallMs);
-    this.#majority.recordReading(
+    if (this.#isAhead(wallMs, this.wallNow)) this.#memberClocks.recordFutureReading(peer, wallMs);
+    this.#majorityClock.recordReading(
       peer,
-      this.#members.recordReading(peer, wallMs, { sentAtMs, nowMs: this.monotonicNow }),
+      this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs: this.monotonicNow }),
     );
   }
 
   /** True if this node's clock is too far ahead of the other members, so `issue` would fail. */
   get isAheadOfMembers(): boolean {
-    return this.isTooFarAhead({ wallMs: this.#hybrid.lastMs });
+    return this.isTooFarAhead({ wallMs: this.#hybridClock.lastMs });
   }
 
-  /** True if a peer's clock lags too far, judged by `fresh`: a timestamp that the peer minted at most `ageMsMax` ago. */
-  isTooFarBehind(fresh: HlcTime, ageMsMax: number, wallMs = this.wallNow): boolean {
-    return fresh.wallMs < wallMs - this.#clockSkewMsMax - ageMsMax;
+  /** True if a peer's clock lags too far, judged by `timestamp`: a timestamp that the peer minted at most `ageMsMax` ago. */
+  isTooFarBehind(timestamp: HlcTime, ageMsMax: number, wallMs = this.wallNow): boolean {
+    return timestamp.wallMs < wallMs - this.#clockSkewMsMax - ageMsMax;
   }
 
   isTooFarAhead(timestamp: Pick<HlcTime, 'wallMs'>): boolean {
@@ -347,13 +351,13 @@ export class NodeClock {
 
   /** Saves an exact bound on a clean stop, so that the next start need not wait. */
   async stop(): Promise<void> {
-    await this.#extending?.catch(() => undefined);
+    await this.#pendingExtension?.catch(() => undefined);
     let boundMs: number;
     // A write in flight may still mint a timestamp during the save.
     do {
-      boundMs = this.#hybrid.lastMs + 1;
-      await this.#saveBound(boundMs, Math.min(this.#promisedUntilMs, boundMs), this.#confirmedToSave());
-    } while (this.#hybrid.lastMs >= boundMs);
+      boundMs = this.#hybridClock.lastMs + 1;
+      await this.#saveBound(boundMs, Math.min(this.#promisedUntilMs, boundMs), this.#confirmedMsToSave());
+    } while (this.#hybridClock.lastMs >= boundMs);
   }
 
   /**
@@ -361,8 +365,8 @@ export class NodeClock {
    * the latest confirmed timestamp.
    */
   #confirm(): number {
-    if (this.#members.hasMajority && !this.isAheadOfMembers)
-      this.#confirmedMs = Math.max(this.#confirmedMs, this.#hybrid.lastMs);
+    if (this.#memberClocks.hasMajority && !this.isAheadOfMembers)
+      this.#confirmedMs = Math.max(this.#confirmedMs, this.#hybridClock.lastMs);
     return this.#confirmedMs;
   }
 
@@ -370,9 +374,9 @@ export class NodeClock {
    * The confirmed timestamp to persist. Once a majority of the clocks is known, the result is at least the current cluster time, to cover
    * timestamps minted just after the save.
    */
-  #confirmedToSave(): number {
-    const confirmedMs = Math.max(this.#confirm(), this.#members.hasMajority ? this.wallNow : 0);
-    return this.#sharesConfirmed ? confirmedMs : 0;
+  #confirmedMsToSave(): number {
+    const confirmedMs = Math.max(this.#confirm(), this.#memberClocks.hasMajority ? this.wallNow : 0);
+    return this.#sharesConfirmedTimestamp ? confirmedMs : 0;
   }
 
   #isAhead(readingMs: number, wallMs: number): boolean {
@@ -381,9 +385,9 @@ export class NodeClock {
 
   /** The highest timestamp that most members currently accept. */
   #limitMs(wallMs: number): number {
-    const { lastMs } = this.#hybrid;
+    const { lastMs } = this.#hybridClock;
     const acceptedFutureMs = Math.max(
-      this.#members.acceptedFutureMs(Math.max(lastMs, this.#reportedMs), lastMs),
+      this.#memberClocks.acceptedFutureMs(Math.max(lastMs, this.#reportedMs), lastMs),
       this.#confirmedMs,
     );
     // Even with correct clocks, members' timestamps can get ahead of the cluster time by up to twice the allowed skew.
@@ -392,24 +396,24 @@ export class NodeClock {
   }
 
   #extend(): Promise<void> {
-    this.#extending ??= this.#extendOnce().then(
+    this.#pendingExtension ??= this.#extendOnce().then(
       () => this.#onExtended(undefined),
       (error: unknown) => {
         this.#onExtended(error);
         throw error;
       },
     );
-    return this.#extending;
+    return this.#pendingExtension;
   }
 
   async #extendOnce(): Promise<void> {
-    const nextMs = (): number => Math.max(this.#hybrid.lastMs, this.wallNow);
+    const nextMs = (): number => Math.max(this.#hybridClock.lastMs, this.wallNow);
     do {
       const startedAtMs = this.monotonicNow;
       const bound = nextMs() + this.#leadMs;
       const promisedUntilMs = this.#isPromising ? bound : this.#promisedUntilMs;
       this.#isPromising = false;
-      await this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave());
+      await this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave());
       this.#boundMs = Math.max(this.#boundMs, bound);
       this.#promisedUntilMs = promisedUntilMs;
       const targetLeadMs = Math.max(
@@ -422,7 +426,7 @@ export class NodeClock {
   }
 
   #onExtended(error: unknown): void {
-    this.#extending = undefined;
+    this.#pendingExtension = undefined;
     this.#boundError = error;
   }
 }
