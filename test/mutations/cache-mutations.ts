@@ -115,8 +115,8 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'queues-lie-apart',
     guarantee: 'a key group that is defined by a prefix is in no cache',
     file: 'src/replica/caches/cache-trimmer.ts',
-    find: 'return { prefix, cutMs, isApart: true };',
-    replace: 'return { prefix, cutMs, isApart: false };',
+    find: 'return { prefix, cutMs: cutoffMs, isApart: true };',
+    replace: 'return { prefix, cutMs: cutoffMs, isApart: false };',
     tests: ofTrimmer,
   },
 ];

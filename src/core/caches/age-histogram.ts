@@ -14,9 +14,9 @@ const bucketsPerDoubling = 2 ** bucketBits;
 /** Enough buckets for ages of 2^48 milliseconds, the range of timestamps. */
 const bucketsMax = bucketsPerDoubling * (48 - bucketBits + 1);
 /** A bucket with more than this fraction of all bytes is overfull, and is split in the second pass. */
-const shareMax = 1 / 128;
+const bucketFractionMax = 1 / 128;
 /** Adjacent buckets are merged until each `AgeBin` except the last has at least this fraction of all bytes. */
-const shareMin = 1 / 512;
+const binFractionMin = 1 / 512;
 
 export class AgeHistogram {
   readonly #bytes = new Float64Array(bucketsMax);
@@ -41,7 +41,7 @@ export class AgeHistogram {
    * `addToSubBucket`.
    */
   splitOverfullBuckets(): boolean {
-    const bytesMax = this.#total * shareMax;
+    const bytesMax = this.#total * bucketFractionMax;
     for (let bucket = this.#first; bucket <= this.#last; bucket++) {
       if ((this.#bytes[bucket] ?? 0) > bytesMax && bucketWidth(bucket) > 1)
         this.#subBuckets.set(bucket, new Float64Array(bucketsPerDoubling));
@@ -62,7 +62,7 @@ export class AgeHistogram {
 
   /** Returns the histogram in ascending order of age. */
   bins(): AgeBin[] {
-    const bytesMin = this.#total * shareMin;
+    const bytesMin = this.#total * binFractionMin;
     const bins: AgeBin[] = [];
     const add = (ageMs: number, bytes: number): void => {
       const last = bins.at(-1);

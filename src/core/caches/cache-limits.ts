@@ -48,12 +48,14 @@ export function validateCaches(
     if (prefix.length > prefixLengthMax || !prefix.isWellFormed())
       return `a key prefix must be valid Unicode of at most ${prefixLengthMax} characters`;
     if (!Number.isSafeInteger(bytes) || bytes < 1) return `${name} must have a size above 0`;
-    const other = caches.find((each, at) => at !== index && prefix.startsWith(each.prefix));
+    const other = caches.find(
+      (candidate, otherIndex) => otherIndex !== index && prefix.startsWith(candidate.prefix),
+    );
     if (other !== undefined) return `${name} overlaps ${JSON.stringify(other.prefix)}: remove one of them`;
-    const sibling = siblings.find((each) => prefixesOverlap(prefix, each.prefix));
+    const sibling = siblings.find((candidate) => prefixesOverlap(prefix, candidate.prefix));
     if (sibling !== undefined)
       return `${name} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings and must not be evicted`;
-    const group = groups.find((each) => each !== '{}' && prefix.startsWith(each));
+    const group = groups.find((candidate) => candidate !== '{}' && prefix.startsWith(candidate));
     if (group !== undefined)
       return `${name} has keys of the group ${JSON.stringify(group)}; a group is stored as one value, so its keys cannot be evicted separately`;
   }

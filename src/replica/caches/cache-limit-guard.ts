@@ -21,14 +21,15 @@ interface CacheDependencies {
 }
 
 /** Returns a warning if one of the limits would evict nearly all keys of its cache; otherwise undefined. */
-export async function warnOfMassEviction(
+export async function checkMassEviction(
   limits: readonly CacheLimit[],
   { node, caches }: CacheDependencies,
 ): Promise<string | undefined> {
-  const { owners } = node.members.record;
-  const ownedCount = owners.filter((replicaIds) => replicaIds.includes(node.id)).length;
+  const { owners: replicaLists } = node.members.record;
+  const ownedCount = replicaLists.filter((replicaIds) => replicaIds.includes(node.id)).length;
   for (const { prefix, bytes } of limits) {
-    const usedBytes = ownedCount === 0 ? 0 : (await caches.estimate(prefix)) * (owners.length / ownedCount);
+    const usedBytes =
+      ownedCount === 0 ? 0 : (await caches.estimate(prefix)) * (replicaLists.length / ownedCount);
     if (bytes * shrinkFactorMax >= usedBytes) continue;
     const keys = prefix === '' ? 'all keys' : `the keys under ${JSON.stringify(prefix)}`;
     return `${keys} take about ${formatRoundedSize(usedBytes)}, and nearly all would be evicted with a size limit of ${formatRoundedSize(bytes)}`;
@@ -39,7 +40,7 @@ export async function warnOfMassEviction(
 export class CacheLimitGuard implements CachesApi {
   readonly #inner: CachesApi;
   readonly #dependencies: CacheDependencies & { readonly clock: Clock };
-  #unconfirmed: { readonly limits: string; readonly atMs: number } | undefined;
+  #unconfirmedRequest: { readonly limits: string; readonly atMs: number } | undefined;
 
   constructor(inner: CachesApi, dependencies: CacheDependencies & { readonly clock: Clock }) {
     this.#inner = inner;
@@ -56,13 +57,13 @@ export class CacheLimitGuard implements CachesApi {
 
   async set(limits: readonly CacheLimit[], { isConfirmed = false } = {}): Promise<void> {
     const request = { limits: JSON.stringify(limits), atMs: this.#dependencies.clock.monotonicNow() };
-    const previous = this.#unconfirmed;
-    this.#unconfirmed = undefined;
+    const previous = this.#unconfirmedRequest;
+    this.#unconfirmedRequest = undefined;
     const isRepeated = previous?.limits === request.limits && request.atMs - previous.atMs < confirmWithinMs;
     const warning =
-      isConfirmed || isRepeated ? undefined : await warnOfMassEviction(limits, this.#dependencies);
+      isConfirmed || isRepeated ? undefined : await checkMassEviction(limits, this.#dependencies);
     if (warning !== undefined) {
-      this.#unconfirmed = request;
+      this.#unconfirmedRequest = request;
       throw badRequest(
         `${warning}. Check that the limit has a unit, as in 2GB. To confirm the limit, repeat the request within a minute`,
       );

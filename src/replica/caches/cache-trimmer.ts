@@ -106,7 +106,7 @@ export class CacheTrimmer implements CachesApi {
   #trimmedAtMs = Number.NEGATIVE_INFINITY;
   /**
    * For each cache, the timestamp that separates its older half from its newer half. Keyed by the internal name of each prefix in the cache
-   * (see `CacheCutoffs.labelOf`).
+   * (see `CacheCutoffs.cacheLabel`).
    */
   #midpointsMs: ReadonlyMap<string, number> = new Map();
 
@@ -164,7 +164,7 @@ export class CacheTrimmer implements CachesApi {
   status(): CachesStatus {
     const { node, caches } = this.#options;
     const limits = caches.settings.caches;
-    const totals = this.#totals(node.members.record);
+    const totals = this.#computeTotals(node.members.record);
     const { goneKeys, goneBytes: evictedBytes } = totals ?? this.#sumEvictions();
     return {
       caches: limits.map((limit, index) => ({
@@ -179,10 +179,10 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /** Returns the time before which values belong to the older half of the key's cache; 0 if that cache is less than half full. */
-  midpointFor(key: KeyBytes): number {
+  getMidpointMs(key: KeyBytes): number {
     return this.#midpointsMs.size === 0
       ? 0
-      : (this.#midpointsMs.get(this.#options.caches.cuts.labelOf(key)) ?? 0);
+      : (this.#midpointsMs.get(this.#options.caches.cuts.cacheLabel(key)) ?? 0);
   }
 
   /** Whether some cache is more than half full. */
@@ -194,42 +194,44 @@ export class CacheTrimmer implements CachesApi {
    * Returns the cluster-wide totals. The node that collects the reports computes the totals. Any other node takes them from the member that
    * it reports to.
    */
-  #totals(record: ClusterRecord): Totals | undefined {
-    const [first = ''] = this.#liveMembers(record);
-    const isCollecting = first === this.#options.node.id || record.level < featureLevels.cacheTotals;
+  #computeTotals(record: ClusterRecord): Totals | undefined {
+    const [collectorId = ''] = this.#liveMembers(record);
+    const isCollecting = collectorId === this.#options.node.id || record.level < featureLevels.cacheTotals;
     if (!isCollecting) {
-      const report = this.#reports.get(first);
+      const report = this.#reports.get(collectorId);
       return this.#createFreshnessCheck(record, Number.NEGATIVE_INFINITY)(report) ? report.totals : undefined;
     }
     const reports = this.#currentReports(record, Number.NEGATIVE_INFINITY);
     if (reports === undefined) return undefined;
     const limits = this.#options.caches.settings.caches;
-    const ages = limits.map((_, index) => this.#mergeHistograms(reports, index));
+    const histograms = limits.map((_, index) => this.#mergeHistograms(reports, index));
     return {
-      usedBytes: ages.map((buckets) => (buckets === undefined ? null : totalBytes(buckets))),
-      halfAgeMs: limits.map(({ bytes }, index) => findCutoffAge(ages[index] ?? [], bytes / 2) ?? null),
+      usedBytes: histograms.map((buckets) => (buckets === undefined ? null : totalBytes(buckets))),
+      halfAgeMs: limits.map(({ bytes }, index) => findCutoffAge(histograms[index] ?? [], bytes / 2) ?? null),
       ...this.#sumEvictions(),
     };
   }
 
   #sumEvictions(): Pick<Totals, 'goneKeys' | 'goneBytes'> {
-    const measurements = [...this.#reports.values()].flatMap(({ measured }) => measured ?? []);
+    const measurements = [...this.#reports.values()].flatMap(
+      ({ measured: measurement }) => measurement ?? [],
+    );
     return {
-      goneKeys: measurements.reduce((sum, { goneKeys }) => sum + goneKeys, 0),
-      goneBytes: measurements.reduce((sum, { goneBytes }) => sum + goneBytes, 0),
+      goneKeys: measurements.reduce((sum, { goneKeys: evictedKeys }) => sum + evictedKeys, 0),
+      goneBytes: measurements.reduce((sum, { goneBytes: evictedBytes }) => sum + evictedBytes, 0),
     };
   }
 
   #updateMidpoints(record: ClusterRecord): void {
     const { node, caches } = this.#options;
-    const totals = this.#totals(record);
+    const totals = this.#computeTotals(record);
     if (totals === undefined) return;
     this.#midpointsMs = new Map(
       caches.settings.caches.flatMap(({ prefix }, index) => {
         const ageMs = totals.halfAgeMs[index] ?? undefined;
         if (ageMs === undefined) return [];
         return caches.cuts
-          .labelsUnder(prefix)
+          .nestedLabels(prefix)
           .map((name): [string, number] => [name, node.timestampNow() - ageMs]);
       }),
     );
@@ -242,37 +244,37 @@ export class CacheTrimmer implements CachesApi {
     if (!node.supportsTransactions || !isUsed) return idleMs;
     await caches.raise([...this.#groupExemptions(), ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 }))]);
     const { record } = node.members;
-    const measure = await caches.measure(
+    const measurement = await caches.measure(
       limits.map(({ prefix }) => prefix),
       this.#measuredPartitions(record),
       node.timestampNow(),
     );
-    const { atMs, ages, ...rest } = measure;
-    const measured = {
+    const { atMs, ages, ...rest } = measurement;
+    const measurementReport = {
       ...rest,
       version: record.version,
       agoMs: Math.max(0, node.timestampNow() - atMs),
       ages: ages.map((entry) => entry ?? null),
     };
-    await this.#report(record, measured);
+    await this.#sendReport(record, measurementReport);
     this.#updateMidpoints(record);
     const isSingleRegion = record.regions === undefined;
     if (isSingleRegion && this.#liveMembers(record)[0] === node.id && (await this.#trim(record))) return 0;
-    return Math.max(this.#nextDelayMs(), measure.tookMs / measureTimeFraction);
+    return Math.max(this.#nextDelayMs(), measurement.tookMs / measureTimeFraction);
   }
 
   /** The members that this node considers up, in the order of the cluster record. */
   #liveMembers({ members }: ClusterRecord): readonly string[] {
     const { node } = this.#options;
-    const up = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
-    return members.map(({ id }) => id).filter((id) => id === node.id || up.has(id));
+    const livePeers = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
+    return members.map(({ id }) => id).filter((id) => id === node.id || livePeers.has(id));
   }
 
   /** The partitions that this node measures: those for which it is the first live replica. */
   #measuredPartitions(record: ClusterRecord): ReadonlySet<number> {
-    const up = new Set(this.#liveMembers(record));
+    const liveMembers = new Set(this.#liveMembers(record));
     const isFirstLiveReplica = (replicaIds: readonly string[]): boolean =>
-      replicaIds.find((replicaId) => up.has(replicaId)) === this.#options.node.id;
+      replicaIds.find((replicaId) => liveMembers.has(replicaId)) === this.#options.node.id;
     return new Set(
       record.owners.flatMap((replicaIds, partition) => (isFirstLiveReplica(replicaIds) ? [partition] : [])),
     );
@@ -288,9 +290,9 @@ export class CacheTrimmer implements CachesApi {
     return node.members.settings.groups
       .filter((group) => group !== '{}' && settings.caches.some(({ prefix }) => group.startsWith(prefix)))
       .map((prefix) => {
-        const existing = caches.cuts.all.find((cut) => cut.prefix === prefix);
-        const cutMs = existing?.cutMs ?? caches.cutoffFor(keyBytes(new TextEncoder().encode(prefix))) ?? 0;
-        return { prefix, cutMs, isApart: true };
+        const existing = caches.cuts.all.find((cutoff) => cutoff.prefix === prefix);
+        const cutoffMs = existing?.cutMs ?? caches.cutoffFor(keyBytes(new TextEncoder().encode(prefix))) ?? 0;
+        return { prefix, cutMs: cutoffMs, isApart: true };
       });
   }
 
@@ -298,11 +300,11 @@ export class CacheTrimmer implements CachesApi {
    * Sends this node's report. The first live member broadcasts its report. Any other node sends its report to the first live member, and to
    * the nodes from which it receives reports.
    */
-  async #report(record: ClusterRecord, measured: NonNullable<Report['measured']>): Promise<void> {
+  async #sendReport(record: ClusterRecord, measurement: NonNullable<Report['measured']>): Promise<void> {
     const { node, caches, clock } = this.#options;
     const [reportsTo = node.id] = this.#liveMembers(record);
     // Record this node's own measurement first, so that the totals include it.
-    this.#onReport({ node: node.id, settings: caches.settings, cuts: [], measured });
+    this.#onReport({ node: node.id, settings: caches.settings, cuts: [], measured: measurement });
     const sinceMs = clock.monotonicNow() - reportAgeMsMax;
     const reporters = [...this.#reports.values()].filter(
       (entry) => entry.reportsTo === node.id && entry.atMs > sinceMs,
@@ -312,7 +314,10 @@ export class CacheTrimmer implements CachesApi {
     const recipients = isBroadcast
       ? undefined
       : new Set([reportsTo, ...reporters.map((entry) => entry.node)]);
-    await this.#publish({ measured, reportsTo, totals: this.#totals(record) }, recipients);
+    await this.#publish(
+      { measured: measurement, reportsTo, totals: this.#computeTotals(record) },
+      recipients,
+    );
   }
 
   async #publish(fields: Partial<Report>, recipients?: ReadonlySet<string>): Promise<void> {
@@ -330,10 +335,10 @@ export class CacheTrimmer implements CachesApi {
       this.#reports.set(report.node, { ...report, atMs, atTimestampMs: node.timestampNow() });
     if (report.node === node.id || !node.supportsTransactions) return;
     const latestMs = node.timestampNow() - this.#evictionAgeMsMin / 2;
-    const cuts = report.cuts.filter(({ cutMs }) => cutMs <= latestMs);
-    if (cuts.length < report.cuts.length) observer.count('caches.cuts-refused');
-    const hasHigherCutoff = caches.cuts.filterNewer(cuts).some(({ cutMs }) => cutMs > 0);
-    Promise.all([caches.applySettings(report.settings), caches.raise(cuts)]).then(
+    const cutoffs = report.cuts.filter(({ cutMs: cutoffMs }) => cutoffMs <= latestMs);
+    if (cutoffs.length < report.cuts.length) observer.count('caches.cuts-refused');
+    const hasHigherCutoff = caches.cuts.filterNewer(cutoffs).some(({ cutMs: cutoffMs }) => cutoffMs > 0);
+    Promise.all([caches.applySettings(report.settings), caches.raise(cutoffs)]).then(
       // Run the next iteration immediately, so that all replicas evict the keys at the same time.
       () => hasHigherCutoff && this.#task.wake(),
       (error: unknown) => {
@@ -379,12 +384,12 @@ export class CacheTrimmer implements CachesApi {
   /** The cluster-wide histogram of a cache's bytes by age; undefined until all nodes have identified the cache's keys. */
   #mergeHistograms(reports: readonly ReceivedReport[], index: number): readonly AgeBin[] | undefined {
     const [nowMs, timestampMs] = [this.#options.clock.monotonicNow(), this.#options.node.timestampNow()];
-    const histograms = reports.flatMap(({ measured, atMs, atTimestampMs }) => {
-      const buckets = measured?.ages[index] ?? undefined;
-      if (measured === undefined || buckets === undefined) return [];
+    const histograms = reports.flatMap(({ measured: measurement, atMs, atTimestampMs }) => {
+      const buckets = measurement?.ages[index] ?? undefined;
+      if (measurement === undefined || buckets === undefined) return [];
       // While timestamps are ahead of the wall clock, they advance more slowly than real time.
-      const agoMs = measured.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
-      return [buckets.map(([ageMs, bytes]): AgeBin => [ageMs + agoMs, bytes])];
+      const elapsedMs = measurement.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
+      return [buckets.map(([ageMs, bytes]): AgeBin => [ageMs + elapsedMs, bytes])];
     });
     return histograms.length === reports.length ? mergeBins(histograms) : undefined;
   }
@@ -393,43 +398,47 @@ export class CacheTrimmer implements CachesApi {
   async #trim(record: ClusterRecord): Promise<boolean> {
     const { node, caches, clock, observer } = this.#options;
     const reports = this.#currentReports(record, this.#trimmedAtMs);
-    const up = new Set(this.#liveMembers(record));
+    const liveMembers = new Set(this.#liveMembers(record));
     const { r } = node.ring().quorum;
     // Every read quorum must include a replica that knows the cutoff.
     const coversReadQuorums = record.owners.every(
-      (replicaIds) => replicaIds.filter((replicaId) => up.has(replicaId)).length > replicaIds.length - r,
+      (replicaIds) =>
+        replicaIds.filter((replicaId) => liveMembers.has(replicaId)).length > replicaIds.length - r,
     );
     if (reports === undefined || !coversReadQuorums) return false;
-    const cuts = caches.settings.caches.flatMap(({ prefix, bytes }, index) => {
-      const ages = this.#mergeHistograms(reports, index);
-      if (ages === undefined) return [];
-      const total = totalBytes(ages);
+    const cutoffs = caches.settings.caches.flatMap(({ prefix, bytes }, index) => {
+      const histogram = this.#mergeHistograms(reports, index);
+      if (histogram === undefined) return [];
+      const total = totalBytes(histogram);
       const growth = total - (this.#lastSizes.get(prefix) ?? total);
       const capacity = bytes - Math.min(Math.max(0, growth), bytes * headroomFractionMax);
-      const ageMs = findCutoffAge(ages, capacity);
+      const ageMs = findCutoffAge(histogram, capacity);
       if (ageMs === undefined) {
         this.#lastSizes.set(prefix, total);
         return [];
       }
       const retentionMs = Math.max(ageMs, this.#evictionAgeMsMin);
-      this.#lastSizes.set(prefix, totalBytes(ages.filter(([entry]) => entry < retentionMs)));
+      this.#lastSizes.set(prefix, totalBytes(histogram.filter(([entry]) => entry < retentionMs)));
       return [{ prefix, cutMs: Math.floor(node.timestampNow() - retentionMs) }];
     });
-    const higher = caches.cuts.filterNewer(cuts);
-    if (higher.length === 0) return false;
+    const raisedCutoffs = caches.cuts.filterNewer(cutoffs);
+    if (raisedCutoffs.length === 0) return false;
     // Publish and apply the new cutoffs concurrently, because reads of the evicted keys wait while only some replicas know the cutoff.
-    await Promise.all([this.#publish({ cuts: [...caches.cuts.all, ...higher] }), caches.raise(higher)]);
+    await Promise.all([
+      this.#publish({ cuts: [...caches.cuts.all, ...raisedCutoffs] }),
+      caches.raise(raisedCutoffs),
+    ]);
     this.#trimmedAtMs = clock.monotonicNow();
-    observer.count('caches.trimmed', higher.length);
+    observer.count('caches.trimmed', raisedCutoffs.length);
     return true;
   }
 
   /** The delay before the next check. A cache that is nearly full is checked every second. */
   #nextDelayMs(): number {
-    const capacity = this.status().caches.map(({ bytes, usedBytes = bytes }) => bytes - usedBytes);
+    const freeBytes = this.status().caches.map(({ bytes, usedBytes = bytes }) => bytes - usedBytes);
     return Math.min(
       intervalMs.max,
-      Math.max(intervalMs.min, Math.min(...capacity, Infinity) / growthBytesPerMsMax),
+      Math.max(intervalMs.min, Math.min(...freeBytes, Infinity) / growthBytesPerMsMax),
     );
   }
 }

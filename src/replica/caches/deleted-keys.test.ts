@@ -36,7 +36,7 @@ async function used(machine: SimNode, key: Uint8Array): Promise<() => void> {
   const node = apiOf(machine);
   const read = await node.get({ key });
   assert.ok(read.kind === 'found');
-  const trimmer = { hasOldValues: true, midpointFor: () => Infinity };
+  const trimmer = { hasOldValues: true, getMidpointMs: () => Infinity };
   return () =>
     new LruRenewer({ node, trimmer, observer: silentObserver }).onAccess(keyBytes(key), read.version.dot);
 }

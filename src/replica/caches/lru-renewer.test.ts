@@ -24,7 +24,7 @@ test('a renewal loses to a write that its reader did not see', () =>
           return await node.update(request);
         },
       },
-      trimmer: { hasOldValues: true, midpointFor: () => node.wallNow() },
+      trimmer: { hasOldValues: true, getMidpointMs: () => node.wallNow() },
       observer: silentObserver,
     });
     used.onAccess(keyBytes(key), first.dot);

@@ -21,7 +21,7 @@ import type { CacheTrimmer } from './cache-trimmer.ts';
 
 export interface LruRenewerOptions {
   readonly node: Pick<NodeApi, 'update' | 'groupOf' | 'isSaturated'>;
-  readonly trimmer: Pick<CacheTrimmer, 'midpointFor' | 'hasOldValues'>;
+  readonly trimmer: Pick<CacheTrimmer, 'getMidpointMs' | 'hasOldValues'>;
   readonly observer: Observer;
 }
 
@@ -41,18 +41,18 @@ export class LruRenewer implements KeyAccessListener {
   }
 
   isTracked(key: KeyBytes): boolean {
-    return this.#options.trimmer.midpointFor(key) > 0;
+    return this.#options.trimmer.getMidpointMs(key) > 0;
   }
 
   onAccess(key: KeyBytes, dot: Dot): void {
     const { node, trimmer } = this.#options;
-    if (dot.wallMs >= trimmer.midpointFor(key)) return;
+    if (dot.wallMs >= trimmer.getMidpointMs(key)) return;
     if (node.isSaturated || this.#inFlight.size >= inFlightMax) return;
-    const name = keyToString(key);
-    if (this.#inFlight.has(name)) return;
-    this.#inFlight.add(name);
+    const keyId = keyToString(key);
+    if (this.#inFlight.has(keyId)) return;
+    this.#inFlight.add(keyId);
     // Copies the key, since its bytes may be in a request buffer that will be reused.
-    void this.#renew(copyKey(keyOf(key)), dot).finally(() => this.#inFlight.delete(name));
+    void this.#renew(copyKey(keyOf(key)), dot).finally(() => this.#inFlight.delete(keyId));
   }
 
   /** Renews a value. If the renewal fails, it is retried at the value's next use. */

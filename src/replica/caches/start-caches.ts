@@ -8,7 +8,7 @@ import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { CloserStack } from '../node-process.ts';
 import { CacheTrimmer } from './cache-trimmer.ts';
-import { CacheLimitGuard, warnOfMassEviction } from './cache-limit-guard.ts';
+import { CacheLimitGuard, checkMassEviction } from './cache-limit-guard.ts';
 import { LruRenewer } from './lru-renewer.ts';
 
 /** Starts cache eviction for one incarnation of a node, and registers its shutdown with `closers`. */
@@ -29,7 +29,7 @@ export async function startCaches(
     caches.settings.setAtMs === 0 &&
     JSON.stringify(initialLimits) !== JSON.stringify(caches.settings.caches)
   ) {
-    const warning = await warnOfMassEviction(initialLimits, dependencies);
+    const warning = await checkMassEviction(initialLimits, dependencies);
     const remedy =
       'Check the unit of the size limit. If the limit is intended, set it with "mini-dynamo settings --caches"';
     if (warning !== undefined) throw new StoreError('CONFIG_INVALID', `${warning}. ${remedy}`);

@@ -13,7 +13,7 @@ import { startsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { murmurHash, formatToken } from '../../core/ring/token.ts';
 import { isInternalKey } from '../../core/transactions/ledger.ts';
 
-interface KnownCache extends CacheCutoff {
+interface CacheEntry extends CacheCutoff {
   readonly bytes: Uint8Array;
   /** The label that identifies the prefix in the index: the prefix's hash, as text. */
   readonly label: string;
@@ -30,13 +30,13 @@ const noCutoff = -1;
 
 export class CacheCutoffs {
   /** The known prefixes, longest first. */
-  #known: readonly KnownCache[] = [];
-  /** The effective cutoff of each prefix, keyed by `KnownCache.label`. */
+  #caches: readonly CacheEntry[] = [];
+  /** The effective cutoff of each prefix, keyed by `CacheEntry.label`. */
   #cutoffsMs: ReadonlyMap<string, number> = new Map();
   #latestMs = noCutoff;
 
   get all(): readonly CacheCutoff[] {
-    return this.#known.map(({ prefix, cutMs, isApart }) => ({ prefix, cutMs, ...(isApart && { isApart }) }));
+    return this.#caches.map(({ prefix, cutMs, isApart }) => ({ prefix, cutMs, ...(isApart && { isApart }) }));
   }
 
   /** The latest cutoff of any cache: no version with a later timestamp is evicted. */
@@ -46,18 +46,18 @@ export class CacheCutoffs {
 
   /** The labels of all known prefixes. */
   get labels(): readonly string[] {
-    return this.#known.map(({ label }) => label);
+    return this.#caches.map(({ label }) => label);
   }
 
   /** The prefixes with these names. */
-  prefixesOf(labels: readonly string[]): readonly Uint8Array[] {
-    return this.#known.flatMap(({ label, bytes }) => (labels.includes(label) ? [bytes] : []));
+  prefixesForLabels(labels: readonly string[]): readonly Uint8Array[] {
+    return this.#caches.flatMap(({ label, bytes }) => (labels.includes(label) ? [bytes] : []));
   }
 
   /** The name of the longest known prefix that matches a key; empty if none matches. */
-  labelOf(key: KeyBytes): string {
+  cacheLabel(key: KeyBytes): string {
     // Internal keys, such as the key that stores Redis function libraries, are never evicted.
-    for (const { bytes, label } of this.#known)
+    for (const { bytes, label } of this.#caches)
       if (startsWith(key, bytes)) return isInternalKey(key) ? '' : label;
     return '';
   }
@@ -65,19 +65,19 @@ export class CacheCutoffs {
   /**
    * The names of a cache's prefix and of all longer prefixes that start with it, except those marked `isApart`. Empty for an unknown cache.
    */
-  labelsUnder(prefix: string): readonly string[] {
-    const nested = this.#known.filter((each) => each.prefix.startsWith(prefix) && each.isApart !== true);
-    return nested.some((each) => each.prefix === prefix) ? nested.map(({ label }) => label) : [];
+  nestedLabels(prefix: string): readonly string[] {
+    const nested = this.#caches.filter((cache) => cache.prefix.startsWith(prefix) && cache.isApart !== true);
+    return nested.some((cache) => cache.prefix === prefix) ? nested.map(({ label }) => label) : [];
   }
 
   /** The cutoff for the prefix with this name; negative if there is none. */
-  cutoffOfLabel(label: string): number {
+  cutoffForLabel(label: string): number {
     return this.#cutoffsMs.get(label) ?? noCutoff;
   }
 
   /** The eviction cutoff for a key; 0 if there is none. */
   cutoffFor(key: KeyBytes): number {
-    return this.#latestMs === noCutoff ? 0 : Math.max(0, this.cutoffOfLabel(this.labelOf(key)));
+    return this.#latestMs === noCutoff ? 0 : Math.max(0, this.cutoffForLabel(this.cacheLabel(key)));
   }
 
   /**
@@ -86,7 +86,7 @@ export class CacheCutoffs {
    */
   isEvicted(version: TimestampedVersion): boolean {
     const { wallMs } = version;
-    return wallMs <= this.#latestMs && wallMs <= this.cutoffOfLabel(this.labelOf(version));
+    return wallMs <= this.#latestMs && wallMs <= this.cutoffForLabel(this.cacheLabel(version));
   }
 
   /** Throws `STALE_VERSION` for an evicted version, so that it cannot be stored again. */
@@ -99,16 +99,16 @@ export class CacheCutoffs {
   /** Returns the `cutoffs` that change something: those that add a prefix, raise a cutoff, or newly mark a prefix as `isApart`. */
   filterNewer(cutoffs: readonly CacheCutoff[]): readonly CacheCutoff[] {
     return cutoffs.filter(({ prefix, cutMs, isApart = false }) => {
-      const known = this.#known.find((each) => each.prefix === prefix);
-      return known === undefined || cutMs > known.cutMs || (isApart && known.isApart !== true);
+      const existing = this.#caches.find((cache) => cache.prefix === prefix);
+      return existing === undefined || cutMs > existing.cutMs || (isApart && existing.isApart !== true);
     });
   }
 
   raise(cutoffs: readonly CacheCutoff[]): void {
-    const all = [...this.#known, ...cutoffs];
-    this.#known = [...new Set(all.map(({ prefix }) => prefix))]
+    const allCutoffs = [...this.#caches, ...cutoffs];
+    this.#caches = [...new Set(allCutoffs.map(({ prefix }) => prefix))]
       .map((prefix) => {
-        const samePrefix = all.filter((each) => each.prefix === prefix);
+        const samePrefix = allCutoffs.filter((cache) => cache.prefix === prefix);
         const bytes = encoder.encode(prefix);
         return {
           prefix,
@@ -120,15 +120,15 @@ export class CacheCutoffs {
       })
       .toSorted((left, right) => right.bytes.length - left.bytes.length);
     this.#cutoffsMs = new Map(
-      this.#known.map((cache) => [cache.label, this.#effectiveCutoff(cache) || noCutoff]),
+      this.#caches.map((cache) => [cache.label, this.#effectiveCutoff(cache) || noCutoff]),
     );
-    this.#latestMs = Math.max(0, ...this.#known.map(({ cutMs }) => cutMs)) || noCutoff;
+    this.#latestMs = Math.max(0, ...this.#caches.map(({ cutMs }) => cutMs)) || noCutoff;
   }
 
-  #effectiveCutoff({ prefix, cutMs, isApart }: KnownCache): number {
+  #effectiveCutoff({ prefix, cutMs, isApart }: CacheEntry): number {
     if (isApart === true) return cutMs;
     return Math.max(
-      ...this.#known.filter((other) => prefix.startsWith(other.prefix)).map((other) => other.cutMs),
+      ...this.#caches.filter((other) => prefix.startsWith(other.prefix)).map((other) => other.cutMs),
     );
   }
 }

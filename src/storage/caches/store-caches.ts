@@ -81,7 +81,7 @@ export const cacheFile: ChecksummedFile = {
 };
 
 /** The number of keys to sample. It is enough to estimate a cache's size to within a few percent. */
-const sampledKeys = 1_000;
+const sampleSize = 1_000;
 
 /** The size of a record excluding its key, value, writer id and content type. */
 const recordOverheadBytes = 12 + 28;
@@ -93,7 +93,7 @@ export class StoreCaches {
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #observer: Observer;
-  readonly #walk: SlotWalk;
+  readonly #slotIterator: SlotWalk;
   #stop = new AbortController();
   #settings: CacheSettings = { caches: [], setAtMs: 0 };
   #recovered: RecoveredIndex | undefined;
@@ -101,11 +101,11 @@ export class StoreCaches {
   /** The most recently queued write of `caches.json`, and the most recently queued measurement. Neither `Promise` rejects. */
   #saveQueue: Promise<unknown> = Promise.resolve();
   #measureQueue: Promise<unknown> = Promise.resolve();
-  #labelling: Promise<void> | undefined;
+  #labelTask: Promise<void> | undefined;
   /** The names of the prefixes whose keys have all been labelled in the index. */
-  #labelled: ReadonlySet<string> = new Set();
+  #completeLabels: ReadonlySet<string> = new Set();
   /** The tokens of keys that could not be labelled because they were unreadable. */
-  #unlabelled: Token[] = [];
+  #unlabelledTokens: Token[] = [];
   #lastMeasurement: { readonly stateKey: string; readonly measure: CacheMeasurement } | undefined;
   #evictedKeys = 0;
   #evictedBytes = 0;
@@ -114,7 +114,7 @@ export class StoreCaches {
     this.#disk = options.disk;
     this.#clock = options.clock;
     this.#observer = options.observer;
-    this.#walk = new SlotWalk(options.clock);
+    this.#slotIterator = new SlotWalk(options.clock);
   }
 
   /** Loads the cutoffs and settings. Call it before replaying the log. Returns an error message if the file is invalid. */
@@ -134,17 +134,17 @@ export class StoreCaches {
   onRecovered(recovered: RecoveredIndex): void {
     const { actors } = recovered.index;
     this.#recovered = recovered;
-    this.#labelled = new Set(
+    this.#completeLabels = new Set(
       this.cuts.labels.filter((label) => recovered.isReplayed || actors.has('', label)),
     );
-    for (const label of this.#labelled) actors.intern('', label);
+    for (const label of this.#completeLabels) actors.intern('', label);
   }
 
   /**
    * Attaches to the store once it is open. The log replay may have restored evicted versions, so they are removed before the call resolves.
    */
-  async open<StoreType extends CacheHostStore>(opening: Promise<StoreType>): Promise<StoreType> {
-    const store = await opening;
+  async open<StoreType extends CacheHostStore>(storePromise: Promise<StoreType>): Promise<StoreType> {
+    const store = await storePromise;
     this.#store = store;
     if (this.cuts.latestMs > 0) await this.measure([], new Set());
     return store;
@@ -153,7 +153,7 @@ export class StoreCaches {
   /** Stops the work in flight. Called before the store closes or the node restarts. */
   async stop(): Promise<void> {
     this.#stop.abort();
-    await Promise.all([this.#saveQueue, this.#labelling, this.#measureQueue]);
+    await Promise.all([this.#saveQueue, this.#labelTask, this.#measureQueue]);
     this.#stop = new AbortController();
   }
 
@@ -163,7 +163,7 @@ export class StoreCaches {
 
   /** Applies `settings` if they are newer than the current settings. They are durable when the call resolves. */
   async applySettings(settings: CacheSettings): Promise<void> {
-    await this.#serially(async () => {
+    await this.#enqueueUpdate(async () => {
       if (compareSettings(settings, this.#settings) <= 0) return;
       await this.#save({ cuts: this.cuts.all, settings });
       this.#settings = settings;
@@ -172,29 +172,29 @@ export class StoreCaches {
 
   /** The eviction cutoff of the cache that contains a key; undefined if the key is not in a cache. */
   cutoffFor(key: KeyBytes): number | undefined {
-    const label = this.cuts.labelOf(key);
-    return label === '' ? undefined : Math.max(0, this.cuts.cutoffOfLabel(label));
+    const label = this.cuts.cacheLabel(key);
+    return label === '' ? undefined : Math.max(0, this.cuts.cutoffForLabel(label));
   }
 
   /**
    * Raises cutoffs, ignoring any that are lower than the current value. When the call resolves, the cutoffs are durable, and evicted
    * versions are neither returned nor accepted. If a prefix is new, the labelling of its keys starts too, even if its cutoff is 0.
    */
-  async raise(raised: readonly CacheCutoff[]): Promise<void> {
-    if (this.cuts.filterNewer(raised).length === 0) return;
-    await this.#serially(async () => {
-      const higher = this.cuts.filterNewer(raised);
+  async raise(cutoffs: readonly CacheCutoff[]): Promise<void> {
+    if (this.cuts.filterNewer(cutoffs).length === 0) return;
+    await this.#enqueueUpdate(async () => {
+      const newerCutoffs = this.cuts.filterNewer(cutoffs);
       const next = new CacheCutoffs();
-      next.raise([...this.cuts.all, ...higher]);
+      next.raise([...this.cuts.all, ...newerCutoffs]);
       await this.#save({ cuts: next.all, settings: this.#settings });
-      this.cuts.raise(higher);
+      this.cuts.raise(newerCutoffs);
     });
-    const labelling = this.#labelKeys();
-    if (raised.some(({ cutMs }) => cutMs > 0)) await labelling;
+    const labelTask = this.#labelKeys();
+    if (cutoffs.some(({ cutMs }) => cutMs > 0)) await labelTask;
   }
 
   /** Runs an update of `caches.json` after all previously queued updates have finished. */
-  #serially(update: () => Promise<void>): Promise<void> {
+  #enqueueUpdate(update: () => Promise<void>): Promise<void> {
     const result = this.#saveQueue.then(() => (this.#stop.signal.aborted ? undefined : update()));
     this.#saveQueue = result.catch(() => undefined);
     return result;
@@ -206,36 +206,41 @@ export class StoreCaches {
 
   /** Labels the existing keys of new prefixes. Never rejects. */
   #labelKeys(): Promise<void> {
-    this.#labelling ??= this.#labelMissing()
+    this.#labelTask ??= this.#labelMissing()
       .catch((error: unknown) => {
         const message = `failed to scan for the existing keys of a new cache; the scan will be retried: ${errorMessageOf(error)}`;
         this.#observer.log('warn', 'caches.not-known', message);
       })
-      .finally(() => (this.#labelling = undefined));
-    return this.#labelling;
+      .finally(() => (this.#labelTask = undefined));
+    return this.#labelTask;
   }
 
   async #labelMissing(): Promise<void> {
-    const missing = (): readonly string[] => this.cuts.labels.filter((label) => !this.#labelled.has(label));
-    for (let labels = missing(); labels.length > 0 && !this.#stop.signal.aborted; labels = missing()) {
+    const missingLabels = (): readonly string[] =>
+      this.cuts.labels.filter((label) => !this.#completeLabels.has(label));
+    for (
+      let labels = missingLabels();
+      labels.length > 0 && !this.#stop.signal.aborted;
+      labels = missingLabels()
+    ) {
       await this.#labelPrefixes(labels);
     }
   }
 
-  async #labelPrefixes(missing: readonly string[]): Promise<void> {
+  async #labelPrefixes(labels: readonly string[]): Promise<void> {
     const { index } = this.#openIndex;
     const { actors } = index;
     // New keys are labelled as they are written. Wait for the writes in flight, so that the walk below finds all other keys.
     await this.#store?.sync();
-    await this.#visitPrefixes(this.cuts.prefixesOf(missing), (table, slot) => {
-      if (!this.#labelSlot(table, slot)) this.#unlabelled.push(table.tokenAt(slot));
+    await this.#visitPrefixes(this.cuts.prefixesForLabels(labels), (table, slot) => {
+      if (!this.#labelSlot(table, slot)) this.#unlabelledTokens.push(table.tokenAt(slot));
     });
     // Take a new checkpoint before marking the labelling complete, since a checkpoint that started earlier may lack some labels.
     if (index.ownSpace.keys > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
     // If any key was unreadable, omit the completion marker, so that labelling is repeated at the next start-up.
-    if (this.#unlabelled.length === 0) for (const label of missing) actors.intern('', label);
-    this.#labelled = new Set([...this.#labelled, ...missing]);
+    if (this.#unlabelledTokens.length === 0) for (const label of labels) actors.intern('', label);
+    this.#completeLabels = new Set([...this.#completeLabels, ...labels]);
   }
 
   /** Labels a slot with the cache of its key. Returns false if the key is unreadable. */
@@ -243,7 +248,7 @@ export class StoreCaches {
     const { actors } = this.#openIndex.index;
     const key = this.#keyAt(table, slot);
     if (key === undefined) return false;
-    const label = this.cuts.labelOf(keyBytes(key));
+    const label = this.cuts.cacheLabel(keyBytes(key));
     const ordinal = table.actorAt(slot);
     if (label !== actors.cacheAt(ordinal)) table.setActor(slot, actors.intern(actors.at(ordinal), label));
     return true;
@@ -251,7 +256,7 @@ export class StoreCaches {
 
   /** Retries labelling the unreadable keys, since a read error may be transient. This node would never evict an unlabelled key. */
   #retryUnlabelled(): void {
-    this.#unlabelled = this.#unlabelled.filter((token) => {
+    this.#unlabelledTokens = this.#unlabelledTokens.filter((token) => {
       const table = this.#openIndex.index.ownSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
         if (table.isCorruptAt(slot) || !this.#labelSlot(table, slot)) return true;
@@ -286,7 +291,7 @@ export class StoreCaches {
     const operations = this.#store?.status().operations;
     const stateKey = [
       operations,
-      this.#labelled.size,
+      this.#completeLabels.size,
       JSON.stringify([cutoffs.all, prefixes]),
       ...partitions,
     ].join();
@@ -294,10 +299,12 @@ export class StoreCaches {
     const startMs = this.#clock.monotonicNow();
     const byLabel = new Map<string, AgeHistogram>();
     const histograms = prefixes.map((prefix) => {
-      const labels = cutoffs.labelsUnder(prefix);
+      const labels = cutoffs.nestedLabels(prefix);
       const histogram = new AgeHistogram();
       for (const label of labels) byLabel.set(label, histogram);
-      return labels.length > 0 && labels.every((label) => this.#labelled.has(label)) ? histogram : undefined;
+      return labels.length > 0 && labels.every((label) => this.#completeLabels.has(label))
+        ? histogram
+        : undefined;
     });
     await this.#removeEvicted(partitions);
     const visitAll = async (
@@ -313,23 +320,23 @@ export class StoreCaches {
     if (histograms.filter((ages) => ages?.splitOverfullBuckets()).length > 0) {
       await visitAll((ages, ageMs, bytes) => ages.addToSubBucket(ageMs, bytes));
     }
-    const measure = {
+    const measurement = {
       atMs,
       tookMs: this.#clock.monotonicNow() - startMs,
       ages: histograms.map((ages) => ages?.bins()),
       goneKeys: this.#evictedKeys,
       goneBytes: this.#evictedBytes,
     };
-    this.#lastMeasurement = { stateKey, measure };
-    return measure;
+    this.#lastMeasurement = { stateKey, measure: measurement };
+    return measurement;
   }
 
   /** Estimates the total size of the keys with a prefix by sampling. The prefix need not be a cache yet. */
   async estimate(prefix: string): Promise<number> {
     const { index } = this.#openIndex;
     const prefixBytes = new TextEncoder().encode(prefix);
-    const values = new Sample(sampledKeys);
-    const trees = new Sample(sampledKeys);
+    const values = new SizeEstimator(sampleSize);
+    const trees = new SizeEstimator(sampleSize);
     const hasPrefix = (table: PartitionIndex, slot: number) => (): boolean => {
       const key = this.#keyAt(table, slot);
       return key !== undefined && equalBytes(key.subarray(0, prefixBytes.length), prefixBytes);
@@ -387,7 +394,7 @@ export class StoreCaches {
     const { actors, ownSpace } = index;
     for (const [partition, table] of ownSpace.tables.entries()) {
       if (!partitions.has(partition)) continue;
-      await this.#walk.visit(table, this.#stop.signal, (slot) => {
+      await this.#slotIterator.visit(table, this.#stop.signal, (slot) => {
         const cache = actors.cacheAt(table.actorAt(slot));
         if (cache !== '' && !table.isTombstoneAt(slot))
           visit(cache, table.wallMsAt(slot), this.#contentBytesAt(table, slot));
@@ -414,14 +421,14 @@ export class StoreCaches {
   /** Reads a key from the log; undefined if its entry is unreadable. */
   #keyAt(table: PartitionIndex, slot: number): Uint8Array | undefined {
     const { index, entries } = this.#openIndex;
-    this.#walk.countRead();
+    this.#slotIterator.countRead();
     return entries.readKeySync(index.locationOf(table, slot), 0, table.tokenAt(slot));
   }
 
   /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
     for (const [partition, table] of this.#openIndex.index.ownSpace.tables.entries()) {
-      await this.#walk.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
+      await this.#slotIterator.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
     }
   }
 
@@ -443,7 +450,7 @@ export class StoreCaches {
         visit(table, slot);
         return false;
       };
-      await this.#walk.visit(table, this.#stop.signal, visitSlot, (from, to) => {
+      await this.#slotIterator.visit(table, this.#stop.signal, visitSlot, (from, to) => {
         const slot = findSelected(table.words, { from, to }, filter);
         return slot < 0 ? to : slot;
       });
@@ -458,7 +465,7 @@ export class StoreCaches {
 }
 
 /** Estimates the total size of the matching keys by sampling. Keys are added in hash order, so the first keys form a random sample. */
-class Sample {
+class SizeEstimator {
   readonly #size: number;
   #sampled = 0;
   #sampledBytes = 0;
