@@ -166,7 +166,8 @@ export class EpochState {
       previous: previous?.authority,
       isRemoved,
       remoteReplicas:
-        regions && ((partition) => regions.allIfActive?.map(({ replicasOf }) => replicasOf(partition))),
+        regions &&
+        ((partition) => regions.regionsIfAllActive?.map(({ replicasOf }) => replicasOf(partition))),
       fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
     }));
     const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);

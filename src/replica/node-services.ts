@@ -64,7 +64,7 @@ export function createNodeServices(
   const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
     status: () => ({ ...status(), ...master.report() }),
-    current: () => ({ membership: membership(), epoch: currentEpoch() }),
+    currentComponents: () => ({ membership: membership(), epoch: currentEpoch() }),
   });
   return {
     incarnation: identity.incarnation,

@@ -60,8 +60,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'follower-avoids-unfit-home-nodes',
     guarantee: 'writes are not forwarded to a node that has no quorum',
     file: 'src/replica/regions/region-peers.ts',
-    find: 'if (unhealthy.length === 0) return nodes;',
-    replace: 'if (unhealthy.length >= 0) return nodes;',
+    find: 'if (unhealthyNodes.length === 0) return nodes;',
+    replace: 'if (unhealthyNodes.length >= 0) return nodes;',
     tests: failover,
   },
   {

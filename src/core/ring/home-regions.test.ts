@@ -23,7 +23,7 @@ const others = [{ name: 'eu', founding: 7, nodes: [{ id: 'e1' as NodeId, address
 function homeOf(key: Uint8Array | string): Home {
   const known = new HomeRegions();
   known.configure({ here: 'us', home: 'eu', homes, others });
-  return known.homeOf(keyBytes(typeof key === 'string' ? new TextEncoder().encode(key) : key));
+  return known.getHome(keyBytes(typeof key === 'string' ? new TextEncoder().encode(key) : key));
 }
 
 test('the longest matching prefix determines the home region of a key', () => {
@@ -42,7 +42,7 @@ test('the home region of a ledger is the region of its node', () => {
 });
 
 test('without other regions, all keys are decided locally', () => {
-  assert.deepEqual(new HomeRegions().homeOf(keyBytes(new Uint8Array(1))), { kind: 'local' });
+  assert.deepEqual(new HomeRegions().getHome(keyBytes(new Uint8Array(1))), { kind: 'local' });
 });
 
 test('a region that takes over keys is busy until it has fetched them from their former home region', () => {

@@ -11,7 +11,7 @@ import { nodeOfActor } from '../record/dot.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isInternalKey, parseLedgerNode } from '../transactions/ledger.ts';
-import { anyRegion, isReconcilingIn } from './home-transfer.ts';
+import { anyRegion, isRegionReconciling } from './home-transfer.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 export type Home =
@@ -56,7 +56,7 @@ export interface LateVersion {
 export class HomeRegions {
   #regions: Regions | undefined;
   /** The ids of all nodes of this region that may have written data, including former members. */
-  #ownNodes: ReadonlySet<string> = new Set();
+  #localNodeIds: ReadonlySet<string> = new Set();
   /** The home region of keys that match no entry in `#prefixes`. */
   #defaultHome: Home = here;
   /** The prefixes that have their own home region, longest first. */
@@ -76,7 +76,7 @@ export class HomeRegions {
   /** Applies a new multi-region configuration. `members` are the members of this region, including removed members. */
   configure(regions: Regions | undefined, members: readonly NodeId[] = []): void {
     this.#regions = regions;
-    this.#ownNodes = new Set([...members, ...(regions?.formerNodes ?? [])]);
+    this.#localNodeIds = new Set([...members, ...(regions?.formerNodes ?? [])]);
     const homes = regions?.homes ?? [];
     const defaultEntry = homes.find(({ prefix }) => prefix === '');
     this.#defaultHome = regions === undefined ? here : resolveHome(regions, regions.home);
@@ -101,20 +101,21 @@ export class HomeRegions {
     this.previousHomes = new Map(
       incoming.map(({ from }) => [from, Math.max(...incoming.map(({ sinceMs }) => sinceMs))]),
     );
-    this.isReconciling = regions !== undefined && homes.some((entry) => isReconcilingIn(entry, regions.here));
+    this.isReconciling =
+      regions !== undefined && homes.some((entry) => isRegionReconciling(entry, regions.here));
     this.#needsFetch = incoming.length > 0 || this.isReconciling;
   }
 
   /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */
-  homeOf(key: KeyBytes): Home {
+  getHome(key: KeyBytes): Home {
     const regions = this.#regions;
     // Return early: this is a hot path, and most clusters have a single region.
     if (regions === undefined) return here;
     const node = parseLedgerNode(key);
     // A ledger is the internal key that stores one node's transaction records. Its home region is that node's region.
     if (node !== undefined) {
-      const other = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
-      return other === undefined ? here : { kind: 'remote', region: other.name };
+      const remoteRegion = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
+      return remoteRegion === undefined ? here : { kind: 'remote', region: remoteRegion.name };
     }
     const home = this.#findEntry(key)?.home ?? this.#defaultHome;
     return home === activeActive && isInternalKey(key) ? this.#defaultHome : home;
@@ -131,12 +132,12 @@ export class HomeRegions {
   detectLateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
-    if (this.#prefixes.length === 0 || this.homeOf(version) !== here || isInternalKey(version))
+    if (this.#prefixes.length === 0 || this.getHome(version) !== here || isInternalKey(version))
       return undefined;
     const entry = this.#findEntry(version);
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
-    if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
+    if (entry === undefined || this.#localNodeIds.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
     const isPartOfTransaction =
       version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
@@ -147,12 +148,12 @@ export class HomeRegions {
 
   /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */
   awaitsReconciliation(key: KeyBytes): boolean {
-    return this.homeOf(key) === moving && this.#findEntry(key)?.isReconciling === true;
+    return this.getHome(key) === moving && this.#findEntry(key)?.isReconciling === true;
   }
 
   /** Whether the replicas in this region run consensus for the key, and so must retain their Paxos promises for it. */
   runsConsensusFor(key: KeyBytes): boolean {
-    const home = this.homeOf(key);
+    const home = this.getHome(key);
     return home === here || home === draining;
   }
 
@@ -193,7 +194,7 @@ function currentHome(regions: Regions, entry: PrefixHome): Home {
   return entry.state === 'ending' && entry.from === regions.here ? draining : moving;
 }
 
-function resolveHome({ here: name }: Regions, home: string): Home {
+function resolveHome({ here: localRegion }: Regions, home: string): Home {
   if (home === anyRegion) return activeActive;
-  return home === name ? here : { kind: 'remote', region: home };
+  return home === localRegion ? here : { kind: 'remote', region: home };
 }

@@ -53,7 +53,7 @@ export function forceFailover(
     measuredMs,
     ...homes.map((entry) => (entry.home === here && entry.hadUpToMs) || 0),
   );
-  const reconciling = level >= featureLevels.reconciledFailovers && ({ isReconciling: true } as const);
+  const reconcilingFlag = level >= featureLevels.reconciledFailovers && ({ isReconciling: true } as const);
   return prefixes.flatMap((prefix): PrefixHome | readonly [] => {
     const current = findCoveringEntry(regions, prefix);
     const currentHome = current?.home ?? regions.home;
@@ -62,8 +62,17 @@ export function forceFailover(
         `${describePrefix(prefix)} are active-active, and cannot be given a home region again`,
       );
     if (currentHome === here && current?.state !== 'filling') return [];
-    const term = failoverTermJump + termOf(regions, prefix);
-    return { prefix, home: here, from: here, state: 'filling', sinceMs: 0, hadUpToMs, ...reconciling, term };
+    const term = failoverTermJump + currentTerm(regions, prefix);
+    return {
+      prefix,
+      home: here,
+      from: here,
+      state: 'filling',
+      sinceMs: 0,
+      hadUpToMs,
+      ...reconcilingFlag,
+      term,
+    };
   });
 }
 
@@ -77,18 +86,18 @@ export function startTransfers(
   groups: readonly string[],
 ): readonly PrefixHome[] {
   const names = [regions.here, ...regions.others.map(({ name }) => name)];
-  const started = [...targets].flatMap(([prefix, home]): PrefixHome | readonly [] => {
+  const transfers = [...targets].flatMap(([prefix, home]): PrefixHome | readonly [] => {
     const description = describePrefix(prefix);
     if (home !== anyRegion && !names.includes(home)) {
       throw badRequest(`unknown region ${home}: expected one of ${[...names, anyRegion].join(', ')}`);
     }
     const current = findCoveringEntry(regions, prefix);
-    const term = 1 + termOf(regions, prefix);
+    const term = 1 + currentTerm(regions, prefix);
     if (current !== undefined && current.state !== 'open') {
       if (current.prefix === prefix && current.home === home) return [];
-      const isOwnTransfer =
+      const isOutgoingTransfer =
         current.prefix === prefix && current.from === regions.here && isHandingOff(current);
-      if (isOwnTransfer && home === regions.here) return { ...current, home, state: 'open', term };
+      if (isOutgoingTransfer && home === regions.here) return { ...current, home, state: 'open', term };
       const message = `${description} are moving to ${current.home}: wait until the move has finished`;
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
@@ -110,7 +119,7 @@ export function startTransfers(
     }
     return { prefix, home, from: regions.here, state: 'ending', sinceMs: 0, term };
   });
-  if (mergeHomeEntries(regions.homes, started).length <= limits.homesMax) return started;
+  if (mergeHomeEntries(regions.homes, transfers).length <= limits.homesMax) return transfers;
   throw new StoreError(
     'LIMIT_EXCEEDED',
     `at most ${limits.homesMax} key prefixes can have their own home region`,
@@ -132,14 +141,14 @@ export function advanceTransfers({ here, homes = [] }: Regions, sinceMs: number)
 }
 
 /** Whether `region` has taken over the entry's keys by force, and still has to fetch the former home region's last writes. */
-export function isReconcilingIn(entry: PrefixHome, region: string): boolean {
+export function isRegionReconciling(entry: PrefixHome, region: string): boolean {
   return entry.isReconciling === true && entry.state === 'open' && entry.home === region;
 }
 
 /** Ends the reconciliation of this region's forced failovers. */
 export function finishReconciliation({ here, homes = [] }: Regions): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
-    if (!isReconcilingIn(entry, here)) return entry;
+    if (!isRegionReconciling(entry, here)) return entry;
     const { isReconciling: _, ...rest } = entry;
     return { ...rest, term: entry.term + 1 };
   });
@@ -180,7 +189,7 @@ export function findActiveActiveOverlap(
 }
 
 /** Whether `region` is responsible for advancing the entry to its next state. */
-export function canAdvanceIn(entry: PrefixHome, region: string): boolean {
+export function canRegionAdvance(entry: PrefixHome, region: string): boolean {
   return isHandingOff(entry) ? entry.from === region : entry.state === 'filling' && entry.home === region;
 }
 
@@ -196,8 +205,8 @@ export function mergeHomeEntries(
 ): readonly PrefixHome[] {
   const merged = new Map(first.map((entry) => [entry.prefix, entry]));
   for (const entry of second) {
-    const known = merged.get(entry.prefix);
-    if (known === undefined || entryRank(entry) > entryRank(known)) merged.set(entry.prefix, entry);
+    const existing = merged.get(entry.prefix);
+    if (existing === undefined || entryRank(entry) > entryRank(existing)) merged.set(entry.prefix, entry);
   }
   return [...merged.values()].toSorted((left, right) => (left.prefix < right.prefix ? -1 : 1));
 }
@@ -214,7 +223,7 @@ function findCoveringEntry({ homes = [] }: Regions, prefix: string): PrefixHome 
   return covering.toSorted((left, right) => right.prefix.length - left.prefix.length)[0];
 }
 
-function termOf({ homes = [] }: Regions, prefix: string): number {
+function currentTerm({ homes = [] }: Regions, prefix: string): number {
   return homes.find((entry) => entry.prefix === prefix)?.term ?? 0;
 }
 

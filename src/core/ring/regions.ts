@@ -101,8 +101,8 @@ export interface UnknownPeerInfo {
 export function classifyUnknownPeer(regions: Regions | undefined, founding: number): UnknownPeerInfo {
   const region = regions?.others.find((other) => other.founding === founding);
   if (region !== undefined) return { region };
-  const former = regions?.former?.find((other) => other.founding === founding);
-  return former === undefined ? {} : { since: former.since };
+  const removedRegion = regions?.former?.find((other) => other.founding === founding);
+  return removedRegion === undefined ? {} : { since: removedRegion.since };
 }
 
 /** A cluster's description of itself. Two clusters exchange these when they are linked as regions. */

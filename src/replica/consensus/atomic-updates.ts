@@ -66,7 +66,7 @@ const none: readonly never[] = [];
 
 export class AtomicUpdates implements Consensus {
   readonly #coordinator: Coordinator;
-  readonly #homes: Pick<HomeRegions, 'homeOf' | 'runsConsensusFor'>;
+  readonly #homes: Pick<HomeRegions, 'getHome' | 'runsConsensusFor'>;
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
   readonly #updateContext: UpdateContext;
@@ -83,7 +83,7 @@ export class AtomicUpdates implements Consensus {
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly coordinator: Coordinator;
-    readonly homes: Pick<HomeRegions, 'homeOf' | 'runsConsensusFor'>;
+    readonly homes: Pick<HomeRegions, 'getHome' | 'runsConsensusFor'>;
     readonly actor: string;
   }) {
     const { nodeContext, coordinator, homes, actor } = options;
@@ -105,7 +105,7 @@ export class AtomicUpdates implements Consensus {
       ledgers: this.#ledgers,
       leases: new KeyLeases(() => this.#nodeContext, this.#replicaSetOf),
       read: (key) => this.#read(key),
-      validateHome: (key) => validateUpdateHome(homes.homeOf(key)),
+      validateHome: (key) => validateUpdateHome(homes.getHome(key)),
     };
     this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, roundOptions).start());
   }
@@ -184,7 +184,7 @@ export class AtomicUpdates implements Consensus {
     const bytes = keyBytes(key);
     if (siblingKeys.has(bytes)) return siblingsRefusal;
     const quorum = Math.min(config.quorum.n, this.#phases.quorums.prepare);
-    const problem = validateUpdateHome(this.#homes.homeOf(bytes));
+    const problem = validateUpdateHome(this.#homes.getHome(bytes));
     return problem ?? this.#coordinator.validate(bytes, quorum) ?? validateKey(bytes);
   }
 

@@ -79,7 +79,7 @@ export class PromiseSweep {
     if (
       isComplete &&
       hasNoPendingHints &&
-      !promises.some((promise) => homes.homeOf(promise).kind === 'moving')
+      !promises.some((promise) => homes.getHome(promise).kind === 'moving')
     )
       homes.onPromisesCleared();
     return heartbeatMs;
@@ -94,7 +94,7 @@ export class PromiseSweep {
     const replicaIds = placement.replicaIds(partitionOf(promise.token, placement.partitions)).filter(isUp);
     const rank = replicaIds.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
-    const waitCount = homes?.homeOf(promise).kind === 'moving' ? rank : rank + 1;
+    const waitCount = homes?.getHome(promise).kind === 'moving' ? rank : rank + 1;
     return rank >= 0 && ageMs >= 2 * waitCount * config.timing.requestTimeoutMs;
   }
 }

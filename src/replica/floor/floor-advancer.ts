@@ -55,7 +55,9 @@ export interface FloorAdvancerOptions {
   /** Returns the milliseconds since this node last heard from a peer; undefined if it never has. */
   readonly silentMs: (peer: NodeId) => number | undefined;
   /** The nodes of the other regions; undefined if there is only one region. */
-  readonly remoteRegions?: Pick<RegionPeers, 'allIfActive' | 'isUp' | 'silentMs' | 'status'> | undefined;
+  readonly remoteRegions?:
+    | Pick<RegionPeers, 'regionsIfAllActive' | 'isUp' | 'silentMs' | 'status'>
+    | undefined;
 }
 
 type PartitionStates = ReadonlyMap<number, PartitionState>;
@@ -169,7 +171,7 @@ export class FloorAdvancer {
   #describeUnreachable(): string | undefined {
     const { nodeContext, remoteRegions } = this.#options;
     const { config, isUp } = nodeContext;
-    const regions = remoteRegions === undefined ? [] : remoteRegions.allIfActive;
+    const regions = remoteRegions === undefined ? [] : remoteRegions.regionsIfAllActive;
     if (regions === undefined) {
       const region = remoteRegions?.status().find(({ problem }) => problem !== '');
       return `blocked by region ${region?.name}: ${region?.problem}`;

@@ -210,7 +210,7 @@ export class Membership {
 
   /**
    * Called when another region (`region`) has removed this node's region. If a majority of the members is up, they shut down their whole
-   * region through a new version of the record (`RegionPeers.findDueEdit`). Otherwise this node exits on its own.
+   * region through a new version of the record (`RegionPeers.findAutoEdit`). Otherwise this node exits on its own.
    */
   onRegionRemoved(region: string): void {
     this.#exitUnlessMajority(this.#formatRegionRemoval(region));

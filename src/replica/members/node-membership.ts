@@ -44,7 +44,7 @@ export function createMembership(
     },
     calls: () => currentEpoch().nodeContext.calls,
     switchTo,
-    findRegionEdit: (record) => homeMoves.findDueEdit(record),
+    findRegionEdit: (record) => homeMoves.findAutoEdit(record),
     resetFloors: () => store.resetFloors(),
   });
   const requests = new MembersService({

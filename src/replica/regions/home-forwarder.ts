@@ -59,7 +59,7 @@ export interface RegionTransport {
    * Returns the live nodes of a region, with the key's replicas first. If this node has just started, waits briefly for its first contact
    * with the region.
    */
-  nodesFor(region: string, key: Uint8Array): Promise<readonly NodeId[]>;
+  findNodes(region: string, key: Uint8Array): Promise<readonly NodeId[]>;
   call(peer: NodeId, request: ForwardRequest | ForwardCancel, timeoutMs: number, onResult: OnResult): void;
 }
 
@@ -84,7 +84,7 @@ export class HomeForwarder implements HomeApi {
   }
 
   remoteHomeOf(record: Uint8Array): string | undefined {
-    const home = this.#homes.homeOf(keyBytes(record));
+    const home = this.#homes.getHome(keyBytes(record));
     return home.kind === 'remote' ? home.region : undefined;
   }
 
@@ -104,7 +104,7 @@ export class HomeForwarder implements HomeApi {
     }
     const message = `the home region of this key, ${region}, is unreachable`;
     let refusal: Refused = { kind: 'refused', code: 'HOME_AWAY', message };
-    const nodes = await this.#transport.nodesFor(region, request.key);
+    const nodes = await this.#transport.findNodes(region, request.key);
     for (const peer of nodes.slice(0, regionLimits.forwardNodesMax)) {
       const outcome = await this.#requests.sendTo(peer, request);
       if (outcome === 'not sent') continue;

@@ -39,12 +39,12 @@ function nextHomes(
 ): readonly PrefixHome[] | undefined {
   const moves = new HomeMoves({
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
-    peers: { records, findDueEdit: () => undefined },
+    peers: { records, findAutoEdit: () => undefined },
     isUp: (id) => !down.includes(id),
     statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeStatus,
     nodeClock: { last: { wallMs: nowMs + 300, counter: 0 }, wallNow: nowMs },
   });
-  return moves.findDueEdit(record)?.(record).regions?.homes;
+  return moves.findAutoEdit(record)?.(record).regions?.homes;
 }
 
 test('a home region releases its keys only once enough replicas have finished their updates and stopped', () => {

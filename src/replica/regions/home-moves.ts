@@ -18,8 +18,8 @@ import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { knownNodeIds, knownRegions, withHomes } from '../../core/ring/cluster-record.ts';
 import {
   isHandingOff,
-  canAdvanceIn,
-  isReconcilingIn,
+  canRegionAdvance,
+  isRegionReconciling,
   mergeHomeEntries,
   advanceTransfers,
   finishReconciliation,
@@ -33,7 +33,7 @@ import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeMovesOptions {
   readonly config: Pick<NodeConfig, 'quorum' | 'timing'>;
-  readonly peers: Pick<RegionPeers, 'records' | 'findDueEdit'>;
+  readonly peers: Pick<RegionPeers, 'records' | 'findAutoEdit'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly nodeClock: Pick<NodeClock, 'last' | 'wallNow'>;
@@ -50,9 +50,9 @@ export class HomeMoves {
    * Returns the next edit that the cluster record needs, either to advance a move or to copy a change from another region; undefined if
    * there is none.
    */
-  findDueEdit(record: ClusterRecord): RecordEdit | undefined {
+  findAutoEdit(record: ClusterRecord): RecordEdit | undefined {
     // Moves of keys between regions continue even during a membership change.
-    return this.#findNextMove(record) ?? this.#options.peers.findDueEdit(record);
+    return this.#findNextMove(record) ?? this.#options.peers.findAutoEdit(record);
   }
 
   #findNextMove(record: ClusterRecord): RecordEdit | undefined {
@@ -64,30 +64,35 @@ export class HomeMoves {
     // Adopting another region's entry advances this node's clock to the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
     // than the allowed clock skew.
     const latestMs = nodeClock.wallNow + config.timing.clockSkewMsMax;
-    const adoptable = remoteHomes.filter((entry) => !isHandingOff(entry) && entry.sinceMs <= latestMs);
-    const merged = mergeHomeEntries(homes, adoptable);
-    if (JSON.stringify(merged) !== JSON.stringify(homes)) return (current) => withHomes(current, merged);
-    const due = homes.filter((entry) => canAdvanceIn(entry, localRegion));
-    if (due.length === 0) {
+    const adoptableHomes = remoteHomes.filter((entry) => !isHandingOff(entry) && entry.sinceMs <= latestMs);
+    const mergedHomes = mergeHomeEntries(homes, adoptableHomes);
+    if (JSON.stringify(mergedHomes) !== JSON.stringify(homes))
+      return (current) => withHomes(current, mergedHomes);
+    const advanceableMoves = homes.filter((entry) => canRegionAdvance(entry, localRegion));
+    if (advanceableMoves.length === 0) {
       const isReconciled =
-        homes.some((entry) => isReconcilingIn(entry, localRegion)) && this.#hasReachedStage(record, 'done');
+        homes.some((entry) => isRegionReconciling(entry, localRegion)) &&
+        this.#hasReachedStage(record, 'done');
       return isReconciled ? (current) => withHomes(current, finishReconciliation(regions)) : undefined;
     }
     // A forced failover has nothing to fetch, so it must not wait for the reconciliation of an earlier one.
-    const isForced = due.every(({ from, home }) => from === home);
+    const isForced = advanceableMoves.every(({ from, home }) => from === home);
     if (!this.#hasReachedStage(record, isForced ? 'applied' : 'done')) return undefined;
     // The time passed as `sinceMs` is later than every timestamp that this node has seen.
-    const next = advanceTransfers(regions, nodeClock.last.wallMs + 1);
-    return (current) => withHomes(current, next);
+    const nextHomes = advanceTransfers(regions, nodeClock.last.wallMs + 1);
+    return (current) => withHomes(current, nextHomes);
   }
 
   /**
    * Whether all live members have applied this cluster record and, if `stage` is `done`, finished the current stage of the move. The live
    * members must include a quorum of every partition's replicas.
    */
-  #hasReachedStage({ version, members, owners }: ClusterRecord, stage: 'applied' | 'done'): boolean {
+  #hasReachedStage(
+    { version, members, owners: replicaLists }: ClusterRecord,
+    stage: 'applied' | 'done',
+  ): boolean {
     const { isUp, statusOf, config } = this.#options;
-    const up = new Set(members.map(({ id }) => id).filter(isUp));
+    const liveMembers = new Set(members.map(({ id }) => id).filter(isUp));
     const isDone = (id: NodeId): boolean => {
       const status = statusOf(id);
       return status?.epoch === version && (stage === 'applied' || status.isMovingHomes !== true);
@@ -95,8 +100,8 @@ export class HomeMoves {
     const { prepare, accept } = quorumSizes(config.quorum);
     const quorumSize = Math.max(prepare, accept);
     return (
-      [...up].every(isDone) &&
-      owners.every((replicaIds) => replicaIds.filter((id) => up.has(id)).length >= quorumSize)
+      [...liveMembers].every(isDone) &&
+      replicaLists.every((replicaIds) => replicaIds.filter((id) => liveMembers.has(id)).length >= quorumSize)
     );
   }
 }

@@ -10,27 +10,27 @@ import { quorumSizes } from '../consensus/quorum-sizes.ts';
 
 export class HomeSyncProgress {
   readonly #quorumSize: number;
-  readonly #synced: ReadonlyMap<number, Set<NodeId>>;
+  readonly #syncedReplicas: ReadonlyMap<number, Set<NodeId>>;
 
   /** `partitions` are the partitions that this node owns. */
   constructor(partitions: readonly number[], quorum: QuorumSettings) {
     this.#quorumSize = quorumSizes(quorum).prepare;
-    this.#synced = new Map(partitions.map((partition) => [partition, new Set()]));
+    this.#syncedReplicas = new Map(partitions.map((partition) => [partition, new Set()]));
   }
 
   markSynced(partition: number, replicaId: NodeId): void {
-    this.#synced.get(partition)?.add(replicaId);
+    this.#syncedReplicas.get(partition)?.add(replicaId);
   }
 
   /** The next replica to sync a partition with; undefined if enough replicas have been synced, or if no further replica is up. */
   nextReplica(partition: number, liveReplicas: readonly NodeId[]): NodeId | undefined {
-    const synced = this.#synced.get(partition);
+    const synced = this.#syncedReplicas.get(partition);
     if (synced === undefined || synced.size >= this.#quorumSize) return undefined;
     return liveReplicas.find((replicaId) => !synced.has(replicaId));
   }
 
   /** Whether every partition has been synced with a prepare quorum, so that this node has all versions chosen by Paxos. */
   get isComplete(): boolean {
-    return [...this.#synced.values()].every(({ size }) => size >= this.#quorumSize);
+    return [...this.#syncedReplicas.values()].every(({ size }) => size >= this.#quorumSize);
   }
 }

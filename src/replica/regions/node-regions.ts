@@ -27,7 +27,7 @@ export function createRegionPeers(
     readonly observer: Observer;
     readonly nodeClock: NodeClock;
     readonly status: () => NodeStatus;
-    readonly current: () => CurrentComponents;
+    readonly currentComponents: () => CurrentComponents;
     /** The heartbeat that probes the members of this node's own region. */
     readonly heartbeat: Pick<Heartbeat, 'announce'>;
   },
@@ -43,9 +43,10 @@ export function createRegionPeers(
     logEntries: () => store.status().logEntries,
     onPeerLog,
     onSuspects: (suspects) => node.heartbeat.announce(suspects),
-    handleRecordRequest: (request) => node.current().membership.handle(request).catch(toRefusalReply),
-    handle: (request, from) => node.current().epoch.handleRegionRequest(request, from),
-    onRegionRemoved: (by) => node.current().membership.onRegionRemoved(by),
+    handleRecordRequest: (request) =>
+      node.currentComponents().membership.handle(request).catch(toRefusalReply),
+    handle: (request, from) => node.currentComponents().epoch.handleRegionRequest(request, from),
+    onRegionRemoved: (removingRegion) => node.currentComponents().membership.onRegionRemoved(removingRegion),
   });
 }
 

@@ -50,7 +50,7 @@ export class RegionAntiEntropy {
   readonly task: BackgroundTask;
   readonly #options: RegionAntiEntropyOptions;
   readonly #ownedPartitions: readonly number[];
-  readonly #pace: AntiEntropyThrottle;
+  readonly #throttle: AntiEntropyThrottle;
   /**
    * For each partition, the monotonic time up to which this node has all of the other region's records. There is at most one other region
    * (`regionsMax`).
@@ -65,7 +65,7 @@ export class RegionAntiEntropy {
     this.#options = options;
     this.#ownedPartitions = ownedPartitions(placement, config.id).map(({ partition }) => partition);
     this.#homeSync = new HomeSyncProgress(this.#ownedPartitions, config.quorum);
-    this.#pace = new AntiEntropyThrottle(clock);
+    this.#throttle = new AntiEntropyThrottle(clock);
     const pauseMs = config.timing.antiEntropyMs;
     this.task = new BackgroundTask({
       name: 'region-healing',
@@ -122,15 +122,19 @@ export class RegionAntiEntropy {
   #groupByPeer(region: ActiveRegion): PartitionsByPeer {
     const { authority, regions } = this.#options;
     const byPeer: PartitionsByPeer = new Map();
-    const assigned = this.#assignedPartitions();
+    const assignedPartitions = this.#assignedPartitions();
     const isMovingHere = this.#homes?.needsFetch === true && this.#lastWriteBoundMs(region) < Infinity;
     for (const partition of this.#ownedPartitions) {
-      const up = region.replicasOf(partition).filter((replicaId) => regions.isUp(replicaId));
-      const formerHomeReplica = isMovingHere ? this.#homeSync.nextReplica(partition, up) : undefined;
-      if (formerHomeReplica === undefined && !assigned.has(partition)) continue;
+      const liveReplicas = region.replicasOf(partition).filter((replicaId) => regions.isUp(replicaId));
+      const formerHomeReplica = isMovingHere
+        ? this.#homeSync.nextReplica(partition, liveReplicas)
+        : undefined;
+      if (formerHomeReplica === undefined && !assignedPartitions.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
       const peer =
-        formerHomeReplica ?? up.find((replicaId) => authority.needsComparison(partition, replicaId)) ?? up[0];
+        formerHomeReplica ??
+        liveReplicas.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
+        liveReplicas[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
@@ -151,17 +155,19 @@ export class RegionAntiEntropy {
         replicaId === config.id
           ? authority.isAuthoritative(partition)
           : health.statusOf(replicaId)?.isAuthoritative !== false;
-      const writable = currentReplicas(placement, partition).filter(isWritable);
+      const writableReplicas = currentReplicas(placement, partition).filter(isWritable);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
-      const eligible = writable.some(reachesRegion) ? writable.filter(reachesRegion) : writable;
-      const order = [
-        ...eligible.filter(isAuthoritative),
-        ...eligible.filter((replicaId) => !isAuthoritative(replicaId)),
+      const eligibleReplicas = writableReplicas.some(reachesRegion)
+        ? writableReplicas.filter(reachesRegion)
+        : writableReplicas;
+      const rankedReplicas = [
+        ...eligibleReplicas.filter(isAuthoritative),
+        ...eligibleReplicas.filter((replicaId) => !isAuthoritative(replicaId)),
       ];
-      const rank = order.indexOf(config.id);
+      const rank = rankedReplicas.indexOf(config.id);
       const isNext =
         !isAuthoritative(config.id) &&
-        order.slice(0, rank).every((replicaId) => !authority.needsComparison(partition, replicaId));
+        rankedReplicas.slice(0, rank).every((replicaId) => !authority.needsComparison(partition, replicaId));
       return rank === 0 || (rank > 0 && isNext);
     };
     return new Set(this.#ownedPartitions.filter(isAssigned));
@@ -186,7 +192,7 @@ export class RegionAntiEntropy {
     const session = new AntiEntropySession({
       dependencies: {
         ...this.#options,
-        throttle: this.#pace,
+        throttle: this.#throttle,
         isExhaustive,
         storeRecords: (records) => arrivals.storeFetched(records, peer),
       },
@@ -206,7 +212,7 @@ export class RegionAntiEntropy {
           // The comparison excluded versions younger than `inFlightGraceMs`.
           this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);
         },
-        onFetched: (records) => observer.count('regions.fetched', records),
+        onFetched: (count) => observer.count('regions.fetched', count),
         onRefused: (records) => observer.count('regions.refused', records),
       },
     });

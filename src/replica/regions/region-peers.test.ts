@@ -113,9 +113,9 @@ test('a region that another region has removed since they connected shuts down b
   // A removal from before the regions connected does not count.
   peers.onRejectedBy(u1, 3);
   peers.onHeartbeat();
-  assert.equal(peers.findDueEdit(record), undefined);
+  assert.equal(peers.findAutoEdit(record), undefined);
   peers.onRejectedBy(u1, 4);
   peers.onHeartbeat();
   assert.deepEqual(told, ['us']);
-  assert.equal(peers.findDueEdit(record)?.(record).regions?.givenUpBy, 'us');
+  assert.equal(peers.findAutoEdit(record)?.(record).regions?.givenUpBy, 'us');
 });

@@ -82,8 +82,8 @@ export interface RegionPeersOptions {
   readonly handleRecordRequest: (request: ClusterRecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */
   readonly handle: (request: RegionRequest, from: NodeId) => Promise<Reply>;
-  /** Called at each heartbeat once this node knows that the region `remover` has removed this node's region from the cluster. */
-  readonly onRegionRemoved: (remover: string) => void;
+  /** Called at each heartbeat once this node knows that the region `removingRegion` has removed this node's region from the cluster. */
+  readonly onRegionRemoved: (removingRegion: string) => void;
   /** Asks the members of this node's region to probe `peers`, which are unresponsive nodes of another region. */
   readonly onSuspects: (peers: readonly NodeId[]) => void;
 }
@@ -97,10 +97,10 @@ export interface ActiveRegion {
   readonly calls: RemoteCalls;
 }
 
-interface KnownRegion {
+interface RegionState {
   readonly region: RemoteRegion;
   record?: ClusterRecord;
-  active?: ActiveRegion;
+  activeRegion?: ActiveRegion;
   isFetchingRecord?: boolean;
   /**
    * The version of the other region's cluster record that removed this node's region. Set once the other region has rejected this node as
@@ -120,13 +120,13 @@ export class RegionPeers {
   readonly #clockOffsetsMs = new Map<NodeId, number>();
   /** The RPC client for requests without an epoch: heartbeats, requests for the cluster record, and forwarded client requests. */
   readonly #controlCalls: RemoteCalls;
-  readonly #regionByNode = new Map<NodeId, KnownRegion>();
+  readonly #regionByNode = new Map<NodeId, RegionState>();
   /**
    * The connected nodes of other regions, each with the fingerprint that identifies its region (`founding`). The local cluster record may
    * not list these nodes yet.
    */
-  readonly #unlisted = new Map<NodeId, number>();
-  #regions: readonly KnownRegion[] = [];
+  readonly #unlistedNodes = new Map<NodeId, number>();
+  #regions: readonly RegionState[] = [];
   #localRecord: ClusterRecord | undefined;
   #localLag: RegionLag | undefined;
   /**
@@ -151,10 +151,10 @@ export class RegionPeers {
       onSuspects: options.onSuspects,
     });
     const regionTransport = {
-      nodesFor: async (region: string, key: Uint8Array) => {
+      findNodes: async (region: string, key: Uint8Array) => {
         const deadlineMs = this.#startedAtMs + replicaLimits.firstContactMsMax;
         for (;;) {
-          const nodes = this.#nodesFor(region, key);
+          const nodes = this.#findNodes(region, key);
           if (nodes.length > 0 || options.clock.monotonicNow() > deadlineMs) return nodes;
           await sleep(options.clock, regionLimits.firstContactPollMs);
         }
@@ -166,8 +166,8 @@ export class RegionPeers {
   }
 
   /** Whether a peer is a node of another region. Called for every frame. */
-  has({ id, founding }: Pick<PeerIdentity, 'id' | 'founding'>): boolean {
-    return founding !== undefined || (this.#regions.length > 0 && this.#regionByNode.has(id));
+  has({ id, founding: foundingId }: Pick<PeerIdentity, 'id' | 'founding'>): boolean {
+    return foundingId !== undefined || (this.#regions.length > 0 && this.#regionByNode.has(id));
   }
 
   isUp(peer: NodeId): boolean {
@@ -198,7 +198,7 @@ export class RegionPeers {
   }
 
   /** All other regions, if replication is active with every one of them; otherwise undefined. */
-  get allIfActive(): readonly ActiveRegion[] | undefined {
+  get regionsIfAllActive(): readonly ActiveRegion[] | undefined {
     const activeRegions = this.activeRegions;
     return activeRegions.length === this.#regions.length ? activeRegions : undefined;
   }
@@ -215,7 +215,7 @@ export class RegionPeers {
   }
 
   get activeRegions(): readonly ActiveRegion[] {
-    return this.#regions.flatMap(({ active }) => active ?? []);
+    return this.#regions.flatMap(({ activeRegion }) => activeRegion ?? []);
   }
 
   /** The cluster records of the other regions. A record is omitted if it does not list this node's region. */
@@ -227,17 +227,17 @@ export class RegionPeers {
 
   /** The region to which a peer belongs; undefined unless replication with that region is active. */
   activeRegionOf(peer: NodeId): ActiveRegion | undefined {
-    return this.#regionByNode.get(peer)?.active;
+    return this.#regionByNode.get(peer)?.activeRegion;
   }
 
   status(): readonly RegionStatus[] {
     return this.#regions.map((regionState) => {
       const ids = regionState.region.nodes.map(({ id }) => id);
-      const silences = ids.flatMap((id) => this.silentMs(id) ?? []);
+      const silentDurationsMs = ids.flatMap((id) => this.silentMs(id) ?? []);
       return {
         ...regionState.region,
         up: ids.filter((id) => this.isUp(id)),
-        silentMs: silences.length === 0 ? undefined : Math.min(...silences),
+        silentMs: silentDurationsMs.length === 0 ? undefined : Math.min(...silentDurationsMs),
         problem: this.#findBlocker(regionState) ?? '',
         isAuthoritative: ids.every((id) => !this.isUp(id) || this.statusOf(id)?.isAuthoritative !== false),
         lag: this.#computeLag(regionState),
@@ -250,10 +250,10 @@ export class RegionPeers {
    * The replication lag that a region's nodes have reported. If all those nodes are down, the time since the last contact is added to the
    * lag.
    */
-  #computeLag({ region, record }: KnownRegion): RegionLag | undefined {
+  #computeLag({ region, record }: RegionState): RegionLag | undefined {
     const ids = (record?.members ?? region.nodes).map(({ id }) => id);
-    const up = ids.filter((id) => this.isUp(id));
-    if (up.length > 0) return combineLag(up.map((id) => this.statusOf(id)));
+    const liveNodes = ids.filter((id) => this.isUp(id));
+    if (liveNodes.length > 0) return combineLag(liveNodes.map((id) => this.statusOf(id)));
     const sinceStartMs = this.#options.clock.monotonicNow() - this.#startedAtMs;
     const silentMs = Math.min(...ids.map((id) => this.silentMs(id) ?? sinceStartMs));
     const reportedMs = combineLag(ids.map((id) => this.statusOf(id)))?.ms ?? 0;
@@ -271,8 +271,8 @@ export class RegionPeers {
       const offsetMs = this.statusOf(id) && this.#clockOffsetsMs.get(id);
       return offsetMs === undefined ? [] : offsetMs - localOffsetMs;
     });
-    const [smallest = 0] = differences.toSorted((left, right) => Math.abs(left) - Math.abs(right));
-    return Math.abs(smallest) > regionLimits.clockOffsetMsMin ? smallest : 0;
+    const [smallestOffsetMs = 0] = differences.toSorted((left, right) => Math.abs(left) - Math.abs(right));
+    return Math.abs(smallestOffsetMs) > regionLimits.clockOffsetMsMin ? smallestOffsetMs : 0;
   }
 
   /** Stops serving other regions, and cancels requests to them, while this node switches to a new cluster record. */
@@ -290,8 +290,8 @@ export class RegionPeers {
     const previous = this.#regions;
     this.#regions = (regions?.others ?? []).map((region) => {
       // A re-created region has a different id. Discard the state that was kept for the old region.
-      const regionState = previous.find(({ region: { id = region.id, founding } }) => {
-        return founding === region.founding && id === region.id;
+      const regionState = previous.find(({ region: { id = region.id, founding: foundingId } }) => {
+        return foundingId === region.founding && id === region.id;
       });
       // If a request for the region's cluster record is in flight, its reply clears `isFetchingRecord` only in the old object. So clear it in the
       // copy.
@@ -302,7 +302,7 @@ export class RegionPeers {
       for (const { id } of regionState.region.nodes) this.#regionByNode.set(id, regionState);
       this.#updateReplication(regionState);
     }
-    this.#resolveUnlisted();
+    this.#resolveUnlistedNodes();
     this.forwarder.applyRegions(regions);
   }
 
@@ -310,9 +310,9 @@ export class RegionPeers {
    * Finds the region of each connected node that the local cluster record does not list. This node can then fetch that region's newer
    * cluster record from such a node.
    */
-  #resolveUnlisted(): void {
-    for (const [id, founding] of this.#unlisted) {
-      const regionState = this.#regions.find(({ region }) => region.founding === founding);
+  #resolveUnlistedNodes(): void {
+    for (const [id, foundingId] of this.#unlistedNodes) {
+      const regionState = this.#regions.find(({ region }) => region.founding === foundingId);
       if (regionState !== undefined && !this.#regionByNode.has(id)) this.#regionByNode.set(id, regionState);
     }
     this.#updateProbeTargets();
@@ -335,28 +335,30 @@ export class RegionPeers {
    * The live nodes of a region, the key's replicas first. Nodes that cannot serve, such as one that is cut off from its own region, come
    * last. The exception is a key with most of its replicas among those nodes: they may still form its quorum.
    */
-  #nodesFor(name: string, key: Uint8Array): readonly NodeId[] {
+  #findNodes(name: string, key: Uint8Array): readonly NodeId[] {
     const regionState = this.#regions.find(({ region }) => region.name === name);
-    const { record, active } = regionState ?? {};
-    const up = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
+    const { record, activeRegion } = regionState ?? {};
+    const liveNodes = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
     const replicaIds =
-      active?.replicasOf(partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1)) ??
-      [];
+      activeRegion?.replicasOf(
+        partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1),
+      ) ?? [];
     const nodes = [
-      ...replicaIds.filter((id) => up.includes(id)),
-      ...up.filter((id) => !replicaIds.includes(id)),
+      ...replicaIds.filter((id) => liveNodes.includes(id)),
+      ...liveNodes.filter((id) => !replicaIds.includes(id)),
     ];
-    const unhealthy = nodes.filter((id) => this.statusOf(id)?.masterView?.isEligible === false);
-    if (unhealthy.length === 0) return nodes;
-    const healthy = nodes.filter((id) => !unhealthy.includes(id));
-    const areMostUnhealthy = 2 * replicaIds.filter((id) => unhealthy.includes(id)).length > replicaIds.length;
-    return areMostUnhealthy ? [...unhealthy, ...healthy] : [...healthy, ...unhealthy];
+    const unhealthyNodes = nodes.filter((id) => this.statusOf(id)?.masterView?.isEligible === false);
+    if (unhealthyNodes.length === 0) return nodes;
+    const healthyNodes = nodes.filter((id) => !unhealthyNodes.includes(id));
+    const areMostUnhealthy =
+      2 * replicaIds.filter((id) => unhealthyNodes.includes(id)).length > replicaIds.length;
+    return areMostUnhealthy ? [...unhealthyNodes, ...healthyNodes] : [...healthyNodes, ...unhealthyNodes];
   }
 
   /** The name of the default home region, if that is another region and all its nodes are down; otherwise undefined. */
   get unreachableHome(): string | undefined {
     const { defaultRemoteHome } = this.forwarder;
-    return defaultRemoteHome === undefined || this.#nodesFor(defaultRemoteHome, new Uint8Array(0)).length > 0
+    return defaultRemoteHome === undefined || this.#findNodes(defaultRemoteHome, new Uint8Array(0)).length > 0
       ? undefined
       : defaultRemoteHome;
   }
@@ -365,17 +367,17 @@ export class RegionPeers {
    * The next edit to apply to this region's cluster record, if any. An edit is needed if another region has removed this region, has
    * changed its own node list, or has been assigned an id.
    */
-  findDueEdit(record: ClusterRecord): RecordEdit | undefined {
-    const remover = this.#removedBy;
-    if (remover !== undefined) return (current) => markRegionRemoved(current, remover);
+  findAutoEdit(record: ClusterRecord): RecordEdit | undefined {
+    const removingRegion = this.#removingRegion;
+    if (removingRegion !== undefined) return (current) => markRegionRemoved(current, removingRegion);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
-    const changed = this.#regions.find(({ region, record: remoteRecord }) => {
+    const changedRegion = this.#regions.find(({ region, record: remoteRecord }) => {
       if (remoteRecord === undefined) return false;
       const hasNewId = region.id === undefined && regionIdField(record, remoteRecord).id !== undefined;
       return hasNewId || JSON.stringify(listRegionNodes(remoteRecord)) !== JSON.stringify(region.nodes);
     });
-    const remoteRecord = changed?.record;
+    const remoteRecord = changedRegion?.record;
     if (regions === undefined || remoteRecord === undefined) return undefined;
     const others = regions.others.map((region) =>
       region.founding === remoteRecord.founding
@@ -390,7 +392,7 @@ export class RegionPeers {
     this.#localLag = localLag;
     if (this.#regions.length === 0) return;
     const { clock, onRegionRemoved } = this.#options;
-    if (this.#removedBy !== undefined) onRegionRemoved(this.#removedBy);
+    if (this.#removingRegion !== undefined) onRegionRemoved(this.#removingRegion);
     this.#health.tick(clock.monotonicNow());
     for (const peer of this.#regionByNode.keys()) {
       const incarnation = this.incarnationOf(peer);
@@ -408,12 +410,12 @@ export class RegionPeers {
   }
 
   /**
-   * Notes that a peer has rejected this node as unknown. `since` is the version of the peer's cluster record in which this node's region
+   * Notes that a peer has rejected this node as unknown. `removedInVersion` is the version of the peer's cluster record in which this node's region
    * was removed. Returns false unless the peer belongs to another region that this node knows.
    */
-  onRejectedBy(peer: NodeId, since: number): boolean {
+  onRejectedBy(peer: NodeId, removedInVersion: number): boolean {
     const regionState = this.#regionByNode.get(peer);
-    if (regionState !== undefined) regionState.removedInVersion = since;
+    if (regionState !== undefined) regionState.removedInVersion = removedInVersion;
     return regionState !== undefined;
   }
 
@@ -422,20 +424,22 @@ export class RegionPeers {
   }
 
   /** The name of a region that has removed this region since the two were linked; undefined if there is none. */
-  get #removedBy(): string | undefined {
-    const remover = this.#regions.find(({ region: { metAt = 0 }, record, removedInVersion = 0 }) => {
-      const former = record?.regions?.former?.find(
-        ({ founding }) => founding === this.#localRecord?.founding,
-      );
-      return Math.max(removedInVersion, former?.since ?? 0) > metAt;
-    });
-    return remover?.region.name;
+  get #removingRegion(): string | undefined {
+    const removingRegion = this.#regions.find(
+      ({ region: { metAt: linkedInVersion = 0 }, record, removedInVersion = 0 }) => {
+        const formerRegion = record?.regions?.former?.find(
+          ({ founding: foundingId }) => foundingId === this.#localRecord?.founding,
+        );
+        return Math.max(removedInVersion, formerRegion?.since ?? 0) > linkedInVersion;
+      },
+    );
+    return removingRegion?.region.name;
   }
 
   onConnected(peer: PeerIdentity): void {
     if (peer.founding !== undefined) {
-      this.#unlisted.set(peer.id, peer.founding);
-      this.#resolveUnlisted();
+      this.#unlistedNodes.set(peer.id, peer.founding);
+      this.#resolveUnlistedNodes();
     }
     this.#health.onConnected(peer, this.#options.clock.monotonicNow());
     const regionState = this.#regionByNode.get(peer.id);
@@ -445,7 +449,7 @@ export class RegionPeers {
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    this.#unlisted.delete(peer.id);
+    this.#unlistedNodes.delete(peer.id);
     this.#health.onDisconnected(peer);
     this.#cancelRequests(peer);
     this.activeRegionOf(peer.id)?.calls.onDisconnected(peer);
@@ -520,7 +524,7 @@ export class RegionPeers {
     return await handle(request, from.id);
   }
 
-  async #fetchRecord(peer: NodeId, regionState: KnownRegion): Promise<void> {
+  async #fetchRecord(peer: NodeId, regionState: RegionState): Promise<void> {
     if (regionState.isFetchingRecord === true) return;
     regionState.isFetchingRecord = true;
     const { requestTimeoutMs: timeoutMs } = this.#options.config.timing;
@@ -545,21 +549,23 @@ export class RegionPeers {
   }
 
   #isListedIn({ regions }: ClusterRecord): boolean {
-    return regions?.others.some(({ founding }) => founding === this.#localRecord?.founding) === true;
+    return (
+      regions?.others.some(({ founding: foundingId }) => foundingId === this.#localRecord?.founding) === true
+    );
   }
 
   /** Whether `remoteRecord` is the region's current cluster record, and differs from the cached record. */
-  #isNewerRecord(remoteRecord: ClusterRecord, { region, record }: KnownRegion): boolean {
+  #isNewerRecord(remoteRecord: ClusterRecord, { region, record }: RegionState): boolean {
     if (record === undefined || remoteRecord.version > record.version) return true;
     // A lost region may have been re-created, so a record with a lower version can be current. But the record may also come from a lagging
     // node. In that case other nodes of the region report a higher version, and the record is ignored.
-    const up = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
-    const isLatest = up.every((id) => (this.statusOf(id)?.epoch ?? 0) <= remoteRecord.version);
+    const liveNodes = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
+    const isLatest = liveNodes.every((id) => (this.statusOf(id)?.epoch ?? 0) <= remoteRecord.version);
     return isLatest && serializeClusterRecord(remoteRecord) !== serializeClusterRecord(record);
   }
 
   /** The reason why replication with a region is blocked; undefined if it is not blocked. */
-  #findBlocker({ region, record }: KnownRegion): string | undefined {
+  #findBlocker({ region, record }: RegionState): string | undefined {
     const localRecord = this.#localRecord;
     if (localRecord === undefined) return 'this region is applying a cluster change';
     if (record === undefined) return "the remote region's cluster record has not been fetched yet";
@@ -571,13 +577,13 @@ export class RegionPeers {
   }
 
   /** Starts or stops replication with a region, depending on both regions' current cluster records. */
-  #updateReplication(regionState: KnownRegion): void {
-    regionState.active?.calls.stop();
-    delete regionState.active;
+  #updateReplication(regionState: RegionState): void {
+    regionState.activeRegion?.calls.stop();
+    delete regionState.activeRegion;
     const { record, region } = regionState;
     if (record === undefined || this.#findBlocker(regionState) !== undefined) return;
     const placement: PlacementTable = toPlacement(record, this.#options.config.quorum.n);
-    regionState.active = {
+    regionState.activeRegion = {
       name: region.name,
       nodes: listRegionNodes(record).map(({ id }) => id),
       replicasOf: (partition) => placement.replicaIds(partition),

@@ -48,8 +48,11 @@ export class RegionReceiver {
    * Stores records that this node has fetched, and resolves to those that this node refused. A replica that misses a record fetches it from
    * this node later.
    */
-  async storeFetched(fetched: readonly StoredRecord[], from: NodeId): Promise<readonly RefusedRecord[]> {
-    return (await this.#store(fetched, from)).refusals;
+  async storeFetched(
+    fetchedRecords: readonly StoredRecord[],
+    from: NodeId,
+  ): Promise<readonly RefusedRecord[]> {
+    return (await this.#store(fetchedRecords, from)).refusals;
   }
 
   /** Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it. */
@@ -68,22 +71,22 @@ export class RegionReceiver {
    * overridden it.
    */
   async #store(
-    incoming: readonly StoredRecord[],
+    incomingRecords: readonly StoredRecord[],
     from: NodeId,
     pages?: readonly RunPage[],
   ): Promise<StoreResult> {
     const { homes, siblingKeys, consensus } = this.#nodeContext;
-    const lateVersions = incoming.map((record) =>
+    const lateVersions = incomingRecords.map((record) =>
       siblingKeys.has(record) ? undefined : homes?.detectLateVersion(record),
     );
-    const indexes = incoming.flatMap((record, index) => {
+    const indexes = incomingRecords.flatMap((record, index) => {
       const isExcluded = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
-    const mergeable = indexes.flatMap((index) => incoming[index] ?? []);
-    const { replicaCounts, refusals } = await this.#merge(mergeable, from, pages);
+    const mergeableRecords = indexes.flatMap((index) => incomingRecords[index] ?? []);
+    const { replicaCounts, refusals } = await this.#merge(mergeableRecords, from, pages);
     await Promise.all(
-      incoming.map(async (record, index) => {
+      incomingRecords.map(async (record, index) => {
         const lateVersion = lateVersions[index];
         if (lateVersion !== undefined && !(await consensus.adopt(record, lateVersion)))
           this.unresolvedCount++;
@@ -91,30 +94,30 @@ export class RegionReceiver {
     );
     const countsByIndex = new Map(indexes.map((index, position) => [index, replicaCounts[position] ?? 0]));
     return {
-      replicaCounts: incoming.map((_, index) => countsByIndex.get(index) ?? 0),
+      replicaCounts: incomingRecords.map((_, index) => countsByIndex.get(index) ?? 0),
       refusals: refusals.map((refusal) => ({ ...refusal, index: indexes[refusal.index] ?? 0 })),
     };
   }
 
   async #merge(
-    incoming: readonly StoredRecord[],
+    incomingRecords: readonly StoredRecord[],
     from: NodeId,
     pages?: readonly RunPage[],
   ): Promise<StoreResult> {
     const { config, placement, isUp } = this.#nodeContext;
     const batches = new Map<NodeId, IndexedRecord[]>();
-    for (const [index, received] of incoming.entries()) {
-      const record = received.isIntent ? decodeIntent(received).before : received;
+    for (const [index, incomingRecord] of incomingRecords.entries()) {
+      const record = incomingRecord.isIntent ? decodeIntent(incomingRecord).before : incomingRecord;
       if (record === undefined) continue;
       for (const replicaId of placement.replicaIds(partitionOf(record.token, placement.partitions))) {
         if (isUp(replicaId)) batches.set(replicaId, [...(batches.get(replicaId) ?? []), { index, record }]);
       }
     }
-    const replicaCounts = incoming.map(() => 0);
+    const replicaCounts = incomingRecords.map(() => 0);
     const tally = (batch: readonly IndexedRecord[], refusals: readonly RefusedRecord[]): void => {
-      const refused = new Set(refusals.map((refusal) => refusal.index));
+      const refusedIndexes = new Set(refusals.map((refusal) => refusal.index));
       for (const [position, { index }] of batch.entries()) {
-        if (!refused.has(position)) replicaCounts[index] = (replicaCounts[index] ?? 0) + 1;
+        if (!refusedIndexes.has(position)) replicaCounts[index] = (replicaCounts[index] ?? 0) + 1;
       }
     };
     // Store locally first, because the other replicas fetch any missing pages of large values from this node.
@@ -125,7 +128,7 @@ export class RegionReceiver {
     await Promise.all(
       [...batches].map(async ([replicaId, batch]) => tally(batch, await this.#sendTo(replicaId, batch))),
     );
-    this.#onStored(incoming);
+    this.#onStored(incomingRecords);
     const toBatchIndex = (refusal: RefusedRecord): RefusedRecord => {
       return { ...refusal, index: localBatch[refusal.index]?.index ?? refusal.index };
     };

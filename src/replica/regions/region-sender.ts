@@ -27,7 +27,7 @@ interface QueuedRecord {
 
 /** The send queue for one region. */
 interface SendQueue {
-  waiting: QueuedRecord[];
+  queuedRecords: QueuedRecord[];
   /** The bytes of all records that are queued or in flight. */
   bytes: number;
   inFlightMessages: number;
@@ -55,14 +55,14 @@ export class RegionSender {
     const { regions, nodeContext } = this.#options;
     const bytes = pages.reduce((sum, page) => sum + page.record.length, record.length);
     for (const { name } of regions.activeRegions) {
-      const queue = this.#queues.get(name) ?? { waiting: [], bytes: 0, inFlightMessages: 0 };
+      const queue = this.#queues.get(name) ?? { queuedRecords: [], bytes: 0, inFlightMessages: 0 };
       this.#queues.set(name, queue);
       // An empty queue accepts a record of any size.
       if (queue.bytes > 0 && queue.bytes + bytes > regionLimits.inFlightBytesMax) {
         nodeContext.observer.count('regions.left-out');
         continue;
       }
-      queue.waiting.push({ record, pages, bytes });
+      queue.queuedRecords.push({ record, pages, bytes });
       queue.bytes += bytes;
     }
     if (this.#isFlushScheduled) return;
@@ -98,7 +98,7 @@ export class RegionSender {
     const { nodeContext, regions } = this.#options;
     const { clock, checksum } = nodeContext;
     const run = buildRun([record], checksum);
-    const confirmIn = async (region: ActiveRegion): Promise<boolean> => {
+    const confirmInRegion = async (region: ActiveRegion): Promise<boolean> => {
       for (const replicaId of this.#liveReplicas(region, record)) {
         const remainingMs = deadlineMs - clock.monotonicNow();
         if (remainingMs <= 0) return false;
@@ -107,7 +107,7 @@ export class RegionSender {
       }
       return false;
     };
-    return (await Promise.all(regions.activeRegions.map(confirmIn))).includes(true);
+    return (await Promise.all(regions.activeRegions.map(confirmInRegion))).includes(true);
   }
 
   /** Sends a region's queued records, up to the limit of RPCs in flight. */
@@ -115,23 +115,23 @@ export class RegionSender {
     const queue = this.#queues.get(region.name);
     while (
       queue !== undefined &&
-      queue.waiting.length > 0 &&
+      queue.queuedRecords.length > 0 &&
       queue.inFlightMessages < regionLimits.inFlightMessagesMax
     ) {
       const batches = new Map<NodeId | undefined, QueuedRecord[]>();
-      for (const queued of queue.waiting.splice(0, this.#countBatchSize(queue.waiting))) {
-        const [replicaId] = this.#liveReplicas(region, queued.record);
-        batches.set(replicaId, [...(batches.get(replicaId) ?? []), queued]);
+      for (const queuedRecord of queue.queuedRecords.splice(0, this.#countBatchSize(queue.queuedRecords))) {
+        const [replicaId] = this.#liveReplicas(region, queuedRecord.record);
+        batches.set(replicaId, [...(batches.get(replicaId) ?? []), queuedRecord]);
       }
       for (const [replicaId, batch] of batches) this.#sendTo(region, replicaId, queue, batch);
     }
   }
 
   /** How many of these records fit in one RPC; always at least one. */
-  #countBatchSize(waiting: readonly QueuedRecord[]): number {
+  #countBatchSize(queuedRecords: readonly QueuedRecord[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);
-    return countFitting(waiting.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
+    return countFitting(queuedRecords.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
   }
 
   #sendTo(

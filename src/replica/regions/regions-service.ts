@@ -84,34 +84,43 @@ export class RegionsService implements RegionsApi {
 
   status(): readonly RegionReport[] {
     const { peers, membership, isUp, statusOf } = this.#options;
-    const up = membership.record.members.map(({ id }) => id).filter(isUp);
-    const localLag = combineLag(up.map(statusOf));
+    const liveMembers = membership.record.members.map(({ id }) => id).filter(isUp);
+    const localLag = combineLag(liveMembers.map(statusOf));
     return peers.status().map((region) => ({ ...region, localLag }));
   }
 
-  async connect({ here, home, other, isEmpty }: ConnectRegionRequest): Promise<ClusterRecord> {
+  async connect({
+    here: localName,
+    home,
+    other: remoteRegion,
+    isEmpty,
+  }: ConnectRegionRequest): Promise<ClusterRecord> {
     const { membership } = this.#options;
-    const { name, founding, nodes, version: metAt } = other;
-    if (here === name) throw badRequest(`both regions would be named ${name}`);
-    if ([here, name].includes(anyRegion)) throw badRequest(`the region name "${anyRegion}" is reserved`);
-    if (home !== here && home !== name)
-      throw badRequest(`unknown home region ${home}: expected ${here} or ${name}`);
+    const { name, founding: foundingId, nodes, version: linkedInVersion } = remoteRegion;
+    if (localName === name) throw badRequest(`both regions would be named ${name}`);
+    if ([localName, name].includes(anyRegion)) throw badRequest(`the region name "${anyRegion}" is reserved`);
+    if (home !== localName && home !== name)
+      throw badRequest(`unknown home region ${home}: expected ${localName} or ${name}`);
     const isConnected = ({ regions }: ClusterRecord): boolean =>
-      regions?.here === here &&
+      regions?.here === localName &&
       regions.home === home &&
-      regions.others.some((region) => region.name === name && region.founding === founding);
+      regions.others.some((region) => region.name === name && region.founding === foundingId);
     if (isConnected(membership.record)) {
       return await membership.change((record) =>
-        isConnected(record) ? applyReconnect(record, other) : record,
+        isConnected(record) ? applyReconnect(record, remoteRegion) : record,
       );
     }
-    const problem = findLinkProblem(this.offer(), other);
+    const problem = findLinkProblem(this.offer(), remoteRegion);
     if (problem !== undefined)
-      throw badRequest(`${here} and ${name} can't be connected as regions: ${problem}`);
+      throw badRequest(`${localName} and ${name} can't be connected as regions: ${problem}`);
     this.#checkMembers();
-    if (isEmpty) await this.#checkEmpty(here);
-    const { siblings, groups, wholeGroups } = isEmpty ? other.settings : this.offer().settings;
-    if (groups.some((group) => !wholeGroups.includes(group))) {
+    if (isEmpty) await this.#checkEmpty(localName);
+    const {
+      siblings,
+      groups,
+      wholeGroups: migratedGroups,
+    } = isEmpty ? remoteRegion.settings : this.offer().settings;
+    if (groups.some((group) => !migratedGroups.includes(group))) {
       throw new StoreError(
         'BAD_REQUEST',
         'existing keys are still being migrated into their key groups: wait until that has finished',
@@ -129,17 +138,20 @@ export class RegionsService implements RegionsApi {
           `this region is already connected to ${names}, and the limit is ${regionsMax} regions`,
         );
       }
-      const others = [...existing, { name, ...regionIdField(record, other), founding, nodes, metAt }];
-      const { homes, former } = knownRegions(record) ?? {};
+      const others = [
+        ...existing,
+        { name, ...regionIdField(record, remoteRegion), founding: foundingId, nodes, metAt: linkedInVersion },
+      ];
+      const { homes, former: formerRegions } = knownRegions(record) ?? {};
       const regions = {
-        here,
+        here: localName,
         home,
         ...(homes === undefined ? {} : { homes }),
         ...(isEmpty ? { beganEmpty: true } : {}),
         others,
-        ...(former === undefined ? {} : { former }),
+        ...(formerRegions === undefined ? {} : { former: formerRegions }),
       };
-      return withRegions(record, regions, { siblings, groups, wholeGroups });
+      return withRegions(record, regions, { siblings, groups, wholeGroups: migratedGroups });
     });
   }
 
@@ -165,23 +177,23 @@ export class RegionsService implements RegionsApi {
     regions: Regions,
     targetHomes: ReadonlyMap<string, string>,
   ): ReturnType<typeof forceFailover> {
-    const reachable = this.#options.peers.status().find(({ up }) => up.length > 0);
-    if (reachable !== undefined) {
-      const message = `${reachable.name} is reachable: run the command on a node of that region, without --accept-loss, so that no writes are lost. If that fails, stop its nodes before forcing a failover`;
+    const reachableRegion = this.#options.peers.status().find(({ up }) => up.length > 0);
+    if (reachableRegion !== undefined) {
+      const message = `${reachableRegion.name} is reachable: run the command on a node of that region, without --accept-loss, so that no writes are lost. If that fails, stop its nodes before forcing a failover`;
       throw badRequest(message);
     }
     const { membership, isUp, statusOf } = this.#options;
-    const notInSync = membership.record.members.find(
+    const unsyncedMember = membership.record.members.find(
       ({ id }) => isUp(id) && statusOf(id)?.isAuthoritative !== true,
     );
-    if (notInSync !== undefined) {
-      const message = `can't force a failover while ${notInSync.id} is waiting to sync with the other region. Remove that region instead`;
+    if (unsyncedMember !== undefined) {
+      const message = `can't force a failover while ${unsyncedMember.id} is waiting to sync with the other region. Remove that region instead`;
       throw badRequest(message);
     }
-    const other = [...targetHomes.values()].find((home) => home !== regions.here);
-    if (other !== undefined)
+    const remoteHome = [...targetHomes.values()].find((home) => home !== regions.here);
+    if (remoteHome !== undefined)
       throw badRequest(
-        `this node is in region ${regions.here}. To fail over to ${other}, run the command in ${other}`,
+        `this node is in region ${regions.here}. To fail over to ${remoteHome}, run the command in ${remoteHome}`,
       );
     return forceFailover(regions, [...targetHomes.keys()], {
       hadUpToMs: this.#replicatedUpToMs,
@@ -192,10 +204,13 @@ export class RegionsService implements RegionsApi {
   /** The wall-clock time (ms) up to which this region has replicated all of the other region's updates. */
   get #replicatedUpToMs(): number {
     const { lagMsMax, clockOffsetMsMin } = regionLimits;
-    const [other] = this.status();
-    const agoMs =
-      (other?.localLag?.ms ?? Infinity) + lagMsMax + clockOffsetMsMin - (other?.clockAheadMs ?? 0);
-    return Math.max(0, Math.floor(this.#options.peers.wallNow - agoMs));
+    const [remoteRegion] = this.status();
+    const lagMs =
+      (remoteRegion?.localLag?.ms ?? Infinity) +
+      lagMsMax +
+      clockOffsetMsMin -
+      (remoteRegion?.clockAheadMs ?? 0);
+    return Math.max(0, Math.floor(this.#options.peers.wallNow - lagMs));
   }
 
   /** Throws unless each destination region can take over its keys promptly, because keys can't be written while they move. */
@@ -239,39 +254,45 @@ export class RegionsService implements RegionsApi {
   #checkMembers(): void {
     const { membership, isUp, statusOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
-    const notInSync = ids.filter((id) => !isUp(id) || statusOf(id)?.isAuthoritative !== true);
-    if (notInSync.length === 0) return;
-    const message = `all nodes must be up and in sync, but these are not: ${notInSync.join(', ')}`;
+    const unsyncedIds = ids.filter((id) => !isUp(id) || statusOf(id)?.isAuthoritative !== true);
+    if (unsyncedIds.length === 0) return;
+    const message = `all nodes must be up and in sync, but these are not: ${unsyncedIds.join(', ')}`;
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
 
-  async #checkEmpty(here: string): Promise<void> {
-    let from: ScanPosition | undefined = { high: 0, low: 0 };
-    while (from !== undefined) {
-      const page = await this.#options.scan(from);
+  async #checkEmpty(localName: string): Promise<void> {
+    let position: ScanPosition | undefined = { high: 0, low: 0 };
+    while (position !== undefined) {
+      const page = await this.#options.scan(position);
       if (page.kind === 'unavailable') throw new StoreError(page.code, page.message, { retryable: true });
       if (page.entries.length > 0) {
         throw badRequest(
-          `${here} has keys, or tombstones that are not purged yet, but a new region must be empty: start its nodes on ` +
+          `${localName} has keys, or tombstones that are not purged yet, but a new region must be empty: start its nodes on ` +
             'empty data directories',
         );
       }
-      from = page.next;
+      position = page.next;
     }
   }
 }
 
 /** Updates the cluster record when a known region is reconnected. All of that region's nodes may have been replaced or re-created. */
 function applyReconnect(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
-  const { founding, nodes, version } = offer;
+  const { founding: foundingId, nodes, version } = offer;
   const { regions } = record;
-  const existing = regions?.others.find((region) => region.founding === founding);
+  const existing = regions?.others.find((region) => region.founding === foundingId);
   if (regions === undefined || existing === undefined) return record;
-  const metAt = Math.min(existing.metAt ?? 0, version);
-  const updated = { name: existing.name, ...regionIdField(record, offer), founding, nodes, metAt };
+  const linkedInVersion = Math.min(existing.metAt ?? 0, version);
+  const updatedRegion = {
+    name: existing.name,
+    ...regionIdField(record, offer),
+    founding: foundingId,
+    nodes,
+    metAt: linkedInVersion,
+  };
   const hasSameNodes = JSON.stringify(existing.nodes) === JSON.stringify(nodes);
-  if (metAt === existing.metAt && updated.id === existing.id && hasSameNodes) return record;
-  const others = regions.others.map((region) => (region === existing ? updated : region));
+  if (linkedInVersion === existing.metAt && updatedRegion.id === existing.id && hasSameNodes) return record;
+  const others = regions.others.map((region) => (region === existing ? updatedRegion : region));
   return withRegions(record, { ...regions, others });
 }
 
@@ -284,8 +305,8 @@ function findMoveBlocker({
   lag,
   clockAheadMs,
 }: RegionStatus): string | undefined {
-  const down = nodes.map(({ id }) => id).filter((id) => !up.includes(id));
-  if (down.length > 0) return `${down.join(', ')} can't be reached`;
+  const downNodes = nodes.map(({ id }) => id).filter((id) => !up.includes(id));
+  if (downNodes.length > 0) return `${downNodes.join(', ')} can't be reached`;
   if (problem !== '') return `replication with it is stopped: ${problem}`;
   if (!isAuthoritative) return 'its nodes are not in sync yet';
   const { ms = 0 } = lag ?? {};

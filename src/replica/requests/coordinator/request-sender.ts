@@ -193,7 +193,7 @@ export class RequestSender {
     )
       return false;
     const isHomeRegion =
-      homes?.runsConsensusFor(write) !== false && validateHome(homes?.homeOf(write)) === undefined;
+      homes?.runsConsensusFor(write) !== false && validateHome(homes?.getHome(write)) === undefined;
     return isHomeRegion && (context === undefined || nodeClock.observe(context));
   }
 
@@ -229,7 +229,7 @@ export class RequestSender {
         return;
       }
       const retry = (elapsedMs: number | undefined): void => {
-        const home = this.#nodeContext.homes?.homeOf(write).kind;
+        const home = this.#nodeContext.homes?.getHome(write).kind;
         if (elapsedMs === undefined || home === 'remote') onDone(write, outcome);
         else if (home === 'moving') this.#retryAfterPlacement(this.#nodeContext, write, startedAtMs, retry);
         else if (!this.#isInGroup(write)) this.#sendPlain([write], elapsedMs, onDone, outcome.dot);
@@ -276,7 +276,7 @@ export class RequestSender {
         onDone(write, undefined);
         continue;
       }
-      const problem = originalDot === undefined ? validateHome(homes?.homeOf(write)) : undefined;
+      const problem = originalDot === undefined ? validateHome(homes?.getHome(write)) : undefined;
       if (problem !== undefined) {
         onOutcome(write, { kind: 'refused', ...problem });
         continue;
