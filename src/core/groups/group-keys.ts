@@ -47,14 +47,14 @@ export class GroupKeys {
     return this.#groups.prefixGroupKeys.filter((record) => this.has(keyBytes(record)));
   }
 
-  /** See `NamedGroups.filterFor`. */
-  filterFor(prefix: Uint8Array, partitioner: Partitioner): KeyFilter {
-    return this.#groups.filterFor(prefix, partitioner);
+  /** See `NamedGroups.prefixFilter`. */
+  prefixFilter(prefix: Uint8Array, partitioner: Partitioner): KeyFilter {
+    return this.#groups.prefixFilter(prefix, partitioner);
   }
 
-  /** See `NamedGroups.filterForExpiring`. */
-  filterForExpiring(fromMs: number, partitioner: Partitioner): KeyFilter {
-    return this.#groups.filterForExpiring(fromMs, partitioner);
+  /** See `NamedGroups.expiryFilter`. */
+  expiryFilter(fromMs: number, partitioner: Partitioner): KeyFilter {
+    return this.#groups.expiryFilter(fromMs, partitioner);
   }
 
   has(key: KeyBytes): boolean {

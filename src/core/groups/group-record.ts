@@ -11,5 +11,7 @@ export const groupContentType = 'application/vnd.mini-dynamo.group';
 
 /** Whether a record stores a key group. For a transaction's write intent, both the old and the new value are checked. */
 export function isGroupRecord(record: StoredRecord): boolean {
-  return possibleRecords(record).some((each) => each.isTree && each.hasContentType(groupContentType));
+  return possibleRecords(record).some(
+    (candidate) => candidate.isTree && candidate.hasContentType(groupContentType),
+  );
 }

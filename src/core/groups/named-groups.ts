@@ -16,7 +16,7 @@ import { isLedgerKey } from '../transactions/ledger.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
 
 /** The name that creates a group for each hash tag. */
-export const hashTagGroups = '{}';
+export const hashTagGroupName = '{}';
 
 const [openBrace, closeBrace, atSign] = [0x7b, 0x7d, 0x40];
 /** Length of the longest database prefix, such as `@db15/`. */
@@ -29,8 +29,8 @@ const databasePrefixes = Array.from({ length: 16 }, (_, index) => (index === 0 ?
  * Builds an index filter that finds the keys that still have to be migrated into the named group. Returns undefined for `{}` and the
  * catch-all group, because their keys have no common prefix.
  */
-export function filterForMembers(name: string): KeyFilter | undefined {
-  if (name === hashTagGroups || name === '') return undefined;
+export function memberFilter(name: string): KeyFilter | undefined {
+  if (name === hashTagGroupName || name === '') return undefined;
   const prefixes = databasePrefixes.map((database) => new TextEncoder().encode(database + name));
   return { prefixes, hasTags: false, tokens: [] };
 }
@@ -41,19 +41,19 @@ export class NamedGroups {
   readonly #prefixGroups: readonly {
     readonly prefix: Uint8Array;
     /** The key of the group's record. */
-    readonly record: Uint8Array;
+    readonly recordKey: Uint8Array;
   }[];
 
   constructor(names: readonly string[]) {
     const encoder = new TextEncoder();
-    this.#hasTagGroups = names.includes(hashTagGroups);
+    this.#hasTagGroups = names.includes(hashTagGroupName);
     this.#prefixGroups = names
-      .filter((name) => name !== hashTagGroups)
+      .filter((name) => name !== hashTagGroupName)
       .toSorted((left, right) => right.length - left.length)
       // The catch-all group's record has the key `{}`. A client key `{}` has no valid hash tag, so it is a member of that same group.
       .map((name) => ({
         prefix: encoder.encode(name),
-        record: encoder.encode(name === '' ? hashTagGroups : name),
+        recordKey: encoder.encode(name === '' ? hashTagGroupName : name),
       }));
   }
 
@@ -67,11 +67,11 @@ export class NamedGroups {
 
   /** The record keys of all groups except hash tag groups. */
   get prefixGroupKeys(): readonly Uint8Array[] {
-    return this.#prefixGroups.map(({ record }) => record);
+    return this.#prefixGroups.map(({ recordKey }) => recordKey);
   }
 
   /** Builds an index filter for the records that may contain keys with this prefix. The prefix must not be empty. */
-  filterFor(prefix: Uint8Array, { tokenOf }: Partitioner): KeyFilter {
+  prefixFilter(prefix: Uint8Array, { tokenOf }: Partitioner): KeyFilter {
     const tag = this.#hasTagGroups ? findHashTag(keyBytes(prefix)) : undefined;
     const groups = tag === undefined ? this.prefixGroupKeys : [tag];
     const tokens = groups.map((key) => tokenOf(key));
@@ -79,7 +79,7 @@ export class NamedGroups {
   }
 
   /** Builds an index filter for the records that may contain expiring keys. It skips records that were written before `expiringFromMs`. */
-  filterForExpiring(expiringFromMs: number, { tokenOf }: Partitioner): KeyFilter {
+  expiryFilter(expiringFromMs: number, { tokenOf }: Partitioner): KeyFilter {
     const tokens = this.prefixGroupKeys.map((key) => tokenOf(key));
     return { prefixes: [], hasTags: this.#hasTagGroups, tokens, expiringFromMs };
   }
@@ -92,8 +92,8 @@ export class NamedGroups {
   #findPrefixGroup(key: KeyBytes): Uint8Array | undefined {
     if (this.#prefixGroups.length === 0 || isLedgerKey(key)) return undefined;
     const skippedBytes = databasePrefixLength(key);
-    for (const { prefix, record } of this.#prefixGroups)
-      if (startsWith(key, prefix, skippedBytes)) return record;
+    for (const { prefix, recordKey } of this.#prefixGroups)
+      if (startsWith(key, prefix, skippedBytes)) return recordKey;
     return undefined;
   }
 }

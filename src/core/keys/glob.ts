@@ -7,8 +7,8 @@
  */
 
 const star = 0x2a;
-const question = 0x3f;
-const bracket = 0x5b;
+const questionMark = 0x3f;
+const openingBracket = 0x5b;
 const closingBracket = 0x5d;
 const caret = 0x5e;
 const dash = 0x2d;
@@ -16,70 +16,75 @@ const backslash = 0x5c;
 
 /** Whether a key matches a pattern. */
 export function matchesGlob(pattern: Uint8Array, key: Uint8Array): boolean {
-  let at = 0;
-  let keyAt = 0;
-  let afterStar = -1;
-  let starKeyAt = 0;
-  while (keyAt < key.length) {
-    if (pattern[at] === star) {
-      afterStar = ++at;
-      starKeyAt = keyAt;
+  let patternIndex = 0;
+  let keyIndex = 0;
+  let backtrackPatternIndex = -1;
+  let backtrackKeyIndex = 0;
+  while (keyIndex < key.length) {
+    if (pattern[patternIndex] === star) {
+      backtrackPatternIndex = ++patternIndex;
+      backtrackKeyIndex = keyIndex;
       continue;
     }
-    const next = matchOne(pattern, at, key[keyAt] ?? 0);
+    const next = matchOne(pattern, patternIndex, key[keyIndex] ?? 0);
     if (next >= 0) {
-      at = next;
-      keyAt++;
-    } else if (afterStar >= 0) {
+      patternIndex = next;
+      keyIndex++;
+    } else if (backtrackPatternIndex >= 0) {
       // Let the star match one more byte.
-      at = afterStar;
-      keyAt = ++starKeyAt;
+      patternIndex = backtrackPatternIndex;
+      keyIndex = ++backtrackKeyIndex;
     } else {
       return false;
     }
   }
-  while (pattern[at] === star) at++;
-  return at >= pattern.length;
+  while (pattern[patternIndex] === star) patternIndex++;
+  return patternIndex >= pattern.length;
 }
 
 /** The literal prefix that every match of a pattern has. */
 export function literalPrefix(pattern: Uint8Array): Uint8Array {
   const prefix: number[] = [];
-  for (let at = 0; at < pattern.length; at++) {
-    const byte = pattern[at] ?? 0;
-    if (byte === star || byte === question || byte === bracket) break;
+  for (let patternIndex = 0; patternIndex < pattern.length; patternIndex++) {
+    const byte = pattern[patternIndex] ?? 0;
+    if (byte === star || byte === questionMark || byte === openingBracket) break;
     // A trailing backslash is a literal.
-    if (byte === backslash && at + 1 < pattern.length) at++;
-    prefix.push(pattern[at] ?? 0);
+    if (byte === backslash && patternIndex + 1 < pattern.length) patternIndex++;
+    prefix.push(pattern[patternIndex] ?? 0);
   }
   return Uint8Array.from(prefix);
 }
 
-/** Matches one byte against the pattern element at `at`. Returns the position after that element, or -1 on a mismatch. */
-function matchOne(pattern: Uint8Array, at: number, byte: number): number {
-  const expected = pattern[at];
+/** Matches one byte against the pattern element at `patternIndex`. Returns the position after that element, or -1 on a mismatch. */
+function matchOne(pattern: Uint8Array, patternIndex: number, byte: number): number {
+  const expected = pattern[patternIndex];
   if (expected === undefined) return -1;
-  if (expected === question) return at + 1;
-  if (expected === bracket) return matchClass(pattern, at + 1, byte);
-  if (expected === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -1;
-  return expected === byte ? at + 1 : -1;
+  if (expected === questionMark) return patternIndex + 1;
+  if (expected === openingBracket) return matchClass(pattern, patternIndex + 1, byte);
+  if (expected === backslash && patternIndex + 1 < pattern.length)
+    return pattern[patternIndex + 1] === byte ? patternIndex + 2 : -1;
+  return expected === byte ? patternIndex + 1 : -1;
 }
 
 /** Matches one byte against a character class. An unclosed class extends to the end of the pattern, as in Redis. */
 function matchClass(pattern: Uint8Array, start: number, byte: number): number {
-  let at = start;
-  const negated = pattern[at] === caret;
-  if (negated) at++;
+  let patternIndex = start;
+  const negated = pattern[patternIndex] === caret;
+  if (negated) patternIndex++;
   let found = false;
-  for (; at < pattern.length && pattern[at] !== closingBracket; at++) {
-    if (pattern[at] === backslash && at + 1 < pattern.length) at++;
-    const low = pattern[at] ?? 0;
+  for (; patternIndex < pattern.length && pattern[patternIndex] !== closingBracket; patternIndex++) {
+    if (pattern[patternIndex] === backslash && patternIndex + 1 < pattern.length) patternIndex++;
+    const low = pattern[patternIndex] ?? 0;
     let high = low;
-    if (pattern[at + 1] === dash && at + 2 < pattern.length && pattern[at + 2] !== closingBracket) {
-      high = pattern[at + 2] ?? 0;
-      at += 2;
+    if (
+      pattern[patternIndex + 1] === dash &&
+      patternIndex + 2 < pattern.length &&
+      pattern[patternIndex + 2] !== closingBracket
+    ) {
+      high = pattern[patternIndex + 2] ?? 0;
+      patternIndex += 2;
     }
     if (byte >= Math.min(low, high) && byte <= Math.max(low, high)) found = true;
   }
-  return found === negated ? -1 : Math.min(at + 1, pattern.length);
+  return found === negated ? -1 : Math.min(patternIndex + 1, pattern.length);
 }

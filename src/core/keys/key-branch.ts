@@ -42,10 +42,10 @@ const [slash, colon, atSign, openBrace, closeBrace] = [0x2f, 0x3a, 0x40, 0x7b, 0
 
 /** Length of the branch of a key; 0 if it has none. */
 export function branchLength(key: KeyBytes): number {
-  const skipped = databasePrefixLength(key);
-  const end = segmentEnd(key, skipped);
+  const databasePrefixBytes = databasePrefixLength(key);
+  const end = segmentEnd(key, databasePrefixBytes);
   if (end > 0 && end < key.keyLength) return end;
-  return skipped < key.keyLength ? skipped : 0;
+  return databasePrefixBytes < key.keyLength ? databasePrefixBytes : 0;
 }
 
 /** Length of the branch of the keys that start with this prefix; 0 if those keys may be in different branches. */
@@ -55,25 +55,25 @@ export function branchLengthOfPrefix(prefix: KeyBytes): number {
 
 /** The position after the first separator at or after `from`; 0 if there is none. */
 export function segmentEnd({ source, keyStart, keyLength }: KeyBytes, from: number): number {
-  for (let at = from; at < keyLength; at++) {
-    const byte = source[keyStart + at];
-    if (byte === slash || byte === colon) return at + 1;
+  for (let index = from; index < keyLength; index++) {
+    const byte = source[keyStart + index];
+    if (byte === slash || byte === colon) return index + 1;
   }
   return 0;
 }
 
 /** Whether a key is a hash tag and nothing else, such as `{shop}`. */
-export function isTag(key: KeyBytes): boolean {
+export function isHashTag(key: KeyBytes): boolean {
   return key.source[key.keyStart] === openBrace && findClosingBrace(key) === key.keyLength - 1;
 }
 
 /** Whether this prefix can be extended to a bare hash tag, as `{sh` can to `{shop}`. */
-export function isTagPrefix(prefix: KeyBytes): boolean {
+export function isHashTagPrefix(prefix: KeyBytes): boolean {
   return prefix.source[prefix.keyStart] === openBrace && findClosingBrace(prefix) < 0;
 }
 
 function findClosingBrace({ source, keyStart, keyLength }: KeyBytes): number {
-  for (let at = 0; at < keyLength; at++) if (source[keyStart + at] === closeBrace) return at;
+  for (let index = 0; index < keyLength; index++) if (source[keyStart + index] === closeBrace) return index;
   return -1;
 }
 

@@ -18,7 +18,7 @@
  */
 
 import { badRequest, StoreError } from '../errors.ts';
-import { hashTagGroups } from '../groups/named-groups.ts';
+import { hashTagGroupName } from '../groups/named-groups.ts';
 import { limits } from '../limits.ts';
 import { featureLevels } from './cluster-level.ts';
 import type { RemovedRegion, PrefixHome, Regions } from './regions.ts';
@@ -242,6 +242,6 @@ export function isHomeOfAnyKey({ home, homes = [] }: Regions, region: string): b
  * start with `prefix`.
  */
 function overlaps(group: string, prefix: string): boolean {
-  if (group === hashTagGroups) return prefix === '' || prefix.startsWith('{');
+  if (group === hashTagGroupName) return prefix === '' || prefix.startsWith('{');
   return group.startsWith(prefix) || prefix.startsWith(group);
 }

@@ -1,7 +1,7 @@
 /**
  * Lists the top-level key prefixes (branches), such as `user:`, of the keys in key groups.
  * Keys in groups are not in the storage index, so the group records must be read. Every group that is configured by prefix is read, but at most
- * `tagsMax` hash-tag groups are. A group is sorted by key, so each branch takes one lookup, regardless of its size.
+ * `hashTagGroupsMax` hash-tag groups are. A group is sorted by key, so each branch takes one lookup, regardless of its size.
  */
 
 import { segmentEnd, type BranchCount, type BranchList } from '../../core/keys/key-branch.ts';
@@ -15,7 +15,7 @@ import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { GroupTree } from './group-tree.ts';
 
 /** The maximum number of hash-tag groups to read. Each group costs one quorum read. */
-const tagsMax = 1_000;
+const hashTagGroupsMax = 1_000;
 /** The maximum total number of lookups across all groups. This many lookups take a few milliseconds. */
 const lookupsMax = 5_000;
 
@@ -28,7 +28,7 @@ export async function listGroupBranches(
   const groups = [...keys.prefixGroupKeys];
   if (keys.hasTags) {
     const filter = { prefixes: [], hasTags: true, tokens: [] };
-    const page = await records.scan({ from: allTokens.first, limit: tagsMax + 1, filter });
+    const page = await records.scan({ from: allTokens.first, limit: hashTagGroupsMax + 1, filter });
     const isNew = (key: Uint8Array): boolean =>
       !keys.prefixGroupKeys.some((record) => equalBytes(record, key));
     for (const { key } of page.kind === 'page' ? page.entries : []) {
@@ -55,14 +55,14 @@ async function listBranches(
   const branches: BranchCount[] = [];
   if (group.kind !== 'read') return { branches, isComplete: false };
   for (let rank = 0; rank < group.tree.length;) {
-    const from = rank;
-    const found =
+    const startRank = rank;
+    const lookup =
       budget.lookups-- > 0
-        ? await withPages(group.pages, () => branchAt(group.tree, from, nowMs))
+        ? await withPages(group.pages, () => findBranchAt(group.tree, startRank, nowMs))
         : undefined;
-    if (found === undefined) return { branches, isComplete: false };
-    if (found.result !== undefined) branches.push(found.result);
-    rank += found.result?.keys ?? 1;
+    if (lookup === undefined) return { branches, isComplete: false };
+    if (lookup.result !== undefined) branches.push(lookup.result);
+    rank += lookup.result?.keys ?? 1;
   }
   return { branches, isComplete: true };
 }
@@ -71,7 +71,7 @@ async function listBranches(
  * Returns the branch of the key at index `rank`, and the number of keys in that branch at or after `rank`. Returns undefined if the key has
  * expired or belongs to no branch.
  */
-function branchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | undefined {
+function findBranchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | undefined {
   const [first] = tree.keysAfter(rank, 1);
   if (first === undefined || (first.expiresAtMs !== 0 && first.expiresAtMs <= nowMs)) return undefined;
   const end = segmentEnd(keyBytes(first.key), 0);

@@ -31,7 +31,7 @@ export class GroupCleanup {
    * Whether this node has seen a migration since the last cleanup. Only the first live member runs the cleanup, but every node tracks this
    * flag so that any node can take over.
    */
-  #isDue = false;
+  #needsCleanup = false;
 
   constructor(options: GroupCleanupOptions) {
     this.#options = options;
@@ -40,9 +40,9 @@ export class GroupCleanup {
   /** Must be called regularly. Does nothing unless a migration has completed. */
   async iterate(): Promise<void> {
     const { keys, isFirstLiveMember, hasSettled } = this.#options;
-    if (!keys.isMigrated) this.#isDue ||= !keys.isPending;
-    else if (this.#isDue && isFirstLiveMember() && hasSettled())
-      this.#isDue = !(await cleanUpAll(this.#options));
+    if (!keys.isMigrated) this.#needsCleanup ||= !keys.isPending;
+    else if (this.#needsCleanup && isFirstLiveMember() && hasSettled())
+      this.#needsCleanup = !(await cleanUpAll(this.#options));
   }
 }
 
@@ -58,14 +58,14 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const tokens = keys.prefixGroupKeys.map((record) => partitioner.tokenOf(record));
   const filter = { prefixes: [], hasTags: keys.hasTags, tokens };
   let isDone = true;
-  for (let from: ScanPosition | undefined = { high: 0, low: 0 }; from !== undefined;) {
-    const page = await records.scan({ from, limit: replicaLimits.groupsPerBatch, filter });
+  for (let position: ScanPosition | undefined = { high: 0, low: 0 }; position !== undefined;) {
+    const page = await records.scan({ from: position, limit: replicaLimits.groupsPerBatch, filter });
     if (page.kind !== 'page') return false;
-    const cleaned = await Promise.all(
+    const results = await Promise.all(
       page.entries.filter(needsCleanup).map(({ key }) => cleanUp(options, key)),
     );
-    isDone &&= !cleaned.includes(false);
-    from = page.next;
+    isDone &&= !results.includes(false);
+    position = page.next;
   }
   return isDone;
 }

@@ -17,33 +17,35 @@ export interface KeyContent {
   readonly pages: TreePages | undefined;
 }
 
-/** Whether the group in `record` has a newer value or tombstone for a key than `ungrouped`, the key's standalone record. */
+/** Whether the group in `record` has a newer value or tombstone for a key than `ungroupedRecord`, the key's standalone record. */
 export async function supersedesUngrouped(
   record: StoredRecord,
   pages: TreePages,
-  ungrouped: StoredRecord,
+  ungroupedRecord: StoredRecord,
 ): Promise<boolean> {
-  const read = await withPages(
+  const lookup = await withPages(
     pages,
-    () => openGroupTree(record, pages).getMigrationState(ungrouped.key).times,
+    () => openGroupTree(record, pages).getMigrationState(ungroupedRecord.key).times,
   );
-  return read?.result !== undefined && compareTimes(read.result.written, lastWriteTime(ungrouped)) > 0;
+  return (
+    lookup?.result !== undefined && compareTimes(lookup.result.written, lastWriteTime(ungroupedRecord)) > 0
+  );
 }
 
 /**
- * Whether `late` would take effect if it were replayed on the group in `record`. `late` is a non-consensus write that was made before its
+ * Whether `lateWrite` would take effect if it were replayed on the group in `record`. `lateWrite` is a non-consensus write that was made before its
  * key joined the group.
  */
 export async function adoptsLateWrite(
   record: StoredRecord,
   pages: TreePages,
-  late: StoredRecord,
+  lateWrite: StoredRecord,
 ): Promise<boolean> {
-  const { key, version } = late;
-  const read = await withPages(pages, () =>
+  const { key, version } = lateWrite;
+  const lookup = await withPages(pages, () =>
     openGroupTree(record, pages).replayLateWrite(key, version, version.dot, { storesTimes: true }),
   );
-  return read !== undefined && read.result.kind !== 'keep';
+  return lookup !== undefined && lookup.result.kind !== 'keep';
 }
 
 function openGroupTree(record: StoredRecord, pages: TreePages): GroupTree {
@@ -52,23 +54,23 @@ function openGroupTree(record: StoredRecord, pages: TreePages): GroupTree {
 
 /** Lists all keys, including expired keys. Throws `RECORD_CORRUPT` if a page of the group can't be found. */
 export async function* listGroupKeys(record: StoredRecord, pages: TreePages): AsyncGenerator<KeyContent> {
-  for (let after: Uint8Array | undefined; ;) {
-    const read = await withPages(pages, () => {
+  for (let afterKey: Uint8Array | undefined; ;) {
+    const lookup = await withPages(pages, () => {
       const tree = openGroupTree(record, pages);
-      const listed = tree.keysAfter(after, replicaLimits.groupsPerBatch);
-      const contents = listed.flatMap(({ key }): KeyContent[] => {
+      const listedKeys = tree.keysAfter(afterKey, replicaLimits.groupsPerBatch);
+      const contents = listedKeys.flatMap(({ key }): KeyContent[] => {
         const current = tree.get(key, 0);
         if (current === undefined) return [];
         const { dot, contentType, expiresAtMs, value, trees } = current;
         const version = { dot, contentType, expiresAtMs, value, tombstone: false };
         return [{ key, version, pages: trees && pages.within(trees) }];
       });
-      return { contents, last: listed.at(-1)?.key };
+      return { contents, last: listedKeys.at(-1)?.key };
     });
-    if (read === undefined) throw new StoreError('RECORD_CORRUPT', 'a page of this key group is missing');
-    const { contents, last } = read.result;
+    if (lookup === undefined) throw new StoreError('RECORD_CORRUPT', 'a page of this key group is missing');
+    const { contents, last } = lookup.result;
     yield* contents;
     if (last === undefined) return;
-    after = last;
+    afterKey = last;
   }
 }

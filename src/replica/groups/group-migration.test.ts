@@ -59,7 +59,7 @@ async function pagesReadWith(failure: Failure): Promise<number> {
     },
     isFirstLiveMember: () => true,
     isSettled: () => Promise.resolve(true),
-    hasUnreadable: () => Promise.resolve(fails('unreadable')),
+    hasCorruptRecords: () => Promise.resolve(fails('unreadable')),
   });
   for (let count = 0; count < 20; count++) await intake.iterate();
   assert.equal(record.settings?.wholeGroups, undefined);

@@ -15,7 +15,7 @@
 import type { SharedSettings } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { filterForMembers } from '../../core/groups/named-groups.ts';
+import { memberFilter } from '../../core/groups/named-groups.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { copyKey, keyBytes } from '../../core/record/key-bytes.ts';
@@ -40,7 +40,7 @@ export interface GroupMigrationOptions {
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   readonly isSettled: () => Promise<boolean>;
   /** Whether this node's disk has corrupt records. Scans miss the keys of such records. */
-  readonly hasUnreadable: () => Promise<boolean>;
+  readonly hasCorruptRecords: () => Promise<boolean>;
   readonly observer: Observer;
 }
 
@@ -51,18 +51,18 @@ interface UnmigratedKey {
 }
 
 /** One complete search for keys to migrate. It may span several calls of `iterate`. */
-interface Pass {
+interface MigrationPass {
   /** The version of the cluster record when the pass started. */
   readonly version: number;
   /** True if, when the pass started, all writes from before the groups were enabled had reached their replicas. */
   readonly isSettled: boolean;
-  /** The filter of each remaining scan; undefined for a full scan. `from` is the position in the current scan. */
+  /** The filter of each remaining scan; undefined for a full scan. `position` is the position in the current scan. */
   readonly scans: (KeyFilter | undefined)[];
-  from: ScanPosition;
-  found: number;
+  position: ScanPosition;
+  foundCount: number;
   /** Keys that failed to migrate and will be retried. */
-  failed: readonly UnmigratedKey[];
-  sawUnreadable: boolean;
+  failedKeys: readonly UnmigratedKey[];
+  sawCorruptRecords: boolean;
 }
 
 export class GroupMigration {
@@ -71,7 +71,7 @@ export class GroupMigration {
    * The cluster settings, as JSON, at the time of the last successful pass. A pass is successful if it migrates every key that it finds.
    */
   #lastCleanSettings: string | undefined;
-  #pass: Pass | undefined;
+  #pass: MigrationPass | undefined;
 
   constructor(options: GroupMigrationOptions) {
     this.#options = options;
@@ -79,7 +79,8 @@ export class GroupMigration {
 
   /** Runs one iteration. Resolves to the delay before the next. */
   async iterate(): Promise<number> {
-    const { members, keys, configuredGroups, isFirstLiveMember, isSettled, hasUnreadable } = this.#options;
+    const { members, keys, configuredGroups, isFirstLiveMember, isSettled, hasCorruptRecords } =
+      this.#options;
     const { record } = members;
     const { groups } = record.settings ?? {};
     const needsEnabling = configuredGroups.length > 0 && groups === undefined;
@@ -100,16 +101,16 @@ export class GroupMigration {
     // While old writes may still arrive or a record is corrupt, no pass can be the final one. Scans are slow, so do not repeat a successful
     // pass in that state.
     const isClean = this.#lastCleanSettings === settings;
-    if (isClean && ((await hasUnreadable()) || !wasSettled)) return replicaLimits.migrationIdleMs;
+    if (isClean && ((await hasCorruptRecords()) || !wasSettled)) return replicaLimits.migrationIdleMs;
     const pass =
       this.#pass?.version === record.version ? this.#pass : createPass(record, { isSettled: wasSettled });
     this.#pass = pass;
     const isFinished = await this.#advance(pass, { isSettled: pass.isSettled && wasSettled });
-    const sawUnreadable = pass.sawUnreadable || (await hasUnreadable());
-    pass.sawUnreadable = sawUnreadable;
+    const sawCorruptRecords = pass.sawCorruptRecords || (await hasCorruptRecords());
+    pass.sawCorruptRecords = sawCorruptRecords;
     if (!isFinished) return replicaLimits.migrationIdleMs;
     this.#lastCleanSettings = settings;
-    const isFinal = pass.found === 0 && pass.isSettled && wasSettled && !sawUnreadable;
+    const isFinal = pass.foundCount === 0 && pass.isSettled && wasSettled && !sawCorruptRecords;
     // Mark the groups as complete only if the settings are unchanged, since new settings may require more keys to be migrated. Keep the
     // final pass, so that a failed update of the cluster record can be retried without another scan.
     if (isFinal && groups !== undefined) await this.#saveSettings({ wholeGroups: groups }, record);
@@ -117,17 +118,17 @@ export class GroupMigration {
     return replicaLimits.migrationPauseMs;
   }
 
-  async #saveSettings(settings: SharedSettings, from?: ClusterRecord): Promise<void> {
+  async #saveSettings(settings: SharedSettings, expected?: ClusterRecord): Promise<void> {
     const { members, observer } = this.#options;
     try {
-      await members.set(settings, from);
+      await members.set(settings, expected);
     } catch (error) {
       observer.log('info', 'groups.waiting', `key groups can't be enabled yet: ${errorMessageOf(error)}`);
     }
   }
 
   /** Continues a pass. Resolves to true if all its scans have finished and every key that they found has been migrated. */
-  async #advance(pass: Pass, { isSettled }: { readonly isSettled: boolean }): Promise<boolean> {
+  async #advance(pass: MigrationPass, { isSettled }: { readonly isSettled: boolean }): Promise<boolean> {
     const { records, keyMigration, observer } = this.#options;
     const limit = replicaLimits.groupsPerBatch;
     const migrate = async (keys: readonly UnmigratedKey[]): Promise<readonly UnmigratedKey[]> => {
@@ -136,21 +137,24 @@ export class GroupMigration {
       );
       return keys.filter((_, index) => problems[index] !== undefined);
     };
-    const migratedBefore = pass.found - pass.failed.length;
-    pass.failed = await migrate(pass.failed);
-    while (pass.scans.length > 0 && pass.failed.length < limit) {
-      const page = await records.scan({ from: pass.from, limit, filter: pass.scans[0] });
+    const previousMigratedCount = pass.foundCount - pass.failedKeys.length;
+    pass.failedKeys = await migrate(pass.failedKeys);
+    while (pass.scans.length > 0 && pass.failedKeys.length < limit) {
+      const page = await records.scan({ from: pass.position, limit, filter: pass.scans[0] });
       if (page.kind !== 'page') break;
-      const found = page.entries.flatMap((entry) => this.#toUnmigratedKeys(entry));
-      pass.failed = [...pass.failed, ...(await migrate(found))];
-      pass.found += found.length;
-      pass.from = page.next ?? allTokens.first;
+      const unmigratedKeys = page.entries.flatMap((entry) => this.#toUnmigratedKeys(entry));
+      pass.failedKeys = [...pass.failedKeys, ...(await migrate(unmigratedKeys))];
+      pass.foundCount += unmigratedKeys.length;
+      pass.position = page.next ?? allTokens.first;
       if (page.next === undefined) pass.scans.shift();
     }
-    const [migrated, failedCount] = [pass.found - pass.failed.length - migratedBefore, pass.failed.length];
-    observer.count('groups.taken-in', migrated);
-    if (migrated + failedCount > 0) {
-      const message = `migrated ${migrated} existing keys into their key groups${failedCount > 0 ? `; ${failedCount} failed and will be retried` : ''}`;
+    const [migratedCount, failedCount] = [
+      pass.foundCount - pass.failedKeys.length - previousMigratedCount,
+      pass.failedKeys.length,
+    ];
+    observer.count('groups.taken-in', migratedCount);
+    if (migratedCount + failedCount > 0) {
+      const message = `migrated ${migratedCount} existing keys into their key groups${failedCount > 0 ? `; ${failedCount} failed and will be retried` : ''}`;
       observer.log('info', 'groups.taken-in', message);
     }
     return pass.scans.length === 0 && failedCount === 0;
@@ -169,9 +173,17 @@ export class GroupMigration {
 function createPass(
   { version, settings }: ClusterRecord,
   { isSettled }: { readonly isSettled: boolean },
-): Pass {
-  const { groups = [], wholeGroups = [] } = settings ?? {};
-  const filters = groups.filter((name) => !wholeGroups.includes(name)).map(filterForMembers);
+): MigrationPass {
+  const { groups = [], wholeGroups: migratedGroups = [] } = settings ?? {};
+  const filters = groups.filter((name) => !migratedGroups.includes(name)).map(memberFilter);
   const scans = filters.includes(undefined) ? [undefined] : filters;
-  return { version, isSettled, scans, from: allTokens.first, found: 0, failed: [], sawUnreadable: false };
+  return {
+    version,
+    isSettled,
+    scans,
+    position: allTokens.first,
+    foundCount: 0,
+    failedKeys: [],
+    sawCorruptRecords: false,
+  };
 }

@@ -64,8 +64,8 @@ export class GroupScan {
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
     const currentFilter = (): KeyFilter | undefined =>
       expiringFromMs === undefined
-        ? prefix && keys.filterFor(prefix, partitioner)
-        : keys.filterForExpiring(expiringFromMs, partitioner);
+        ? prefix && keys.prefixFilter(prefix, partitioner)
+        : keys.expiryFilter(expiringFromMs, partitioner);
     const filter = currentFilter();
     const page = await records.scan({ ...request, filter });
     // Groups may have been enabled during the scan above. If that changed the filter, scan again.
@@ -92,17 +92,17 @@ export class GroupScan {
         const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;
         const start = afterKey ?? startInGroup?.(group.tree.length);
         const remaining = splitsGroups ? limit - entries.length : Infinity;
-        const listed = await listKeys(group, { start, prefix }, remaining);
-        if (listed === undefined)
+        const listing = await listKeys(group, { start, prefix }, remaining);
+        if (listing === undefined)
           return {
             kind: 'unavailable',
             ...pagesUnavailableRefusal,
             answered: group.answered,
             required: group.required,
           };
-        entries.push(...listed.keys.map((key) => toKeyEntry(key, entry, token)));
-        const last = listed.keys.at(-1);
-        if (listed.isTruncated && last !== undefined) {
+        entries.push(...listing.keys.map((key) => toKeyEntry(key, entry, token)));
+        const last = listing.keys.at(-1);
+        if (listing.isTruncated && last !== undefined) {
           return { kind: 'page', entries, next: { ...token, afterKey: last.key } };
         }
       }
@@ -116,20 +116,20 @@ export class GroupScan {
     { client, timeoutMs }: ScanRequest,
   ): Promise<readonly ReadEntry[]> {
     const options = { client, timeoutMs };
-    const read = entries.map(async (entry): Promise<ReadEntry[]> => {
+    const reads = entries.map(async (entry): Promise<ReadEntry[]> => {
       const group = this.#options.keys.groupOf(keyBytes(entry.key));
       if (group === undefined) return [{ entry, group: undefined }];
       if (equalBytes(group, entry.key)) return [{ entry, group: await this.#options.read(group, options) }];
       // This key belongs to a group but still has its own record. List it only while the migration into groups is in progress.
       return this.#options.keys.isMigrated ? [] : [{ entry, group: undefined }];
     });
-    return (await Promise.all(read)).flat();
+    return (await Promise.all(reads)).flat();
   }
 }
 
 /** Whether two filters cover the same groups. Groups are never removed, so it is enough to compare the counts. */
-function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter | undefined): boolean {
-  return before?.hasTags === now?.hasTags && before?.tokens.length === now?.tokens.length;
+function hasSameGroups(previous: KeyFilter | undefined, current: KeyFilter | undefined): boolean {
+  return previous?.hasTags === current?.hasTags && previous?.tokens.length === current?.tokens.length;
 }
 
 /**
@@ -148,15 +148,15 @@ async function listKeys(
   for (;;) {
     const count = Math.min(limit - keys.length, replicaLimits.keysPerListBatch);
     const last = keys.at(-1)?.key ?? start;
-    const found = await withPages(pages, () => {
+    const lookup = await withPages(pages, () => {
       if (prefix === undefined) return tree.keysAfter(last, count + 1);
       const isWithinPrefix = last instanceof Uint8Array && compareBytes(last, prefix) >= 0;
-      const following = tree.keysAfter(isWithinPrefix ? last : tree.rankOf(prefix), count + 1);
-      return following.filter(({ key }) => startsWith(keyBytes(key), prefix));
+      const nextKeys = tree.keysAfter(isWithinPrefix ? last : tree.rankOf(prefix), count + 1);
+      return nextKeys.filter(({ key }) => startsWith(keyBytes(key), prefix));
     });
-    if (found === undefined) return undefined;
-    keys.push(...found.result.slice(0, count));
-    if (found.result.length <= count) return { keys, isTruncated: false };
+    if (lookup === undefined) return undefined;
+    keys.push(...lookup.result.slice(0, count));
+    if (lookup.result.length <= count) return { keys, isTruncated: false };
     if (keys.length >= limit) return { keys, isTruncated: true };
   }
 }

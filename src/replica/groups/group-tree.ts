@@ -54,9 +54,9 @@ const valueWrittenFlag = 4;
 const timeBytes = 8;
 /** The reserved expiry of a key that is being migrated. */
 const migratingExpiryMs = 1;
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 /** The content of a tombstone entry. Older releases treat it as an expired value. */
-const tombstone = { value: noValue, expiresAtMs: 2 };
+const tombstone = { value: emptyValue, expiresAtMs: 2 };
 
 export interface MutationContext {
   /** The id of the record's next version. */
@@ -108,26 +108,26 @@ export class GroupTree {
   }
 
   /**
-   * Opens a group. `record` is the key of the group's record, and `current` is that record's value. `limits` applies only to a new group. If
+   * Opens a group. `recordKey` is the key of the group's record, and `current` is that record's value. `limits` applies only to a new group. If
    * updates must keep the write times of all keys, pass the record's write times as `recordTimes`.
    */
   static open(
     current: CurrentValue | undefined,
-    record: Uint8Array,
+    recordKey: Uint8Array,
     limits: PageLimits,
     recordTimes?: WriteTimes,
   ): GroupTree {
     const [tree] = current?.trees ?? [];
     if (current?.contentType === groupContentType && tree !== undefined)
       return new GroupTree(tree, recordTimes);
-    const empty = tree?.removeRange(0, tree.length) ?? BTree.of([], noPages, limits);
+    const emptyTree = tree?.removeRange(0, tree.length) ?? BTree.of([], noPages, limits);
     // An ordinary key may have had the same name as the group. That key's value becomes the group's first entry. If the key had no value
     // and write times are kept, the first entry is a tombstone.
-    const first =
+    const firstEntry =
       current === undefined
-        ? recordTimes && encodeEntry(record, tombstone, { ...recordTimes.written, actor: '' })
-        : encodeEntry(record, current, current.dot, 0, recordTimes);
-    return new GroupTree(first === undefined ? empty : empty.put(first), recordTimes);
+        ? recordTimes && encodeEntry(recordKey, tombstone, { ...recordTimes.written, actor: '' })
+        : encodeEntry(recordKey, current, current.dot, 0, recordTimes);
+    return new GroupTree(firstEntry === undefined ? emptyTree : emptyTree.put(firstEntry), recordTimes);
   }
 
   /** Number of keys, including expired keys. */
@@ -162,7 +162,7 @@ export class GroupTree {
   markMigrating(key: Uint8Array, dot: Dot): Mutation {
     const marker = encodeEntry(
       key,
-      { value: noValue, expiresAtMs: migratingExpiryMs },
+      { value: emptyValue, expiresAtMs: migratingExpiryMs },
       dot,
       ungroupedCopyFlag,
     );
@@ -182,20 +182,20 @@ export class GroupTree {
    */
   replayLateWrite(
     key: Uint8Array,
-    late: Version,
+    lateWrite: Version,
     dot: Dot,
     { storesTimes }: { readonly storesTimes: boolean },
   ): Mutation {
     const { times } = this.getMigrationState(key);
     if (times === undefined) return { kind: 'keep' };
-    const written = originalWriteTime(late.dot);
+    const written = originalWriteTime(lateWrite.dot);
     const isLatest = compareTimes(written, times.written) > 0;
-    const outlastsExpiryUpdates =
-      late.tombstone && compareTimes(written, times.valueWritten ?? times.written) > 0;
-    if (!isLatest && !outlastsExpiryUpdates) return { kind: 'keep' };
-    const value = late.tombstone
+    const supersedesValue =
+      lateWrite.tombstone && compareTimes(written, times.valueWritten ?? times.written) > 0;
+    if (!isLatest && !supersedesValue) return { kind: 'keep' };
+    const value = lateWrite.tombstone
       ? undefined
-      : { ...createCurrentValue(late), dot: storesTimes ? dot : late.dot };
+      : { ...createCurrentValue(lateWrite), dot: storesTimes ? dot : lateWrite.dot };
     // A key's write time must never decrease.
     return this.putMigrated(
       key,
@@ -208,16 +208,16 @@ export class GroupTree {
   /**
    * Appends a batch of entries to a large collection that is being migrated. Does nothing unless the batch belongs to the current attempt.
    */
-  appendCopied(key: Uint8Array, batch: CopyBatch, limits: PageLimits): Mutation {
+  appendCopiedEntries(key: Uint8Array, batch: CopyBatch, limits: PageLimits): Mutation {
     const { migrationId, copiedTrees = [] } = this.getMigrationState(key);
     if (migrationId === undefined || compareDots(migrationId, batch.migrationId) !== 0)
       return { kind: 'keep' };
     const tree = copiedTrees[batch.index] ?? BTree.of([], noPages, limits);
     // Skip entries that are already present, since another node may be copying the same batch.
-    const added = batch.entries.slice(tree.length - batch.start);
+    const newEntries = batch.entries.slice(tree.length - batch.start);
     const trees = copiedTrees.slice();
-    trees[batch.index] = tree.insertAt(tree.length, added);
-    const content = { value: noValue, trees, expiresAtMs: migratingExpiryMs };
+    trees[batch.index] = tree.insertAt(tree.length, newEntries);
+    const content = { value: emptyValue, trees, expiresAtMs: migratingExpiryMs };
     return this.#toMutation(this.#tree.put(encodeEntry(key, content, migrationId, ungroupedCopyFlag)));
   }
 
@@ -283,13 +283,13 @@ export class GroupTree {
       const times = mutation.written && { written: mutation.written };
       return this.#keepsWriteTimes ? encodeEntry(key, tombstone, dot, flags, times) : undefined;
     }
-    const before = this.#keepsWriteTimes ? this.#tree.find(key) : undefined;
+    const previousEntry = this.#keepsWriteTimes ? this.#tree.find(key) : undefined;
     return encodeEntry(
       key,
       mutation,
       dot,
       flags,
-      before && computeWriteTimes(decodeEntry(this.#tree, before), mutation, dot),
+      previousEntry && computeWriteTimes(decodeEntry(this.#tree, previousEntry), mutation, dot),
     );
   }
 
@@ -327,7 +327,7 @@ function hasExpired({ expiresAtMs }: ListedKey, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-type Content = Pick<CurrentValue, 'value' | 'trees'> & {
+type EntryContent = Pick<CurrentValue, 'value' | 'trees'> & {
   readonly contentType?: string;
   readonly expiresAtMs?: number;
   readonly written?: undefined;
@@ -340,7 +340,7 @@ function toImportedDot(written: HlcTime, { wallMs, actor }: Dot): Dot {
 
 function encodeEntry(
   key: Uint8Array,
-  mutation: Content | Exclude<Mutation, { readonly kind: 'keep' | 'delete' }>,
+  mutation: EntryContent | Exclude<Mutation, { readonly kind: 'keep' | 'delete' }>,
   dot: Dot,
   flags = 0,
   times?: WriteTimes,
@@ -356,7 +356,7 @@ function encodeEntry(
     const roots = mutation.trees.map(({ root }) => root);
     return { key, value: { kind: 'trees', head: header, roots }, expiresAtMs };
   }
-  const content = 'value' in mutation ? mutation.value : noValue;
+  const content = 'value' in mutation ? mutation.value : emptyValue;
   const value = new Uint8Array(header.length + content.length);
   value.set(header);
   value.set(content, header.length);

@@ -137,24 +137,25 @@ function decideWrites(
   writes: readonly WriteRequest[],
   dot: Dot,
 ): MultiKeyDecision<Dots> {
-  const last = new Map<string, KeyMutation & { readonly write: WriteRequest }>();
+  const lastWriteByKey = new Map<string, KeyMutation & { readonly write: WriteRequest }>();
   const dots = new Map<WriteRequest, Dot>();
   for (const write of writes) {
     const key = keyOf(write);
-    const newer = findSupersedingDot(write, getValue);
-    if (newer === undefined) last.set(keyToString(write), { key, mutation: writeToMutation(write), write });
-    else dots.set(write, newer);
+    const supersedingDot = findSupersedingDot(write, getValue);
+    if (supersedingDot === undefined)
+      lastWriteByKey.set(keyToString(write), { key, mutation: writeToMutation(write), write });
+    else dots.set(write, supersedingDot);
   }
   const result = writes.map((write) => {
     // Clients use the dot to identify a value. So if a later write in this update overwrites the same key, the earlier write gets a
     // different dot, which matches no stored value.
-    const isLast = last.get(keyToString(write))?.write === write;
-    return dots.get(write) ?? (isLast ? dot : dotBefore(dot));
+    const isLast = lastWriteByKey.get(keyToString(write))?.write === write;
+    return dots.get(write) ?? (isLast ? dot : previousDot(dot));
   });
-  return { mutations: [...last.values()], result };
+  return { mutations: [...lastWriteByKey.values()], result };
 }
 
-function dotBefore({ wallMs, counter, actor }: Dot): Dot {
+function previousDot({ wallMs, counter, actor }: Dot): Dot {
   return counter > 0
     ? { wallMs, counter: counter - 1, actor }
     : { wallMs: wallMs - 1, counter: 0xffff, actor };

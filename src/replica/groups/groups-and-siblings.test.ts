@@ -59,7 +59,7 @@ test('a scan for keys outside of their groups counts only under the settings wit
       keyMigration: { migrate: () => assert.fail('there is no such key') },
       isFirstLiveMember: () => true,
       isSettled: () => Promise.resolve(true),
-      hasUnreadable: () => Promise.resolve(false),
+      hasCorruptRecords: () => Promise.resolve(false),
       records: {
         wallNow: () => node(1).wallNow(),
         scan: async () => {
@@ -96,7 +96,7 @@ test('the migration is not complete while keys are unreadable, or a removed memb
       keyMigration: { migrate: () => assert.fail('there is no such key') },
       isFirstLiveMember: () => true,
       isSettled: () => Promise.resolve(true),
-      hasUnreadable: () => Promise.resolve(!isReadable),
+      hasCorruptRecords: () => Promise.resolve(!isReadable),
       records: {
         wallNow: () => node(1).wallNow(),
         scan: () => Promise.resolve({ kind: 'page', entries: [], next: undefined }),

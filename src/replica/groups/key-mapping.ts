@@ -21,7 +21,7 @@ import { validateMutation, type Refusal } from '../requests/api/write-validation
 import type { GroupTree } from './group-tree.ts';
 import { UnmigratedKeys, type KeyMigration } from './key-migration.ts';
 
-export const groupsNotEnabled = {
+export const groupsNotEnabledRefusal = {
   code: 'NOT_READY',
   message:
     'this cluster is new, and keys in key groups are unavailable until a majority of its members has started; nothing was done',
@@ -47,7 +47,7 @@ export interface KeyResult<Result> {
 /** A request's state for one group. It is kept across all runs of the request's change function. */
 interface GroupAccess {
   readonly record: Uint8Array;
-  readonly unmigrated: UnmigratedKeys;
+  readonly unmigratedKeys: UnmigratedKeys;
   /**
    * Keys that had no value when last read. They are remembered because a slow change function may pause, and does not reread its keys when
    * it resumes.
@@ -73,12 +73,12 @@ export class RequestRecords {
   #accessByGroup: Map<string, GroupAccess> | undefined;
   #firstAccess: GroupAccess | undefined;
 
-  constructor(groups: GroupContext, key: Uint8Array, records: 'one' | 'any') {
+  constructor(groups: GroupContext, key: Uint8Array, recordLimit: 'one' | 'any') {
     this.groups = groups;
     this.key = key;
     this.group = groups.groupOf(key);
     this.record = this.group ?? key;
-    this.mayHaveOthers = records === 'any';
+    this.mayHaveOthers = recordLimit === 'any';
   }
 
   /** Whether the first key has joined a group since the request started. The request must then restart. */
@@ -90,15 +90,15 @@ export class RequestRecords {
   get needsMigration(): boolean {
     return (
       this.#accessByGroup !== undefined &&
-      [...this.#accessByGroup.values()].some(({ unmigrated }) => unmigrated.hasPending)
+      [...this.#accessByGroup.values()].some(({ unmigratedKeys }) => unmigratedKeys.hasPending)
     );
   }
 
   /** Migrates the accessed keys that may still be stored outside their groups. Resolves to a refusal if the migration fails. */
   async migrate(): Promise<Refusal | undefined> {
-    const all = [...(this.#accessByGroup?.values() ?? [])];
+    const accesses = [...(this.#accessByGroup?.values() ?? [])];
     const problems = await Promise.all(
-      all.map(({ unmigrated }) => unmigrated.migrateAll(this.groups.keyMigration)),
+      accesses.map(({ unmigratedKeys }) => unmigratedKeys.migrateAll(this.groups.keyMigration)),
     );
     return problems.find((problem) => problem !== undefined);
   }
@@ -120,13 +120,13 @@ export class RequestRecords {
     const { keys } = this.groups;
     if (keys.isPending) {
       this.accessedDisabledGroup = true;
-      throw new StoreError(groupsNotEnabled.code, groupsNotEnabled.message);
+      throw new StoreError(groupsNotEnabledRefusal.code, groupsNotEnabledRefusal.message);
     }
     const name = keyToString(keyBytes(record));
     this.#accessByGroup ??= new Map();
     let group = this.#accessByGroup.get(name);
     if (group === undefined) {
-      group = { record, unmigrated: new UnmigratedKeys(record, keys.isMigrated), absentKeys: new Set() };
+      group = { record, unmigratedKeys: new UnmigratedKeys(record, keys.isMigrated), absentKeys: new Set() };
       this.#accessByGroup.set(name, group);
     }
     return group;
@@ -161,7 +161,7 @@ export class KeyView {
     const group = this.#request.groupOf(key);
     if (group === undefined) return this.#filterExpired(this.#getRecordValue(key));
     const tree = this.#getTree(group);
-    group.unmigrated.onRead(tree, key);
+    group.unmigratedKeys.onRead(tree, key);
     const value = this.#filterExpired(tree.get(key, this.#time.earliestMs));
     if (value === undefined) group.absentKeys.add(key);
     else group.absentKeys.delete(key);
@@ -175,7 +175,7 @@ export class KeyView {
   }
 
   /** Translates changes to keys into changes to their records. Throws if a value is not allowed in a group. */
-  translate<Result>(
+  toRecordDecision<Result>(
     { mutations, result }: MultiKeyDecision<Result>,
     dot: Dot,
   ): MultiKeyDecision<KeyResult<Result>> {
@@ -210,7 +210,7 @@ export class KeyView {
     }
     for (const [group, groupMutations] of mutationsByGroup) {
       const tree = this.#getTree(group);
-      const mayHaveUngroupedCopy = group.unmigrated.onWrite(tree, groupMutations);
+      const mayHaveUngroupedCopy = group.unmigratedKeys.onWrite(tree, groupMutations);
       const mutation = tree.applyMutations(groupMutations, {
         dot,
         nowMs: this.#time.earliestMs,

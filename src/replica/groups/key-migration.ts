@@ -71,7 +71,7 @@ export interface KeyMigrationOptions {
 type MigrationResult = Pick<MigrationState, 'times'> | Refusal;
 
 /** The write times of a key that has never been written. */
-export const neverWritten = { written: { wallMs: 0, counter: 0 } };
+export const zeroWriteTimes = { written: { wallMs: 0, counter: 0 } };
 
 export class KeyMigration {
   readonly #options: KeyMigrationOptions;
@@ -85,11 +85,12 @@ export class KeyMigration {
    * group, the outside record is kept until `replay` applies the write. If `isFinal` is true, the outside record is always deleted.
    */
   async migrate(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
-    const first = await this.#options.read({ key });
-    if (first.kind === 'unavailable' || (first.kind === 'missing' && !isFinal)) return findFailure(first);
-    const migrated = first.kind === 'found' ? await this.#copyIntoGroup(group, key) : {};
-    if ('code' in migrated) return migrated;
-    return await this.#deleteUngrouped(key, isFinal ? 'now' : migrated.times?.written);
+    const readOutcome = await this.#options.read({ key });
+    if (readOutcome.kind === 'unavailable' || (readOutcome.kind === 'missing' && !isFinal))
+      return findFailure(readOutcome);
+    const migration = readOutcome.kind === 'found' ? await this.#copyIntoGroup(group, key) : {};
+    if ('code' in migration) return migration;
+    return await this.#deleteUngrouped(key, isFinal ? 'now' : migration.times?.written);
   }
 
   /** Migrates a key that a request accesses. `deletesOrExpires` is true if the request deletes the key or gives it an expiry. */
@@ -113,12 +114,12 @@ export class KeyMigration {
     const key = keyOf(write);
     const storesTimes = this.#options.records.storesWriteTimes();
     for (;;) {
-      const replayed = await this.#updateGroup(group, (tree, dot) => ({
+      const replayOutcome = await this.#updateGroup(group, (tree, dot) => ({
         mutation: tree.replayLateWrite(key, write.version, dot, { storesTimes }),
         result: tree.getMigrationState(key),
       }));
-      if (replayed.kind !== 'done') return false;
-      const { migrationId, isInGroup } = replayed.result;
+      if (replayOutcome.kind !== 'done') return false;
+      const { migrationId, isInGroup } = replayOutcome.result;
       if (migrationId === undefined) {
         // The group's entry now contains or supersedes the write. Delete the outside copy, so that scans do not list it.
         const isCopied = isInGroup && !write.tombstone && !equalBytes(key, group);
@@ -131,14 +132,16 @@ export class KeyMigration {
     }
   }
 
-  /** Deletes the key's outside record, unless the record was written after the time `written`. */
+  /** Deletes the key's outside record, unless the record was written after the time `writeTime`. */
   async #deleteUngrouped(
     key: Uint8Array,
-    written: HlcTime | 'now' | undefined,
+    writeTime: HlcTime | 'now' | undefined,
   ): Promise<Refusal | undefined> {
     const toMutation = (current: CurrentValue | undefined): Mutation => {
-      if (written === 'now') return { kind: 'delete' };
-      return current === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
+      if (writeTime === 'now') return { kind: 'delete' };
+      return current === undefined || writeTime === undefined
+        ? { kind: 'keep' }
+        : { kind: 'delete', written: writeTime };
     };
     return findFailure(
       await this.#updateRecord({
@@ -150,49 +153,53 @@ export class KeyMigration {
 
   /** Copies a key from outside into its group. */
   async #copyIntoGroup(group: Uint8Array, key: Uint8Array): Promise<MigrationResult> {
-    const marked = await this.#updateGroup(group, (tree, dot) => {
+    const markOutcome = await this.#updateGroup(group, (tree, dot) => {
       const state = tree.getMigrationState(key);
       if (state.isInGroup || state.migrationId !== undefined)
         return { mutation: { kind: 'keep' }, result: state };
       return { mutation: tree.markMigrating(key, dot), result: { ...state, migrationId: dot } };
     });
-    if (marked.kind !== 'done') return toMigrationRefusal(marked);
-    const { migrationId } = marked.result;
-    return migrationId === undefined ? marked.result : await this.#replaceMarker(group, key, migrationId);
+    if (markOutcome.kind !== 'done') return toMigrationRefusal(markOutcome);
+    const { migrationId } = markOutcome.result;
+    return migrationId === undefined
+      ? markOutcome.result
+      : await this.#replaceMarker(group, key, migrationId);
   }
 
   /** Replaces the migration marker with the value that is stored outside. */
   async #replaceMarker(group: Uint8Array, key: Uint8Array, migrationId: Dot): Promise<MigrationResult> {
     const { read, records } = this.#options;
-    const rewritten = await this.#updateRecord({
+    const rewriteOutcome = await this.#updateRecord({
       key,
       isRewrite: true,
       decide: (current) => ({ mutation: { kind: 'keep' }, result: current?.dot }),
     });
-    if (rewritten.kind !== 'done') return toMigrationRefusal(rewritten);
-    const found = await read({ key });
-    if (found.kind === 'unavailable') return toMigrationRefusal(found);
+    if (rewriteOutcome.kind !== 'done') return toMigrationRefusal(rewriteOutcome);
+    const readOutcome = await read({ key });
+    if (readOutcome.kind === 'unavailable') return toMigrationRefusal(readOutcome);
     // Migrate the value even if it has expired by this node's clock. The clock may be ahead, and the value may be a lease that is still
     // held.
-    const exists = found.kind === 'found' || rewritten.result !== undefined;
-    const content = exists ? extractValue(found, 0, records.pagesOf(found.record)) : undefined;
+    const exists = readOutcome.kind === 'found' || rewriteOutcome.result !== undefined;
+    const content = exists ? extractValue(readOutcome, 0, records.pagesOf(readOutcome.record)) : undefined;
     const problem =
-      content !== undefined ? await this.#copyTrees(group, key, migrationId, found.record) : undefined;
+      content !== undefined ? await this.#copyTrees(group, key, migrationId, readOutcome.record) : undefined;
     if (problem !== undefined) return problem;
     // Keep the value's version id, since clients use it to identify the value.
-    const value = content && { ...content, dot: rewritten.result ?? content.dot };
-    const times = records.storesWriteTimes() ? found.record && getWriteTimes(found.record) : undefined;
-    const replaced = await this.#updateGroup<Pick<MigrationState, 'times'>>(group, (tree, dot) => {
+    const value = content && { ...content, dot: rewriteOutcome.result ?? content.dot };
+    const times = records.storesWriteTimes()
+      ? readOutcome.record && getWriteTimes(readOutcome.record)
+      : undefined;
+    const replaceOutcome = await this.#updateGroup<Pick<MigrationState, 'times'>>(group, (tree, dot) => {
       const state = tree.getMigrationState(key);
       const isSameMigration =
         state.migrationId !== undefined && compareDots(state.migrationId, migrationId) === 0;
       if (!isSameMigration) return { mutation: { kind: 'keep' }, result: state };
       if (value === undefined)
-        return { mutation: tree.putMigrated(key, undefined, dot, times ?? neverWritten), result: {} };
+        return { mutation: tree.putMigrated(key, undefined, dot, times ?? zeroWriteTimes), result: {} };
       const mutation = tree.putMigrated(key, { ...value, trees: state.copiedTrees }, dot, times);
       return { mutation, result: { times: times ?? { written: originalWriteTime(value.dot) } } };
     });
-    return replaced.kind === 'done' ? replaced.result : toMigrationRefusal(replaced);
+    return replaceOutcome.kind === 'done' ? replaceOutcome.result : toMigrationRefusal(replaceOutcome);
   }
 
   /**
@@ -215,11 +222,11 @@ export class KeyMigration {
         const read = await withPages(pages, () => tree && readEntryBatch(tree, start, valueBytesMax()));
         if (read?.result === undefined) return pagesUnavailableRefusal;
         const batch = { migrationId, index, start, entries: read.result };
-        const copy = await this.#updateGroup(group, (groupTree) => ({
-          mutation: groupTree.appendCopied(key, batch, limits()),
+        const copyOutcome = await this.#updateGroup(group, (groupTree) => ({
+          mutation: groupTree.appendCopiedEntries(key, batch, limits()),
           result: undefined,
         }));
-        const problem = findFailure(copy);
+        const problem = findFailure(copyOutcome);
         if (problem !== undefined) return problem;
         start += batch.entries.length;
       } while (start < length);
@@ -334,12 +341,16 @@ function readEntryBatch(tree: BTree, start: number, bytesMax: number): readonly 
   const entries = tree.slice(start, start + replicaLimits.entriesPerCopyBatch);
   const entryBytes = ({ key, value }: (typeof entries)[number]): number =>
     key.length + ('length' in value ? value.length : 0);
-  const copied = entries.slice(0, countFitting(entries, bytesMax, entryBytes));
-  const values = tree.readValues(copied);
-  return copied.map(({ key, expiresAtMs }, index) => ({ key, value: values[index] ?? noValue, expiresAtMs }));
+  const batchEntries = entries.slice(0, countFitting(entries, bytesMax, entryBytes));
+  const values = tree.readValues(batchEntries);
+  return batchEntries.map(({ key, expiresAtMs }, index) => ({
+    key,
+    value: values[index] ?? emptyValue,
+    expiresAtMs,
+  }));
 }
 
-const noValue = new Uint8Array(0);
+const emptyValue = new Uint8Array(0);
 
 function findFailure(outcome: ReadOutcome | UpdateOutcome<unknown>): Refusal | undefined {
   const hasFailed =

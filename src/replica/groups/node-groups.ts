@@ -81,7 +81,7 @@ export class NodeGroups extends GroupedKeys {
       keyMigration: this.keyMigration,
       isFirstLiveMember,
       isSettled: () => this.#isSettled(),
-      hasUnreadable: async () => (await store.listCorrupt(allTokens, 1)).length > 0,
+      hasCorruptRecords: async () => (await store.listCorrupt(allTokens, 1)).length > 0,
       observer,
     });
     this.#migrationTask = new BackgroundTask({
@@ -96,8 +96,8 @@ export class NodeGroups extends GroupedKeys {
 
   /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
   override updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
-    return this.#options.node.messages.keyNotifications.updateKeys(request, (wrapped) =>
-      super.updateKeys(wrapped),
+    return this.#options.node.messages.keyNotifications.updateKeys(request, (wrappedRequest) =>
+      super.updateKeys(wrappedRequest),
     );
   }
 
@@ -132,14 +132,14 @@ export class NodeGroups extends GroupedKeys {
 
   /** Applies the group settings of the current cluster configuration. */
   applyConfig(config: NodeConfig, { level }: Pick<PlacementTable, 'level'>): void {
-    const { groups = [], wholeGroups = [] } = level >= featureLevels.groups ? config : {};
+    const { groups = [], wholeGroups: migratedGroups = [] } = level >= featureLevels.groups ? config : {};
     const { fileConfig, isNew } = this.#options;
     const { groups: configuredGroups = [] } = fileConfig;
     // Only a new cluster waits for the groups in its nodes file. An existing cluster treats the keys of those groups as ungrouped until the
     // groups are enabled.
     if (groups.length === 0 && configuredGroups.length > 0 && isNew())
       this.#keys.configure(configuredGroups, [], true);
-    else this.#keys.configure(groups, wholeGroups);
+    else this.#keys.configure(groups, migratedGroups);
     this.#appliedAtMs = this.#options.clock.monotonicNow();
   }
 
@@ -155,8 +155,10 @@ export class NodeGroups extends GroupedKeys {
   async #isSettled(): Promise<boolean> {
     const { node } = this.#options;
     if (!this.#hasGraceElapsed()) return false;
-    const { spare, possible } = await node.operator.checkSafeToStop();
-    return possible ? spare : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);
+    const { spare: isSafeToStop, possible: isStopPossible } = await node.operator.checkSafeToStop();
+    return isStopPossible
+      ? isSafeToStop
+      : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);
   }
 
   /** Whether the group settings have been in effect for longer than any write or hint can be in flight. */

@@ -14,8 +14,8 @@ import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import { KeyView, type RequestRecords } from './key-mapping.ts';
 import { extractValue, type RecordRequests } from './key-migration.ts';
 
-type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
-type SuccessfulRead = Exclude<ReadOutcome, Unavailable>;
+type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+type SuccessfulRead = Exclude<ReadOutcome, UnavailableOutcome>;
 
 export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
   /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
@@ -35,7 +35,7 @@ export interface SnapshotReadOptions {
 
 const defaultTimeoutMs = 5_000;
 
-const tooManyKeys: Unavailable = {
+const tooManyKeysOutcome: UnavailableOutcome = {
   kind: 'unavailable',
   code: 'LIMIT_EXCEEDED',
   answered: 0,
@@ -46,12 +46,12 @@ const tooManyKeys: Unavailable = {
 export async function readSnapshot(
   request: RequestRecords,
   { records, knownRecords, read, yieldToEventLoop, timeoutMs = defaultTimeoutMs }: SnapshotReadOptions,
-): Promise<KeySnapshot | Unavailable> {
+): Promise<KeySnapshot | UnavailableOutcome> {
   const deadlineMs = records.wallNow() + timeoutMs;
   const recordKeys = new Map<string, Uint8Array>();
   const addRecord = (record: Uint8Array): undefined =>
     void recordKeys.set(keyToString(keyBytes(record)), copyKey(record));
-  const readAll = (): Promise<readonly SuccessfulRead[] | Unavailable> =>
+  const readAll = (): Promise<readonly SuccessfulRead[] | UnavailableOutcome> =>
     readUntilStable(
       [...recordKeys.values()],
       { read, yieldToEventLoop },
@@ -59,16 +59,16 @@ export async function readSnapshot(
     );
   for (const record of knownRecords) {
     addRecord(record);
-    if (recordKeys.size > replicaLimits.snapshotRecordsMax) return tooManyKeys;
+    if (recordKeys.size > replicaLimits.snapshotRecordsMax) return tooManyKeysOutcome;
   }
-  const first = await readAll();
-  if ('kind' in first) return first;
+  const firstReads = await readAll();
+  if ('kind' in firstReads) return firstReads;
   const nowMs = records.wallNow();
-  const createView = (found: readonly SuccessfulRead[]) => {
+  const createView = (reads: readonly SuccessfulRead[]) => {
     const names = [...recordKeys.keys()];
-    const trees = found.map(({ record }) => records.pagesOf(record));
+    const trees = reads.map(({ record }) => records.pagesOf(record));
     const valuesByName = new Map(
-      found.map((item, index) => [names[index], extractValue(item, nowMs, trees[index])]),
+      reads.map((item, index) => [names[index], extractValue(item, nowMs, trees[index])]),
     );
     const getRecordValue = (record: Uint8Array): CurrentValue | undefined => {
       const name = keyToString(keyBytes(record));
@@ -77,7 +77,7 @@ export async function readSnapshot(
     const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));
     return { values, trees, pages: DelegatingPageLoader.all(trees.flatMap((item) => item ?? [])) };
   };
-  let view = createView(first);
+  let view = createView(firstReads);
   let hasFailed = false;
   const isOutdated = (): boolean => recordKeys.size > view.trees.length || request.needsMigration;
   const load = async (): Promise<boolean> => {
@@ -97,7 +97,7 @@ export async function readSnapshot(
   };
   const keysAfter: KeyValues['keysAfter'] = (after, limit) => view.values.keysAfter?.(after, limit) ?? [];
   const values = Object.assign((key: Uint8Array) => view.values(key), { keysAfter });
-  const { answered = 0, required = 0 } = first[0] ?? {};
+  const { answered = 0, required = 0 } = firstReads[0] ?? {};
   return {
     kind: 'read',
     stored: values,
@@ -119,9 +119,9 @@ export async function readSnapshot(
 async function readUntilStable(
   keys: readonly Uint8Array[],
   { read, yieldToEventLoop }: Pick<SnapshotReadOptions, 'read' | 'yieldToEventLoop'>,
-  hasTime: () => boolean,
-): Promise<readonly SuccessfulRead[] | Unavailable> {
-  if (keys.length > replicaLimits.snapshotRecordsMax) return tooManyKeys;
+  hasTimeLeft: () => boolean,
+): Promise<readonly SuccessfulRead[] | UnavailableOutcome> {
+  if (keys.length > replicaLimits.snapshotRecordsMax) return tooManyKeysOutcome;
   const readAll = async (): Promise<readonly ReadOutcome[]> => {
     const outcomes: ReadOutcome[] = [];
     while (outcomes.length < keys.length) {
@@ -140,7 +140,7 @@ async function readUntilStable(
     if (unavailable !== undefined) return unavailable;
     if (current.every((item, index) => isUnchanged(previous[index], item)))
       return current.filter((item) => item.kind !== 'unavailable');
-    if (!hasTime()) {
+    if (!hasTimeLeft()) {
       const message = 'the keys kept changing during the atomic read. Try again later';
       return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered: 0, required: 0, message };
     }

@@ -19,8 +19,8 @@ import { equalRanges } from '../../core/bytes/bytes.ts';
 import {
   branchLength,
   branchLengthOfPrefix,
-  isTag,
-  isTagPrefix,
+  isHashTag,
+  isHashTagPrefix,
   type BranchList,
   type KeyFilter,
 } from '../../core/keys/key-branch.ts';
@@ -86,7 +86,7 @@ export class BranchTable implements SlotListener {
 
   /** The branch ordinal for a key. The caller must store the ordinal in a slot, or the next call may reuse it for another branch. */
   ordinalOf(key: KeyBytes): number {
-    if (isTag(key)) return tagBranch;
+    if (isHashTag(key)) return tagBranch;
     const length = branchLength(key);
     if (length === 0) return noBranch;
     const { source, keyStart } = key;
@@ -146,7 +146,7 @@ export class BranchTable implements SlotListener {
 
   #select(prefix: Uint8Array, selected: Uint8Array): void {
     const prefixKey = keyBytes(prefix);
-    if (prefix.length === 0 || isTagPrefix(prefixKey)) selected[tagBranch] = 1;
+    if (prefix.length === 0 || isHashTagPrefix(prefixKey)) selected[tagBranch] = 1;
     const length = branchLengthOfPrefix(prefixKey);
     if (length > 0) selected[hashedOrdinal(hashOf(prefixKey, length))] = 1;
     else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);
