@@ -99,8 +99,8 @@ export const uptimeMutations: readonly Mutation[] = [
     name: 'filter-number-wraps',
     guarantee: 'a new subscription takes effect after the message number has wrapped',
     file: 'src/replica/pubsub/message-exchange.ts',
-    find: 'inbound.order.unwrapNumber(position)',
-    replace: 'position.number',
+    find: 'inbound.reorderBuffer.unwrapSequence(position)',
+    replace: 'position.sequence',
     tests: wrapping,
   },
   {

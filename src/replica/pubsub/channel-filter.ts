@@ -5,16 +5,16 @@
 
 import { murmurHash } from '../../core/ring/token.ts';
 
-const bits = 1_024;
+const filterBits = 1_024;
 
 /** The index of a channel's bit in the filter. Sharded and ordinary channels use the same filter. */
-export function bitOf(channel: Uint8Array): number {
-  return murmurHash(channel).low % bits;
+export function channelBit(channel: Uint8Array): number {
+  return murmurHash(channel).low % filterBits;
 }
 
 /** Whether `bit` is set. A filter with a non-standard length, such as `allChannels`, matches every channel. */
 export function hasBit(filter: Uint8Array, bit: number): boolean {
-  return filter.length !== bits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
+  return filter.length !== filterBits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
 }
 
 /** The filter of a node that has a pattern subscription. */
@@ -22,10 +22,10 @@ export const allChannels = new Uint8Array(0);
 
 /** Counts the subscribed channels that hash to each bit. */
 export class ChannelCounts {
-  readonly #counts = new Uint32Array(bits);
+  readonly #counts = new Uint32Array(filterBits);
 
   add(channel: Uint8Array, delta: 1 | -1): void {
-    const bit = bitOf(channel);
+    const bit = channelBit(channel);
     this.#counts[bit] = (this.#counts[bit] ?? 0) + delta;
   }
 
@@ -34,8 +34,8 @@ export class ChannelCounts {
   }
 
   toFilter(): Uint8Array {
-    const filter = new Uint8Array(bits / 8);
-    for (let bit = 0; bit < bits; bit++)
+    const filter = new Uint8Array(filterBits / 8);
+    for (let bit = 0; bit < filterBits; bit++)
       if (this.has(bit)) filter[bit >> 3] = (filter[bit >> 3] ?? 0) | (1 << (bit & 7));
     return filter;
   }

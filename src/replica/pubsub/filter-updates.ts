@@ -22,7 +22,7 @@ export class FilterUpdates {
   /** The filter that was sent last; undefined while the peer has none. */
   #lastSent: Uint8Array | undefined;
   /** The callbacks of subscriptions that are waiting for the peer to acknowledge a filter; undefined while no filter is being sent. */
-  #waiting: (() => void)[] | undefined;
+  #waiters: (() => void)[] | undefined;
   #isClosed = false;
 
   constructor(options: FilterUpdatesOptions) {
@@ -31,18 +31,18 @@ export class FilterUpdates {
 
   /** Called when the peer has sent a message that this node's filter excludes. */
   onUnmatchedMessage(bit: number): void {
-    if (this.#waiting === undefined && (this.#lastSent === undefined || hasBit(this.#lastSent, bit)))
+    if (this.#waiters === undefined && (this.#lastSent === undefined || hasBit(this.#lastSent, bit)))
       void this.#sendAll([]);
   }
 
   /** Resolves once the peer's copy of the filter includes `bit` (every bit, for `'all'`). Returns undefined if no wait is needed. */
   include(bit: number | 'all'): Promise<void> | undefined {
-    const sent = this.#lastSent;
-    if (sent === undefined || this.#isClosed) return undefined;
-    const isIncluded = bit === 'all' ? sent.length === 0 : hasBit(sent, bit);
-    if (isIncluded && this.#waiting === undefined) return undefined;
+    const lastSent = this.#lastSent;
+    if (lastSent === undefined || this.#isClosed) return undefined;
+    const isIncluded = bit === 'all' ? lastSent.length === 0 : hasBit(lastSent, bit);
+    if (isIncluded && this.#waiters === undefined) return undefined;
     return new Promise((resolve) => {
-      if (this.#waiting?.push(resolve) === undefined) void this.#sendAll([resolve]);
+      if (this.#waiters?.push(resolve) === undefined) void this.#sendAll([resolve]);
     });
   }
 
@@ -55,16 +55,16 @@ export class FilterUpdates {
    * Sends filters until the peer has acknowledged one for every waiting subscription. Only one filter is in flight at a time. Subscriptions
    * that arrive in the meantime are batched into the next filter.
    */
-  async #sendAll(first: (() => void)[]): Promise<void> {
-    const waiting = (this.#waiting = first);
+  async #sendAll(initialWaiters: (() => void)[]): Promise<void> {
+    const waiters = (this.#waiters = initialWaiters);
     let isAcknowledged: boolean;
     do {
-      const covered = waiting.length;
+      const coveredCount = waiters.length;
       this.#lastSent = this.#options.filter();
       isAcknowledged = await this.#options.send(this.#lastSent);
-      if (isAcknowledged) for (const resolve of waiting.splice(0, covered)) resolve();
-    } while (!this.#isClosed && (!isAcknowledged || waiting.length > 0));
-    this.#waiting = undefined;
-    for (const resolve of waiting) resolve();
+      if (isAcknowledged) for (const resolve of waiters.splice(0, coveredCount)) resolve();
+    } while (!this.#isClosed && (!isAcknowledged || waiters.length > 0));
+    this.#waiters = undefined;
+    for (const resolve of waiters) resolve();
   }
 }

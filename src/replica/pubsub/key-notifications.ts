@@ -105,7 +105,7 @@ export class KeyNotifications {
   readonly #floorsMs = new Map<string, number>();
   #listeningSinceMs = 0;
   #sequence = 0;
-  #pending: ChangeEntry[] = [];
+  #pendingChanges: ChangeEntry[] = [];
   #cancelHeartbeat: CancelTimer | undefined;
 
   constructor(options: {
@@ -187,7 +187,7 @@ export class KeyNotifications {
     run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
   ): Promise<UpdateOutcome<Result>> {
     const { accessListener } = this;
-    let changed: readonly ChangeEntry[] = [];
+    let changes: readonly ChangeEntry[] = [];
     // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
     const accesses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
     const recordAccess = (name: Uint8Array, dot: Dot): void => {
@@ -203,24 +203,24 @@ export class KeyNotifications {
           accessListener === undefined ? values : trackAccesses(values, recordAccess),
           ...rest,
         );
-        if (decision !== 'unfinished') changed = decision.mutations.flatMap(toChangeEntries);
+        if (decision !== 'unfinished') changes = decision.mutations.flatMap(toChangeEntries);
         return decision;
       },
     });
-    if (outcome.kind !== 'refused') this.#notify(changed);
+    if (outcome.kind !== 'refused') this.#notify(changes);
     // A key that was just written already counts as recently used.
-    for (const [name] of changed) accesses.delete(name);
+    for (const [name] of changes) accesses.delete(name);
     if (outcome.kind === 'done')
       for (const { key, dot } of accesses.values()) accessListener?.onAccess(key, dot);
     return outcome;
   }
 
   /** Wraps a snapshot of keys, so that each lookup that finds a value is reported to `accessListener`. */
-  trackSnapshotAccesses(read: KeyValues): KeyValues {
+  trackSnapshotAccesses(values: KeyValues): KeyValues {
     const { accessListener } = this;
     return accessListener === undefined
-      ? read
-      : trackAccesses(read, (key, dot) => accessListener.onAccess(keyBytes(key), dot));
+      ? values
+      : trackAccesses(values, (key, dot) => accessListener.onAccess(keyBytes(key), dot));
   }
 
   /** Sends notifications for records that were replicated from another region. */
@@ -240,17 +240,17 @@ export class KeyNotifications {
     );
   }
 
-  #notify(changed: readonly ChangeEntry[]): void {
-    if (changed.length === 0) return;
-    this.#notifyListeners(changed);
+  #notify(changes: readonly ChangeEntry[]): void {
+    if (changes.length === 0) return;
+    this.#notifyListeners(changes);
     if (this.#clock.monotonicNow() >= this.#interestUntilMs) return;
-    this.#pending.push(...changed);
+    this.#pendingChanges.push(...changes);
     // Batch all changes of one event-loop tick into one message.
-    if (this.#pending.length === changed.length) this.#clock.setImmediate(() => void this.#send());
+    if (this.#pendingChanges.length === changes.length) this.#clock.setImmediate(() => void this.#send());
   }
 
-  #notifyListeners(changed: readonly ChangeEntry[]): void {
-    for (const [key, expiresAtMs] of changed) {
+  #notifyListeners(changes: readonly ChangeEntry[]): void {
+    for (const [key, expiresAtMs] of changes) {
       for (const listener of this.#listeners) listener.onChange(latin1ToBytes(key), expiresAtMs ?? undefined);
     }
   }
@@ -260,15 +260,15 @@ export class KeyNotifications {
    * announce this node's interest.
    */
   #send(isHeartbeat = false): Promise<number> {
-    const changed = this.#pending;
-    this.#pending = [];
-    if (changed.length > 0) this.#sequence++;
+    const changes = this.#pendingChanges;
+    this.#pendingChanges = [];
+    if (changes.length > 0) this.#sequence++;
     const notification: Notification = {
       node: this.#id,
       incarnation: this.#incarnation,
       number: this.#sequence,
       wants: this.#listeners.size > 0,
-      changed,
+      changed: changes,
     };
     const content = new TextEncoder().encode(JSON.stringify(notification));
     const nowMs = this.#clock.monotonicNow();
@@ -307,10 +307,16 @@ export class KeyNotifications {
     for (const listener of this.#listeners) listener.onGap(Math.min(lastContactFloorMs, this.#floorMs));
   }
 
-  #onNotification({ node, incarnation, number, wants, changed }: Notification): void {
+  #onNotification({
+    node,
+    incarnation,
+    number: sequence,
+    wants: isInterested,
+    changed: changes,
+  }: Notification): void {
     if (node === this.#id) return;
     const nowMs = this.#clock.monotonicNow();
-    if (wants) {
+    if (isInterested) {
       const hadInterest = this.hasInterest;
       // If all interest had expired, this node has not been reporting changes. Skip a sequence number, so that any peer that was listening
       // before the pause detects the gap.
@@ -323,35 +329,35 @@ export class KeyNotifications {
     const isInSequence =
       last === undefined
         ? nowMs - this.#listeningSinceMs < silenceTimeoutMs
-        : last.incarnation === incarnation && number === last.number + Number(changed.length > 0);
-    this.#progressByPeer.set(node, { incarnation, number, atMs: nowMs });
+        : last.incarnation === incarnation && sequence === last.number + Number(changes.length > 0);
+    this.#progressByPeer.set(node, { incarnation, number: sequence, atMs: nowMs });
     if (!isInSequence) this.#reportGap(node);
     this.#floorsMs.set(node, this.#floorMs);
-    this.#notifyListeners(changed);
+    this.#notifyListeners(changes);
   }
 }
 
 /** Reports written keys to the interested nodes, and keys that are read to `KeyNotifications.accessListener`. */
 export class NotifyingRequests implements ClientRequests {
-  readonly #news: KeyNotifications;
+  readonly #notifications: KeyNotifications;
   readonly #next: ClientRequests;
 
-  constructor(notification: KeyNotifications, next: ClientRequests) {
-    this.#news = notification;
+  constructor(notifications: KeyNotifications, next: ClientRequests) {
+    this.#notifications = notifications;
     this.#next = next;
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const { accessListener } = this.#news;
+    const { accessListener } = this.#notifications;
     this.#next.get(
       accessListener === undefined ? reads : reads.map((read) => trackRead(read, accessListener)),
     );
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const notification = this.#news;
+    const notifications = this.#notifications;
     this.#next.put(
-      notification.hasInterest ? writes.map((write) => notification.withNotification(write)) : writes,
+      notifications.hasInterest ? writes.map((write) => notifications.withNotification(write)) : writes,
     );
   }
 

@@ -57,9 +57,9 @@ export class KeyWatch {
   readonly #options: KeyWatchOptions;
   readonly #calls: RemoteCalls;
   /** The watched keys, indexed by the text form of their tokens. */
-  readonly #watched = new Map<string, WatchedKey>();
+  readonly #watchedKeys = new Map<string, WatchedKey>();
   /** For each replica, the watched keys whose polls could not be delivered, each with its last known version. */
-  readonly #undelivered = new Map<NodeId, Map<WatchedKey, Fingerprints>>();
+  readonly #undeliveredPolls = new Map<NodeId, Map<WatchedKey, Fingerprints>>();
   /** The polls that this node has not yet answered, indexed by the lower half of the key's token. */
   readonly #incomingPolls = new Map<number, Set<IncomingPoll>>();
 
@@ -75,43 +75,45 @@ export class KeyWatch {
   watch(key: Uint8Array, knownVersion: VersionFingerprint | undefined, onChange: () => void): () => void {
     const token = this.#options.partitioner.tokenOf(key);
     const name = formatToken(token);
-    const watched: WatchedKey = this.#watched.get(name) ?? {
+    const watchedKey: WatchedKey = this.#watchedKeys.get(name) ?? {
       token,
       listeners: new Set(),
       pendingPolls: new Map(),
     };
-    this.#watched.set(name, watched);
-    watched.listeners.add(onChange);
+    this.#watchedKeys.set(name, watchedKey);
+    watchedKey.listeners.add(onChange);
     const fingerprint = toFingerprints(knownVersion);
-    const isStale = [...watched.pendingPolls.values()].some((reported) => !reported.equalsAt(0, fingerprint));
-    this.#pollReplicas(watched, fingerprint);
+    const isStale = [...watchedKey.pendingPolls.values()].some(
+      (reported) => !reported.equalsAt(0, fingerprint),
+    );
+    this.#pollReplicas(watchedKey, fingerprint);
     // A replica has already reported a version other than `known`, so notify the new listener now.
-    if (isStale) void Promise.resolve().then(() => watched.listeners.has(onChange) && onChange());
+    if (isStale) void Promise.resolve().then(() => watchedKey.listeners.has(onChange) && onChange());
     return () => {
-      watched.listeners.delete(onChange);
-      this.#dropIfUnused(watched);
+      watchedKey.listeners.delete(onChange);
+      this.#dropIfUnused(watchedKey);
     };
   }
 
   /** The number of keys with listeners or pending polls. */
   get size(): number {
-    return this.#watched.size;
+    return this.#watchedKeys.size;
   }
 
   /** Polls the new replicas after a placement change. */
   onPlacementChange(): void {
-    for (const watched of this.#watched.values()) {
-      if (watched.listeners.size > 0) this.#pollReplicas(watched, toFingerprints(undefined));
+    for (const watchedKey of this.#watchedKeys.values()) {
+      if (watchedKey.listeners.size > 0) this.#pollReplicas(watchedKey, toFingerprints(undefined));
     }
   }
 
   /** Called when a peer is up again. Resends the polls that could not be delivered while it was down. */
   onPeerUp(peer: NodeId): void {
-    const undelivered = this.#undelivered.get(peer) ?? [];
-    this.#undelivered.delete(peer);
-    for (const [watched, knownVersion] of undelivered) {
-      if (watched.listeners.size > 0 && !watched.pendingPolls.has(peer))
-        this.#poll(watched, peer, knownVersion);
+    const undeliveredPolls = this.#undeliveredPolls.get(peer) ?? [];
+    this.#undeliveredPolls.delete(peer);
+    for (const [watchedKey, knownVersion] of undeliveredPolls) {
+      if (watchedKey.listeners.size > 0 && !watchedKey.pendingPolls.has(peer))
+        this.#poll(watchedKey, peer, knownVersion);
     }
   }
 
@@ -164,10 +166,10 @@ export class KeyWatch {
     else compare(current);
   }
 
-  #pollReplicas(watched: WatchedKey, knownVersion: Fingerprints): void {
-    for (const replicaId of this.#options.replicasOf(watched.token)) {
+  #pollReplicas(watchedKey: WatchedKey, knownVersion: Fingerprints): void {
+    for (const replicaId of this.#options.replicasOf(watchedKey.token)) {
       // A pending poll already reports the replica's next change, so no second poll is needed.
-      if (!watched.pendingPolls.has(replicaId)) this.#poll(watched, replicaId, knownVersion);
+      if (!watchedKey.pendingPolls.has(replicaId)) this.#poll(watchedKey, replicaId, knownVersion);
     }
   }
 
@@ -178,20 +180,21 @@ export class KeyWatch {
    * abandoned polls pile up. The timeout therefore starts short, and is raised only if the key stays unchanged.
    */
   #poll(
-    watched: WatchedKey,
+    watchedKey: WatchedKey,
     replicaId: NodeId,
     knownVersion: Fingerprints,
     timeoutMs: number = replicaLimits.watchMsMin,
   ): void {
     const { id, replicasOf, supportsWatch } = this.#options;
-    const { token, pendingPolls, listeners } = watched;
+    const { token, pendingPolls, listeners } = watchedKey;
     const onResult = (result: CallResult): void => {
       pendingPolls.delete(replicaId);
-      if (listeners.size === 0 || !replicasOf(token).includes(replicaId)) return this.#dropIfUnused(watched);
+      if (listeners.size === 0 || !replicasOf(token).includes(replicaId))
+        return this.#dropIfUnused(watchedKey);
       switch (result.kind) {
         case 'fingerprints':
           this.#poll(
-            watched,
+            watchedKey,
             replicaId,
             result.fingerprints,
             result.fingerprints.equalsAt(0, knownVersion) ? this.#longPollMs : undefined,
@@ -200,14 +203,15 @@ export class KeyWatch {
             for (const onChange of [...listeners]) onChange();
           return;
         case 'timeout':
-          return this.#poll(watched, replicaId, knownVersion, this.#longPollMs);
+          return this.#poll(watchedKey, replicaId, knownVersion, this.#longPollMs);
         default: {
-          const undelivered = this.#undelivered.get(replicaId) ?? new Map<WatchedKey, Fingerprints>();
-          this.#undelivered.set(replicaId, undelivered.set(watched, knownVersion));
+          const undeliveredPolls =
+            this.#undeliveredPolls.get(replicaId) ?? new Map<WatchedKey, Fingerprints>();
+          this.#undeliveredPolls.set(replicaId, undeliveredPolls.set(watchedKey, knownVersion));
         }
       }
     };
-    this.#undelivered.get(replicaId)?.delete(watched);
+    this.#undeliveredPolls.get(replicaId)?.delete(watchedKey);
     pendingPolls.set(replicaId, knownVersion);
     const request = { kind: 'watch', timeoutMs, token, known: knownVersion } as const;
     if (replicaId === id) void this.handle(request).then(onResult);
@@ -226,15 +230,15 @@ export class KeyWatch {
   /** The timeout of a poll for a key that has stayed unchanged. It grows with the number of watched keys. */
   get #longPollMs(): number {
     const { watchMsMin, watchesPerSecond } = replicaLimits;
-    return Math.max(watchMsMin, Math.ceil((1_000 * this.#watched.size) / watchesPerSecond));
+    return Math.max(watchMsMin, Math.ceil((1_000 * this.#watchedKeys.size) / watchesPerSecond));
   }
 
   /** Forgets a key that has no listeners and no pending polls. Pending polls are reused by the next client that watches the key. */
-  #dropIfUnused(watched: WatchedKey): void {
-    const { token, listeners, pendingPolls } = watched;
+  #dropIfUnused(watchedKey: WatchedKey): void {
+    const { token, listeners, pendingPolls } = watchedKey;
     if (listeners.size > 0 || pendingPolls.size > 0) return;
-    this.#watched.delete(formatToken(token));
-    for (const undelivered of this.#undelivered.values()) undelivered.delete(watched);
+    this.#watchedKeys.delete(formatToken(token));
+    for (const undeliveredPolls of this.#undeliveredPolls.values()) undeliveredPolls.delete(watchedKey);
   }
 }
 

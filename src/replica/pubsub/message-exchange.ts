@@ -29,11 +29,11 @@ import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
-import { bitOf, hasBit } from './channel-filter.ts';
+import { channelBit, hasBit } from './channel-filter.ts';
 import { FilterUpdates } from './filter-updates.ts';
 import { KeyNotifications } from './key-notifications.ts';
 import { ReorderBuffer } from './reorder-buffer.ts';
-import { SubscriberCensus } from './subscriber-census.ts';
+import { SubscriberCounter } from './subscriber-counter.ts';
 import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptions.ts';
 
 /** The frontends' interface to pub/sub. */
@@ -57,7 +57,7 @@ export interface MessagesApi {
   /** How many channels or patterns have subscribers at this node. */
   count(kind: SubscriptionKind): number;
   /** Counts the subscribers at all nodes. */
-  readonly census: Pick<SubscriberCensus, 'count'>;
+  readonly subscriberCounter: Pick<SubscriberCounter, 'count'>;
   /** Key change notifications from all nodes. */
   readonly keyNotifications: KeyNotifications;
 }
@@ -75,12 +75,12 @@ interface OutboundStream {
   readonly incarnation: number;
   /** The stream id, which increases with each connection, and the sequence number of the latest message sent on that stream. Only their low 32 bits are sent. */
   stream: number;
-  number: number;
+  sequence: number;
   /** True if the latest request to the peer timed out. Publishers then do not wait for the peer. */
   isSilent: boolean;
   /** A bitmap of the channels for which the peer may have subscribers; undefined until the peer sends one on this connection. */
-  filter: { readonly bits: Uint8Array; readonly number: number } | undefined;
-  readonly updates: FilterUpdates;
+  filter: { readonly bits: Uint8Array; readonly sequence: number } | undefined;
+  readonly filterUpdates: FilterUpdates;
 }
 
 /** The internal channel on which a node sends its filter. Earlier releases ignore this channel, and send no filter. */
@@ -89,13 +89,13 @@ const filterChannel = new TextEncoder().encode('channel-filter');
 /** The state that restores the order of the messages from one incarnation of a peer. */
 interface InboundStream {
   readonly incarnation: number;
-  readonly order: ReorderBuffer<() => void>;
+  readonly reorderBuffer: ReorderBuffer<() => void>;
   /** Cancels the timeout for a missing message. Defined only while later messages are queued behind the missing message. */
   cancelTimer: CancelTimer | undefined;
 }
 
 export class MessageExchange implements MessagesApi {
-  readonly census: SubscriberCensus;
+  readonly subscriberCounter: SubscriberCounter;
   readonly keyNotifications: KeyNotifications;
   readonly #valueBytesMax: number;
   readonly #serialStart: number;
@@ -105,7 +105,7 @@ export class MessageExchange implements MessagesApi {
   readonly #wasStalled: () => boolean;
   readonly #confirmMsMax: number;
   /** The filter updates in flight. New subscriptions are confirmed only after these finish. */
-  readonly #updating = new Set<Promise<void>>();
+  readonly #pendingFilterUpdates = new Set<Promise<void>>();
   readonly #calls: RemoteCalls;
   readonly #subscriptions = new Subscriptions();
   readonly #outbound = new Map<NodeId, OutboundStream>();
@@ -141,7 +141,7 @@ export class MessageExchange implements MessagesApi {
     this.#observer = options.observer;
     this.#peers = options.peers;
     this.#calls = new RemoteCalls({ ...options, epoch: anyEpoch });
-    this.census = new SubscriberCensus({
+    this.subscriberCounter = new SubscriberCounter({
       ...options,
       calls: this.#calls,
       subscriptions: this.#subscriptions,
@@ -158,7 +158,7 @@ export class MessageExchange implements MessagesApi {
       const onReply = (): void => {
         if (--pendingCount === 0) resolve(deliveries);
       };
-      const bit = message.isInternal === true || this.#wasStalled() ? undefined : bitOf(message.channel);
+      const bit = message.isInternal === true || this.#wasStalled() ? undefined : channelBit(message.channel);
       for (const { id, isResponsive, isUp } of this.#peers()) {
         const outbound = this.#outbound.get(id);
         if (outbound === undefined || recipients?.has(id) === false) continue;
@@ -192,22 +192,24 @@ export class MessageExchange implements MessagesApi {
     checkName(name);
     this.#subscriptions.add(kind, name, subscriber);
     if (kind === 'nodes') return;
-    const bit = kind === 'patterns' ? 'all' : bitOf(name);
-    const up = new Set(this.#peers().flatMap(({ id, isUp }) => (isUp ? [id] : [])));
-    const acknowledgements = [...this.#outbound].flatMap(([id, { updates }]) => {
-      const included = updates.include(bit);
-      return included !== undefined && up.has(id) ? [included] : [];
+    const bit = kind === 'patterns' ? 'all' : channelBit(name);
+    const livePeers = new Set(this.#peers().flatMap(({ id, isUp }) => (isUp ? [id] : [])));
+    const acknowledgements = [...this.#outbound].flatMap(([id, { filterUpdates }]) => {
+      const acknowledgement = filterUpdates.include(bit);
+      return acknowledgement !== undefined && livePeers.has(id) ? [acknowledgement] : [];
     });
     if (acknowledgements.length === 0) return;
-    const updating = new Promise<void>((resolve) => {
+    const filterUpdate = new Promise<void>((resolve) => {
       const cancel = this.#clock.startTimer(this.#confirmMsMax, resolve);
       void Promise.all(acknowledgements).then(() => resolve(cancel()));
-    }).then(() => void this.#updating.delete(updating));
-    this.#updating.add(updating);
+    }).then(() => void this.#pendingFilterUpdates.delete(filterUpdate));
+    this.#pendingFilterUpdates.add(filterUpdate);
   }
 
   whenSubscribed(): Promise<void> | undefined {
-    return this.#updating.size === 0 ? undefined : Promise.all(this.#updating).then(() => undefined);
+    return this.#pendingFilterUpdates.size === 0
+      ? undefined
+      : Promise.all(this.#pendingFilterUpdates).then(() => undefined);
   }
 
   unsubscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
@@ -220,7 +222,7 @@ export class MessageExchange implements MessagesApi {
 
   /** Handles a pub/sub request from a peer. */
   handle(from: PeerIdentity, request: ChannelRequest): ChannelReply | Promise<ChannelReply> {
-    if (request.kind === 'subscriptions') return this.census.countLocal(request);
+    if (request.kind === 'subscriptions') return this.subscriberCounter.countLocal(request);
     return new Promise((resolve) => this.#onMessage(from, request, resolve));
   }
 
@@ -230,29 +232,29 @@ export class MessageExchange implements MessagesApi {
 
   onConnected(peer: PeerIdentity): void {
     const previous = this.#outbound.get(peer.id);
-    previous?.updates.close();
+    previous?.filterUpdates.close();
     const send = async (content: Uint8Array): Promise<boolean> => {
       const message = { channel: filterChannel, content, isSharded: false, isInternal: true };
       const deliveries = await new Promise((resolve) => this.#send(peer.id, outbound, message, resolve));
       if (deliveries === undefined) await sleep(this.#clock, replicaLimits.publishTimeoutMs);
       return deliveries !== undefined;
     };
-    const updates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
+    const filterUpdates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
     const stream = (previous?.stream ?? this.#serialStart) + 1;
     const outbound: OutboundStream = {
       incarnation: peer.incarnation,
       stream,
-      number: this.#serialStart,
+      sequence: this.#serialStart,
       isSilent: false,
       filter: undefined,
-      updates,
+      filterUpdates,
     };
     this.#outbound.set(peer.id, outbound);
   }
 
   onDisconnected(peer: PeerIdentity): void {
     const outbound = this.#outbound.get(peer.id);
-    if (outbound?.incarnation === peer.incarnation) outbound.updates.close();
+    if (outbound?.incarnation === peer.incarnation) outbound.filterUpdates.close();
     this.#calls.onDisconnected(peer);
   }
 
@@ -266,7 +268,7 @@ export class MessageExchange implements MessagesApi {
     const request = {
       kind: 'publish',
       stream: outbound.stream,
-      number: outbound.number + 1,
+      number: outbound.sequence + 1,
       message,
     } as const;
     let wasSent = true;
@@ -276,7 +278,7 @@ export class MessageExchange implements MessagesApi {
       onDone(result.kind === 'published' ? result.deliveries : undefined);
     });
     // Only a message that was actually sent consumes a sequence number. Otherwise the peer would wait for a message that never comes.
-    if (wasSent) outbound.number++;
+    if (wasSent) outbound.sequence++;
   }
 
   #onMessage(
@@ -285,13 +287,14 @@ export class MessageExchange implements MessagesApi {
     onDone: (reply: ChannelReply) => void,
   ): void {
     const inbound = this.#getInbound(from);
-    const isFilter = this.#handleFilter(from.id, message, inbound.order.unwrapNumber(position));
+    const isFilter = this.#handleFilter(from.id, message, inbound.reorderBuffer.unwrapSequence(position));
     const deliver = (): void => onDone({ kind: 'published', deliveries: this.#deliver(message) });
     // Acknowledge a filter immediately, without waiting for earlier messages. The sender cannot confirm a subscription until then.
     if (isFilter) deliver();
-    for (const next of inbound.order.accept(position, isFilter ? () => undefined : deliver)) next();
-    if (inbound.order.bufferedCount > replicaLimits.messagesBufferedMax) this.#skipGap(inbound);
-    else if (inbound.order.bufferedCount === 0) this.#stopTimer(inbound);
+    for (const deliverNext of inbound.reorderBuffer.accept(position, isFilter ? () => undefined : deliver))
+      deliverNext();
+    if (inbound.reorderBuffer.bufferedCount > replicaLimits.messagesBufferedMax) this.#skipGap(inbound);
+    else if (inbound.reorderBuffer.bufferedCount === 0) this.#stopTimer(inbound);
     else {
       inbound.cancelTimer ??= this.#clock.startTimer(replicaLimits.messageGapMsMax, () =>
         this.#skipGap(inbound),
@@ -300,16 +303,17 @@ export class MessageExchange implements MessagesApi {
   }
 
   /** If the message is a peer's filter, stores it and returns true. Otherwise sends this node's filter if the peer needs it. */
-  #handleFilter(peer: NodeId, { channel, content, isInternal }: ChannelMessage, number: number): boolean {
+  #handleFilter(peer: NodeId, { channel, content, isInternal }: ChannelMessage, sequence: number): boolean {
     const outbound = this.#outbound.get(peer);
     if (outbound === undefined) return false;
     if (isInternal !== true) {
-      const bit = bitOf(channel);
-      if (!this.#subscriptions.hasBit(bit)) outbound.updates.onUnmatchedMessage(bit);
+      const bit = channelBit(channel);
+      if (!this.#subscriptions.hasBit(bit)) outbound.filterUpdates.onUnmatchedMessage(bit);
       return false;
     }
     if (!equalBytes(channel, filterChannel)) return false;
-    if (number > (outbound.filter?.number ?? 0)) outbound.filter = { bits: Uint8Array.from(content), number };
+    if (sequence > (outbound.filter?.sequence ?? 0))
+      outbound.filter = { bits: Uint8Array.from(content), sequence };
     return true;
   }
 
@@ -319,7 +323,7 @@ export class MessageExchange implements MessagesApi {
     if (existing !== undefined) this.#skipGap(existing);
     const inbound: InboundStream = {
       incarnation,
-      order: new ReorderBuffer(this.#serialStart),
+      reorderBuffer: new ReorderBuffer(this.#serialStart),
       cancelTimer: undefined,
     };
     this.#inbound.set(id, inbound);
@@ -329,7 +333,7 @@ export class MessageExchange implements MessagesApi {
   /** Stops waiting for a missing message, and delivers the messages queued behind it. */
   #skipGap(inbound: InboundStream): void {
     this.#stopTimer(inbound);
-    for (const next of inbound.order.skipGaps()) next();
+    for (const deliverNext of inbound.reorderBuffer.skipGaps()) deliverNext();
   }
 
   #stopTimer(inbound: InboundStream): void {

@@ -26,7 +26,7 @@ export function createMessaging(
   { config, identity, transport, store, serialStart = 0 }: NodeOptions,
   { clock, observer, nodeClock, health, suspicion, peers, replicasOf }: MessagingDependencies,
 ): { readonly messages: MessageExchange; readonly keyWatch: KeyWatch } {
-  const shared = {
+  const commonOptions = {
     id: config.id,
     incarnation: identity.incarnation,
     transport,
@@ -41,7 +41,7 @@ export function createMessaging(
     return { id, isUp, isResponsive: isUp && !suspicion.isSuspect(id) };
   };
   const messages = new MessageExchange({
-    ...shared,
+    ...commonOptions,
     valueBytesMax: config.valueBytesMax,
     serialStart,
     observer,
@@ -54,7 +54,7 @@ export function createMessaging(
     confirmMsMax: config.timing.peerDownAfterMs,
   });
   const keyWatch = new KeyWatch({
-    ...shared,
+    ...commonOptions,
     partitioner: store.partitioner,
     replicasOf,
     supportsWatch: supportsPubSub,

@@ -17,23 +17,23 @@ export interface MessagePosition {
 }
 
 export class ReorderBuffer<Item> {
-  readonly #first: number;
+  readonly #firstSequence: number;
   #stream: number;
-  #next: number;
+  #nextSequence: number;
   /** The buffered out-of-order items, by sequence number. */
   readonly #buffered = new Map<number, Item>();
 
   /** Streams, and the messages of each stream, are numbered from `start + 1`. */
   constructor(start = 0) {
     this.#stream = start;
-    this.#next = this.#first = start + 1;
+    this.#nextSequence = this.#firstSequence = start + 1;
   }
 
   /** The full sequence number of a message within its stream. */
-  unwrapNumber({ stream, number }: MessagePosition): number {
+  unwrapSequence({ stream, number }: MessagePosition): number {
     return unwrapSerial(
       number,
-      unwrapSerial(stream, this.#stream) === this.#stream ? this.#next : this.#first,
+      unwrapSerial(stream, this.#stream) === this.#stream ? this.#nextSequence : this.#firstSequence,
     );
   }
 
@@ -47,25 +47,25 @@ export class ReorderBuffer<Item> {
    * item if it is a duplicate or has already been skipped.
    */
   accept(position: MessagePosition, item: Item): Item[] {
-    const [stream, number] = [unwrapSerial(position.stream, this.#stream), this.unwrapNumber(position)];
+    const [stream, sequence] = [unwrapSerial(position.stream, this.#stream), this.unwrapSequence(position)];
     if (stream < this.#stream) return [];
     const flushed = stream > this.#stream ? this.skipGaps() : [];
     if (stream > this.#stream) {
       this.#stream = stream;
-      this.#next = this.#first;
+      this.#nextSequence = this.#firstSequence;
     }
-    if (number < this.#next) return flushed;
-    this.#buffered.set(number, item);
+    if (sequence < this.#nextSequence) return flushed;
+    this.#buffered.set(sequence, item);
     return [...flushed, ...this.#drainReady()];
   }
 
   /** Skips the missing messages, and returns all buffered items in order. */
   skipGaps(): Item[] {
-    const [...numbers] = this.#buffered.keys();
+    const [...sequences] = this.#buffered.keys();
     const items: Item[] = [];
-    for (const number of numbers.sort((left, right) => left - right)) {
-      if (!this.#buffered.has(number)) continue;
-      this.#next = number;
+    for (const sequence of sequences.sort((left, right) => left - right)) {
+      if (!this.#buffered.has(sequence)) continue;
+      this.#nextSequence = sequence;
       items.push(...this.#drainReady());
     }
     return items;
@@ -74,11 +74,11 @@ export class ReorderBuffer<Item> {
   #drainReady(): Item[] {
     const items: Item[] = [];
     for (
-      let item = this.#buffered.get(this.#next);
+      let item = this.#buffered.get(this.#nextSequence);
       item !== undefined;
-      item = this.#buffered.get(this.#next)
+      item = this.#buffered.get(this.#nextSequence)
     ) {
-      this.#buffered.delete(this.#next++);
+      this.#buffered.delete(this.#nextSequence++);
       items.push(item);
     }
     return items;

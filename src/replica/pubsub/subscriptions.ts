@@ -60,8 +60,8 @@ export class Subscriptions {
     kind: SubscriptionKind,
     names?: readonly string[],
   ): (readonly [name: string, subscribers: number])[] {
-    const all = this.#byKind[kind];
-    return [...(names ?? all.keys())].map((name) => [name, all.get(name)?.subscribers.size ?? 0]);
+    const entries = this.#byKind[kind];
+    return [...(names ?? entries.keys())].map((name) => [name, entries.get(name)?.subscribers.size ?? 0]);
   }
 
   add(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
@@ -95,12 +95,14 @@ export class Subscriptions {
     isInternal = false,
   }: ChannelMessage): { readonly subscriber: Subscriber; readonly pattern: Uint8Array | undefined }[] {
     const { channels, shards, patterns, nodes } = this.#byKind;
-    const direct = (isInternal ? nodes : isSharded ? shards : channels).get(keyToString(keyBytes(channel)));
-    const matching =
+    const exactEntry = (isInternal ? nodes : isSharded ? shards : channels).get(
+      keyToString(keyBytes(channel)),
+    );
+    const patternEntries =
       isSharded || isInternal ? [] : [...patterns.values()].filter(({ name }) => matchesGlob(name, channel));
     return [
-      ...[...(direct?.subscribers ?? [])].map((subscriber) => ({ subscriber, pattern: undefined })),
-      ...matching.flatMap(({ name: pattern, subscribers }) =>
+      ...[...(exactEntry?.subscribers ?? [])].map((subscriber) => ({ subscriber, pattern: undefined })),
+      ...patternEntries.flatMap(({ name: pattern, subscribers }) =>
         [...subscribers].map((subscriber) => ({ subscriber, pattern })),
       ),
     ];

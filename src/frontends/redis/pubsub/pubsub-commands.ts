@@ -61,7 +61,8 @@ export const pubsubCommands: readonly Command[] = [
       shardchannels: createListHandler('shards'),
       numsub: createCountHandler('channels'),
       shardnumsub: createCountHandler('shards'),
-      numpat: async ({ node }) => integerReply((await node.messages.census.count({ of: 'patterns' })).size),
+      numpat: async ({ node }) =>
+        integerReply((await node.messages.subscriberCounter.count({ of: 'patterns' })).size),
     },
   ),
 ];
@@ -165,7 +166,7 @@ function confirmationReply(name: string, channel: Buffer | undefined, count: num
 
 function createListHandler(kind: 'channels' | 'shards'): CommandHandler {
   return async (session, args) => {
-    const channels = await session.node.messages.census.count({
+    const channels = await session.node.messages.subscriberCounter.count({
       of: kind,
       matching: args[2]?.toString('latin1'),
     });
@@ -189,7 +190,7 @@ function createCountHandler(kind: 'channels' | 'shards'): CommandHandler {
     const counts =
       names.length === 0
         ? new Map()
-        : await session.node.messages.census.count({ of: kind, names, at: nodeIds });
+        : await session.node.messages.subscriberCounter.count({ of: kind, names, at: nodeIds });
     const countReply = (value: Buffer): Reply =>
       integerReply(Number(counts.get(value.toString('latin1')) ?? 0));
     return arrayReply(channels.flatMap((value) => [{ kind: 'bulk', value }, countReply(value)]));

@@ -8,12 +8,12 @@ import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
 /** A query for subscriber counts. Channel names and patterns are Latin-1 strings, with one character per byte. */
-export interface CensusQuery extends Pick<SubscriptionsRequest, 'of' | 'names' | 'matching'> {
+export interface SubscriberQuery extends Pick<SubscriptionsRequest, 'of' | 'names' | 'matching'> {
   /** The nodes to query; all nodes by default. */
   readonly at?: readonly string[] | undefined;
 }
 
-export class SubscriberCensus {
+export class SubscriberCounter {
   readonly #id: NodeId;
   readonly #calls: Pick<RemoteCalls, 'callOne'>;
   readonly #peers: () => readonly { readonly id: NodeId }[];
@@ -32,7 +32,7 @@ export class SubscriberCensus {
   }
 
   /** Returns the number of subscribers for each name in the query, or for all names if the query lists none. */
-  async count({ at: nodeIds, ...query }: CensusQuery): Promise<ReadonlyMap<string, number>> {
+  async count({ at: nodeIds, ...query }: SubscriberQuery): Promise<ReadonlyMap<string, number>> {
     const timeoutMs = replicaLimits.publishTimeoutMs;
     const request = { kind: 'subscriptions', timeoutMs, ...query } as const;
     const isQueried = (id: string): boolean => nodeIds === undefined || nodeIds.includes(id);
@@ -46,9 +46,14 @@ export class SubscriberCensus {
   }
 
   /** Returns the subscriber counts on this node alone. */
-  countLocal({ kind, of, names, matching }: SubscriptionsRequest): SubscriptionsReply {
-    const counts = this.#subscriptions.counts(of, names);
-    const pattern = matching === undefined ? undefined : latin1ToBytes(matching);
+  countLocal({
+    kind,
+    of: subscriptionKind,
+    names,
+    matching: glob,
+  }: SubscriptionsRequest): SubscriptionsReply {
+    const counts = this.#subscriptions.counts(subscriptionKind, names);
+    const pattern = glob === undefined ? undefined : latin1ToBytes(glob);
     return {
       kind,
       counts:
