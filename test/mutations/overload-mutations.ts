@@ -39,8 +39,8 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'admission-queue-bounded',
     guarantee: 'the admission queue never exceeds its bound',
     file: 'src/replica/requests/admission/admission-gate.ts',
-    find: 'if (this.queued >= replicaLimits.admissionQueueMax) {',
-    replace: 'if (this.queued >= Number.MAX_SAFE_INTEGER) {',
+    find: 'if (this.queueLength >= replicaLimits.admissionQueueMax) {',
+    replace: 'if (this.queueLength >= Number.MAX_SAFE_INTEGER) {',
     tests: ['src/replica/requests/admission/admission-gate.test.ts'],
   },
   {

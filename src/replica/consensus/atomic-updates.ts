@@ -21,7 +21,7 @@ import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
-import { notMeasured } from '../requests/admission/admission-gate.ts';
+import { notSampled } from '../requests/admission/admission-gate.ts';
 import {
   writeToMutation,
   toPutMutation,
@@ -159,7 +159,7 @@ export class AtomicUpdates implements Consensus {
     return new Promise((resolve) => {
       if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, startedAtMs));
       this.#enqueue(request, 'request', timeoutMs, (outcome) => {
-        this.#coordinator.gate.leave(notMeasured, false);
+        this.#coordinator.gate.leave(notSampled, false);
         resolve(this.#measure(outcome, startedAtMs));
       });
     });

@@ -71,10 +71,10 @@ test('requests enter at once up to the limit, and one more for each that leaves'
   assert.deepEqual(outcomes, []);
   await leave();
   assert.deepEqual(outcomes, ['a']);
-  assert.deepEqual([gate.inFlight, gate.queued], [2, 1]);
+  assert.deepEqual([gate.inFlight, gate.queueLength], [2, 1]);
   await leave(2);
   assert.deepEqual(outcomes, ['a', 'b']);
-  assert.deepEqual([gate.inFlight, gate.queued], [1, 0]);
+  assert.deepEqual([gate.inFlight, gate.queueLength], [1, 0]);
 });
 
 test('the queue is FIFO while waits are short', async () => {
@@ -161,7 +161,7 @@ test('a request is refused after the maximum wait, and not before', async () => 
   await settle();
   assert.deepEqual(outcomes, ['hurried too-late', 'patient too-late']);
   assert.equal(counts.get('admission.refused.late'), 2);
-  assert.equal(gate.queued, 0);
+  assert.equal(gate.queueLength, 0);
   assert.equal(clock.timers, 0, 'an empty queue needs no sweep');
 });
 
@@ -211,7 +211,7 @@ test('a client that disconnects while it waits is noticed by the next sweep', as
   clock.advance(replicaLimits.admissionSweepMs);
   await settle();
   assert.deepEqual(outcomes, ['a client-gone']);
-  assert.equal(gate.queued, 0);
+  assert.equal(gate.queueLength, 0);
 });
 
 test('a request beyond the queue limit is refused immediately', async () => {
@@ -224,7 +224,7 @@ test('a request beyond the queue limit is refused immediately', async () => {
   wait('more');
   await settle();
   assert.deepEqual(outcomes, ['more full']);
-  assert.equal(gate.queued, replicaLimits.admissionQueueMax);
+  assert.equal(gate.queueLength, replicaLimits.admissionQueueMax);
   assert.equal(counts.get('admission.refused.full'), 1);
 });
 

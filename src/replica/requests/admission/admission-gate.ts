@@ -103,7 +103,7 @@ const lifoThresholdFraction = 0.8;
 const disconnectWeight = 0.05;
 const clientTimeoutWeight = 0.02;
 /** Marks a request whose latency is not sampled. */
-export const notMeasured = -1;
+export const notSampled = -1;
 
 export class AdmissionGate {
   readonly #clock: Clock;
@@ -122,9 +122,9 @@ export class AdmissionGate {
   #windowEndsMs = 0;
   #inFlightMax = 0;
   #startedCount = 0;
-  #served = 0;
-  #measured = 0;
-  #measuredMs = 0;
+  #servedCount = 0;
+  #sampleCount = 0;
+  #sampledTotalMs = 0;
   #averageMs: number | undefined;
   /** The estimated client timeout, learned from recent disconnects. */
   #clientTimeoutMs: number = replicaLimits.admissionWaitMsMax;
@@ -144,13 +144,13 @@ export class AdmissionGate {
     return this.#inFlight;
   }
 
-  get queued(): number {
+  get queueLength(): number {
     return this.#queue.length - this.#head;
   }
 
   /** True if the queue is so long that each connection should run only one request at a time. */
   get isSaturated(): boolean {
-    return this.queued >= saturatedLength;
+    return this.queueLength >= saturatedLength;
   }
 
   get status(): AdmissionStatus {
@@ -158,7 +158,7 @@ export class AdmissionGate {
     return {
       limit: this.#effectiveLimit,
       inFlight: this.#inFlight,
-      queued: this.queued,
+      queued: this.queueLength,
       oldestMs: oldest === undefined ? 0 : this.#clock.monotonicNow() - oldest.queuedAtMs,
       averageMs: this.#averageMs,
       baselineMs: this.#limit.baselineMs,
@@ -193,7 +193,7 @@ export class AdmissionGate {
     readonly waitMsMax: number;
   }): Promise<Admission> {
     if (this.#isStopping) return refuseImmediately('stopping');
-    if (this.queued >= replicaLimits.admissionQueueMax) {
+    if (this.queueLength >= replicaLimits.admissionQueueMax) {
       this.#observer.count('admission.refused.full');
       return refuseImmediately('full');
     }
@@ -206,22 +206,22 @@ export class AdmissionGate {
     });
   }
 
-  /** Call when an admitted request starts, and pass the result to `leave`. Returns the start time, or `notMeasured`. */
+  /** Call when an admitted request starts, and pass the result to `leave`. Returns the start time, or `notSampled`. */
   startSample(): number {
-    return ++this.#startedCount % sampleInterval === 0 ? this.#clock.monotonicNow() : notMeasured;
+    return ++this.#startedCount % sampleInterval === 0 ? this.#clock.monotonicNow() : notSampled;
   }
 
-  /** Call when a request finishes. `isTypical` is true if the request's latency reflects the load. */
-  leave(startedAtMs: number, isTypical: boolean): void {
+  /** Call when a request finishes. `reflectsLoad` is true if the request's latency reflects the load. */
+  leave(startedAtMs: number, reflectsLoad: boolean): void {
     this.#inFlight--;
-    if (isTypical) this.#served++;
-    const isMeasured = startedAtMs !== notMeasured;
-    if (!isMeasured && this.queued === 0) return;
+    if (reflectsLoad) this.#servedCount++;
+    const isSampled = startedAtMs !== notSampled;
+    if (!isSampled && this.queueLength === 0) return;
     const nowMs = this.#clock.monotonicNow();
-    if (isMeasured) {
-      if (isTypical) {
-        this.#measured++;
-        this.#measuredMs += nowMs - startedAtMs;
+    if (isSampled) {
+      if (reflectsLoad) {
+        this.#sampleCount++;
+        this.#sampledTotalMs += nowMs - startedAtMs;
       }
       if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
     }
@@ -241,16 +241,16 @@ export class AdmissionGate {
 
   #endWindow(nowMs: number): void {
     // Requests were served but none was sampled, so extend the measurement window.
-    if (this.#served > 0 && this.#measured === 0) return;
+    if (this.#servedCount > 0 && this.#sampleCount === 0) return;
     this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
-    this.#averageMs = this.#measured === 0 ? undefined : this.#measuredMs / this.#measured;
+    this.#averageMs = this.#sampleCount === 0 ? undefined : this.#sampledTotalMs / this.#sampleCount;
     this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightMax });
     if (this.#closeCount === 0) this.#effectiveLimit = this.#limit.value;
     this.#windowEndsMs = nowMs + replicaLimits.admissionWindowMs;
     this.#inFlightMax = this.#inFlight;
-    this.#served = 0;
-    this.#measured = 0;
-    this.#measuredMs = 0;
+    this.#servedCount = 0;
+    this.#sampleCount = 0;
+    this.#sampledTotalMs = 0;
   }
 
   #admitWaiting(nowMs: number): void {
@@ -300,7 +300,7 @@ export class AdmissionGate {
 
   #dequeueNewest(): QueuedRequest | undefined {
     const waiter = this.#queue.pop();
-    if (this.queued === 0) {
+    if (this.queueLength === 0) {
       this.#queue = [];
       this.#head = 0;
     }
@@ -327,7 +327,7 @@ export class AdmissionGate {
     this.#head = 0;
     if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
     this.#admitWaiting(nowMs);
-    if (this.queued > 0) this.#scheduleSweep(nowMs);
+    if (this.queueLength > 0) this.#scheduleSweep(nowMs);
   }
 }
 

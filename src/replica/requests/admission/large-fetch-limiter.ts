@@ -6,12 +6,12 @@
 import { replicaLimits } from '../../replica-limits.ts';
 
 export class LargeFetchLimiter {
-  readonly #waiting: { readonly bytes: number; readonly start: () => void }[] = [];
+  readonly #queue: { readonly bytes: number; readonly start: () => void }[] = [];
   #bytesInFlight = 0;
 
   /** Queues a fetch. `start` may be called before this call returns. Once it has been called, the caller must call `release` once. */
   acquire(bytes: number, start: () => void): void {
-    if (this.#waiting.push({ bytes, start }) === 1) this.#startNext();
+    if (this.#queue.push({ bytes, start }) === 1) this.#startNext();
   }
 
   release(bytes: number): void {
@@ -20,10 +20,10 @@ export class LargeFetchLimiter {
   }
 
   #startNext(): void {
-    for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+    for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       if (this.#bytesInFlight > 0 && this.#bytesInFlight + next.bytes > replicaLimits.largeFetchBytesMax)
         return;
-      this.#waiting.shift();
+      this.#queue.shift();
       this.#bytesInFlight += next.bytes;
       next.start();
     }

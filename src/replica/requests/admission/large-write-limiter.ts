@@ -37,7 +37,7 @@ export class LargeWriteLimiter {
     return value.length > limits.batchBytesMax;
   }
 
-  get queued(): number {
+  get queueLength(): number {
     return this.#queue.length;
   }
 

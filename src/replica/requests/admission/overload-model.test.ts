@@ -146,7 +146,7 @@ async function overload(
   const seconds = 3;
   for (let second = 0; second < seconds; second++) {
     await drive(node, { ...pool, times: 3, forMs: 1_000 });
-    worstQueue = Math.max(worstQueue, node.gate.queued + node.gate.inFlight);
+    worstQueue = Math.max(worstQueue, node.gate.queueLength + node.gate.inFlight);
   }
   const { inTime, averageMs } = node.takeFigures();
   return { share: inTime / (capacityPerMs * 1_000 * seconds), averageMs, worstQueue };
@@ -179,7 +179,7 @@ for (const pool of pools) {
     const { inTime, averageMs } = node.takeFigures();
     assert.ok(inTime >= 490, `${inTime} of 500 were answered in time`);
     assert.ok(averageMs < 5, `${averageMs}`);
-    assert.equal(node.gate.queued, 0);
+    assert.equal(node.gate.queueLength, 0);
   });
 }
 

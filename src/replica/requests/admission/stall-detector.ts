@@ -23,7 +23,7 @@ const eofWaitMs = 50;
 /** The number of event-loop ticks between reading a request and reading the EOF that follows it, plus one as a margin. */
 const eofWaitTicks = 3;
 /** The length of the period after a stall during which writes are delayed. */
-const cautionPeriodMs = 5_000;
+const postStallPeriodMs = 5_000;
 
 export class StallDetector {
   readonly #clock: Clock;
@@ -35,8 +35,8 @@ export class StallDetector {
   #lastSeenMs: number;
   #lastSeenWallMs: number;
   #stallEndedAtMs = Number.NEGATIVE_INFINITY;
-  #stalls = 0;
-  readonly #listeners: ((stalls: number) => void)[] = [];
+  #stallCount = 0;
+  readonly #listeners: ((stallCount: number) => void)[] = [];
   #cancelTick: CancelTimer = () => undefined;
 
   constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Pick<Observer, 'count'> }) {
@@ -59,14 +59,14 @@ export class StallDetector {
   /** True if the client has disconnected, and its request may have been sent before or during a recent stall. */
   isAbandoned(client: WaitingClient | undefined): boolean {
     return (
-      client?.isDisconnected === true && this.#hasRecentStall && client.stallCountAtSend !== this.#stalls
+      client?.isDisconnected === true && this.#hasRecentStall && client.stallCountAtSend !== this.#stallCount
     );
   }
 
   /** Calls `listener` with the number of stalls so far: immediately, and after each further stall. */
-  subscribe(listener: (stalls: number) => void): void {
+  subscribe(listener: (stallCount: number) => void): void {
     this.#listeners.push(listener);
-    listener(this.#stalls);
+    listener(this.#stallCount);
   }
 
   stop(): void {
@@ -74,7 +74,7 @@ export class StallDetector {
   }
 
   get #hasRecentStall(): boolean {
-    return this.#lastSeenMs - this.#stallEndedAtMs < cautionPeriodMs;
+    return this.#lastSeenMs - this.#stallEndedAtMs < postStallPeriodMs;
   }
 
   #tick(): void {
@@ -92,8 +92,8 @@ export class StallDetector {
     if (gapMs < stallMsMin) return;
     this.#stallEndedAtMs = nowMs;
     this.#observer.count('standstills');
-    this.#stalls++;
-    for (const listener of this.#listeners) listener(this.#stalls);
+    this.#stallCount++;
+    for (const listener of this.#listeners) listener(this.#stallCount);
   }
 
   async #drainEofs(): Promise<void> {

@@ -17,7 +17,7 @@ import { replicaLimits } from '../../replica-limits.ts';
 import { valueByteLength } from '../../../core/record/record-value.ts';
 import {
   AdmissionGate,
-  notMeasured,
+  notSampled,
   type RefusalReason,
   type WaitingClient,
 } from '../admission/admission-gate.ts';
@@ -125,7 +125,7 @@ export class Coordinator implements ClientRequests {
 
   /** The number of client requests that have not been answered yet. */
   get inFlight(): number {
-    return this.gate.inFlight + this.gate.queued + this.#largeWrites.queued;
+    return this.gate.inFlight + this.gate.queueLength + this.#largeWrites.queueLength;
   }
 
   get(reads: readonly ReadRequest[]): void {
@@ -178,7 +178,7 @@ export class Coordinator implements ClientRequests {
 
   #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {
     if (!this.stallDetector.isAbandoned(client)) return undefined;
-    this.gate.leave(notMeasured, false);
+    this.gate.leave(notSampled, false);
     return this.#refusals['client-gone'];
   }
 
@@ -217,7 +217,7 @@ export class Coordinator implements ClientRequests {
     try {
       return await this.#sender.scan({ ...request, r }, localResponder, deadlineMs);
     } finally {
-      this.gate.leave(notMeasured, false);
+      this.gate.leave(notSampled, false);
     }
   }
 
@@ -323,7 +323,7 @@ export class Coordinator implements ClientRequests {
         const first = queue.dequeue(waiter, 'first');
         if (first !== undefined && this.#isQuorumUnreachable(first.quorum)) {
           // While the request waited, it turned out that too few peers are reachable.
-          this.gate.leave(notMeasured, false);
+          this.gate.leave(notSampled, false);
           first.refuse(this.#noPeersRefusal);
           return;
         }
@@ -417,10 +417,10 @@ export class Coordinator implements ClientRequests {
     const { clock } = this.#nodeContext;
     return (request, outcome) => {
       if (outcome === undefined) {
-        this.gate.leave(notMeasured, false);
+        this.gate.leave(notSampled, false);
         return;
       }
-      if (startedAtMs !== notMeasured)
+      if (startedAtMs !== notSampled)
         selectHistogram(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
       this.gate.leave(startedAtMs, reflectsLoad(outcome));
       request.onOutcome(outcome);
