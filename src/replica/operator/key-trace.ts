@@ -85,14 +85,14 @@ export class KeyTracer {
     const replicaIds = placement.replicaIds(partition);
     const wallMs = clock.wallNow();
     const nodes = await Promise.all([
-      ...replicaIds.map((id) => this.#traceOn(id, 'owner', key)),
-      ...placement.fallbacks(partition).map((id) => this.#traceOn(id, 'fallback', key)),
+      ...replicaIds.map((id) => this.#traceNode(id, 'owner', key)),
+      ...placement.fallbacks(partition).map((id) => this.#traceNode(id, 'fallback', key)),
     ]);
     const newest = findNewest(nodes);
     return { token, partition, nodes, newest, isInSync: isInSync(nodes, newest), wallMs };
   }
 
-  async #traceOn(id: NodeId, role: TracedNode['role'], key: Uint8Array): Promise<TracedNode> {
+  async #traceNode(id: NodeId, role: TracedNode['role'], key: Uint8Array): Promise<TracedNode> {
     const { calls, config, isUp } = this.#nodeContext;
     const noReply = { id, role, reply: undefined } as const;
     try {
@@ -123,8 +123,9 @@ export class KeyTracer {
     if (record === undefined) return undefined;
     const { dot, expiresAtMs, tombstone, checksum, value, isTree } = record.version;
     const { checksum: computeChecksum, replica } = this.#nodeContext;
-    const { siblings: merged } = record.actor === joinedActor ? readSiblings(record) : { siblings: [] };
-    const siblings = merged.map((sibling) => ({
+    const { siblings: storedSiblings } =
+      record.actor === joinedActor ? readSiblings(record) : { siblings: [] };
+    const siblings = storedSiblings.map((sibling) => ({
       fingerprint: {
         dot: sibling.dot,
         expiresAtMs: sibling.expiresAtMs,

@@ -12,10 +12,10 @@ import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from '
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
-export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessWith'> {
+export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessAssuming'> {
   readonly store: Store;
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
-  readonly current: () => {
+  readonly currentEpoch: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;
     readonly tracer: KeyTracer;
@@ -25,50 +25,50 @@ export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | '
 
 export class NodeOperator implements OperatorApi, CoordinatedBackup {
   readonly #options: NodeOperatorOptions;
-  readonly #scrubs: ScrubLoop;
-  readonly #stopping = new AbortController();
+  readonly #scrubLoop: ScrubLoop;
+  readonly #stopController = new AbortController();
 
   constructor(options: NodeOperatorOptions) {
     this.#options = options;
-    const { clock, observer, config } = options.current().nodeContext;
-    this.#scrubs = new ScrubLoop({ store: options.store, clock, observer, periodMs: config.scrubMs });
+    const { clock, observer, config } = options.currentEpoch().nodeContext;
+    this.#scrubLoop = new ScrubLoop({ store: options.store, clock, observer, periodMs: config.scrubMs });
   }
 
   start(): void {
-    this.#scrubs.start();
+    this.#scrubLoop.start();
   }
 
   /** Stops any running repair and scrub. */
   async stop(): Promise<void> {
-    this.#stopping.abort();
-    await this.#scrubs.stop();
+    this.#stopController.abort();
+    await this.#scrubLoop.stop();
   }
 
   checkSafeToStop(): Promise<SafeToStopStatus> {
-    const { store, readinessWith, current } = this.#options;
-    const { nodeContext, isWritable } = current();
-    return new SafeToStopCheck({ store, readinessWith, nodeContext, isWritable }).run();
+    const { store, readinessAssuming, currentEpoch } = this.#options;
+    const { nodeContext, isWritable } = currentEpoch();
+    return new SafeToStopCheck({ store, readinessAssuming, nodeContext, isWritable }).run();
   }
 
   traceKey(key: Uint8Array): Promise<KeyTrace> {
-    return this.#options.current().tracer.trace(key);
+    return this.#options.currentEpoch().tracer.trace(key);
   }
 
   repair(options: Parameters<OperatorApi['repair']>[0]): Promise<RepairReport> {
     return repair({
-      ...this.#options.current(),
+      ...this.#options.currentEpoch(),
       partitions: options.partitions,
       onProgress: options.onProgress ?? (() => undefined),
-      signal: this.#stopping.signal,
+      signal: this.#stopController.signal,
     });
   }
 
   scrub(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport> {
-    return this.#scrubs.runNow(onProgress);
+    return this.#scrubLoop.runNow(onProgress);
   }
 
   scrubStatus(): ScrubStatus {
-    return this.#scrubs.status();
+    return this.#scrubLoop.status();
   }
 
   compact(): Promise<void> {
@@ -80,10 +80,10 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   async freezeLedgers(durationMsMax: number): Promise<() => boolean> {
-    const { replica, clock } = this.#options.current().nodeContext;
+    const { replica, clock } = this.#options.currentEpoch().nodeContext;
     const release = await replica.ledgerFreeze.freeze(clock, durationMsMax);
     // A placement change replaces the `Replica`, and transaction commits are not frozen on the new instance. So report failure in that
     // case.
-    return () => release() && this.#options.current().nodeContext.replica === replica;
+    return () => release() && this.#options.currentEpoch().nodeContext.replica === replica;
   }
 }

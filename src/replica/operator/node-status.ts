@@ -22,11 +22,11 @@ export function buildRingStatus({ config, placement }: RingConfig): RingStatus {
   const counts = new Map<NodeId, number>(config.members.map((member) => [member.id, 0]));
   const firstOwners: NodeId[] = [];
   for (let partition = 0; partition < partitions; partition++) {
-    const owners = currentReplicas(placement, partition);
-    for (const replicaId of owners) counts.set(replicaId, (counts.get(replicaId) ?? 0) + 1);
-    firstOwners.push(...owners.slice(0, 1));
+    const replicaIds = currentReplicas(placement, partition);
+    for (const replicaId of replicaIds) counts.set(replicaId, (counts.get(replicaId) ?? 0) + 1);
+    firstOwners.push(...replicaIds.slice(0, 1));
   }
-  const partitionsPerNode = [...counts].map(([id, owned]) => ({ id, partitions: owned }));
+  const partitionsPerNode = [...counts].map(([id, count]) => ({ id, partitions: count }));
   return { epoch, partitions, quorum: config.quorum, partitionsPerNode, firstOwners };
 }
 
@@ -111,13 +111,13 @@ export function buildHintStatus(
 /** Counts the records and hints that a leaving or removed node must still hand over. Returns 0 for any other node. */
 export function countRecordsToHandOver(
   { config, placement }: RingConfig,
-  { members, owners }: ClusterRecord,
+  { members, owners: replicaLists }: ClusterRecord,
   store: Pick<Store, 'hints' | 'partitionHash'>,
 ): number {
   const self = members.find(({ id }) => id === config.id);
   // A removed node is not listed in `members`.
   const isDeparting = self === undefined || isLeaving(self);
   if (!isDeparting || placement.moves !== undefined) return 0;
-  const hints = store.hints().reduce((sum, { count }) => sum + count, 0);
-  return owners.reduce((sum, _, partition) => sum + store.partitionHash(partition).count, hints);
+  const hintCount = store.hints().reduce((sum, { count }) => sum + count, 0);
+  return replicaLists.reduce((sum, _, partition) => sum + store.partitionHash(partition).count, hintCount);
 }

@@ -31,10 +31,10 @@ export class RateLimitedLog implements Observer {
   log(level: LogLevel, event: string, message: string, fields: LogFields = {}): void {
     const { logRepeatMs, logRepeatMsMax } = replicaLimits;
     const nowMs = this.#clock.monotonicNow();
-    const subject = `${event} ${String(fields['code'] ?? '')}`;
-    const latest = this.#latestLines.get(subject);
+    const rateLimitKey = `${event} ${String(fields['code'] ?? '')}`;
+    const latest = this.#latestLines.get(rateLimitKey);
     if (latest === undefined) {
-      this.#latestLines.set(subject, { atMs: nowMs, intervalMs: logRepeatMs, suppressed: 0 });
+      this.#latestLines.set(rateLimitKey, { atMs: nowMs, intervalMs: logRepeatMs, suppressed: 0 });
       this.#inner.log(level, event, message, fields);
       return;
     }

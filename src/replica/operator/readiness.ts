@@ -39,8 +39,8 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   const { config, placement, isUp, isAuthoritative, isWritable, refusal, writeRefusal, unreachableHome } =
     options;
   const members = config.members.map((member) => member.id);
-  const up = members.filter(isUp);
-  const writable = new Set(up.filter(isWritable));
+  const liveMembers = members.filter(isUp);
+  const writableMembers = new Set(liveMembers.filter(isWritable));
   let [authoritativeMin, liveReplicasMin, writableReplicasMin] = [
     config.quorum.n,
     config.quorum.n,
@@ -48,28 +48,28 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   ];
   for (let partition = 0; partition < placement.partitions; partition++) {
     const replicas = getReplicaSet(placement, partition);
-    const authoritative = replicas.before.filter(
+    const authoritativeReplicas = replicas.before.filter(
       (replicaId) => isUp(replicaId) && isAuthoritative(replicaId, partition),
     );
-    authoritativeMin = Math.min(authoritativeMin, authoritative.length);
+    authoritativeMin = Math.min(authoritativeMin, authoritativeReplicas.length);
     liveReplicasMin = Math.min(liveReplicasMin, countJointly(replicas, isUp));
     writableReplicasMin = Math.min(
       writableReplicasMin,
-      countJointly(replicas, (replicaId) => writable.has(replicaId)),
+      countJointly(replicas, (replicaId) => writableMembers.has(replicaId)),
     );
   }
   const { n, r, w } = config.quorum;
   const isSloppy = config.quorumMode === 'sloppy';
-  const replicas = isSloppy ? Math.min(writable.size, n) : writableReplicasMin;
-  const liveCount = isSloppy ? Math.min(up.length, n) : liveReplicasMin;
-  const read = refusal === undefined && authoritativeMin >= r;
-  const write =
+  const replicas = isSloppy ? Math.min(writableMembers.size, n) : writableReplicasMin;
+  const liveCount = isSloppy ? Math.min(liveMembers.length, n) : liveReplicasMin;
+  const canRead = refusal === undefined && authoritativeMin >= r;
+  const canWrite =
     refusal === undefined && writeRefusal === undefined && unreachableHome === undefined && replicas >= w;
   const reasons = [refusal, writeRefusal].filter((reason) => reason !== undefined);
-  const down = members.filter((id) => !up.includes(id));
-  if (down.length > 0) reasons.push(`down: ${down.join(', ')}`);
-  const unwritable = up.filter((id) => !writable.has(id));
-  if (unwritable.length > 0) reasons.push(`cannot write to disk: ${unwritable.join(', ')}`);
+  const downMembers = members.filter((id) => !liveMembers.includes(id));
+  if (downMembers.length > 0) reasons.push(`down: ${downMembers.join(', ')}`);
+  const unwritableMembers = liveMembers.filter((id) => !writableMembers.has(id));
+  if (unwritableMembers.length > 0) reasons.push(`cannot write to disk: ${unwritableMembers.join(', ')}`);
   if (authoritativeMin < r) {
     reasons.push(
       `at least one partition has only ${authoritativeMin} of ${n} replicas up and in sync, and a read needs ${r}`,
@@ -77,6 +77,11 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   }
   if (unreachableHome !== undefined) reasons.push(`the home region, ${unreachableHome}, is unreachable`);
   if (replicas < w) reasons.push(`only ${replicas} of the required ${w} nodes can store a write`);
-  const ready = read && writeRefusal === undefined && liveCount >= w;
-  return { ready, read, write, message: reasons.join('; ') || 'all nodes are up' };
+  const isReady = canRead && writeRefusal === undefined && liveCount >= w;
+  return {
+    ready: isReady,
+    read: canRead,
+    write: canWrite,
+    message: reasons.join('; ') || 'all nodes are up',
+  };
 }

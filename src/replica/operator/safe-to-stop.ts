@@ -41,27 +41,27 @@ export interface SafeToStopOptions {
   /** True if a node can make records durable. */
   readonly isWritable: (node: NodeId) => boolean;
   /** Computes what readiness would be if only the nodes selected by `isUp` were up. */
-  readonly readinessWith: (isUp: (node: NodeId) => boolean) => Readiness;
+  readonly readinessAssuming: (isUp: (node: NodeId) => boolean) => Readiness;
 }
 
 export class SafeToStopCheck {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
   readonly #isWritable: SafeToStopOptions['isWritable'];
-  readonly #readinessWith: SafeToStopOptions['readinessWith'];
+  readonly #readinessAssuming: SafeToStopOptions['readinessAssuming'];
 
   constructor(options: SafeToStopOptions) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
     this.#isWritable = options.isWritable;
-    this.#readinessWith = options.readinessWith;
+    this.#readinessAssuming = options.readinessAssuming;
   }
 
   /** Runs the check, querying every other member. Never rejects. */
   async run(): Promise<SafeToStopStatus> {
     const { config, placement, isUp } = this.#nodeContext;
-    const stopping = this.#stoppingMembers();
-    const isStaying = (node: NodeId): boolean => !stopping.has(node);
+    const stoppingMembers = this.#stoppingMembers();
+    const isStaying = (node: NodeId): boolean => !stoppingMembers.has(node);
     const bestCase = computeReadiness({
       config,
       placement,
@@ -76,13 +76,15 @@ export class SafeToStopCheck {
       const operations = bestCase.read ? `writes (w = ${w} of ${n})` : `reads (r = ${r} of ${n})`;
       return { spare: false, possible: false, waitingFor: [`${operations} need every node`] };
     }
-    const others = config.members.map(({ id }) => id).filter(isStaying);
+    const otherMembers = config.members.map(({ id }) => id).filter(isStaying);
     const problems = await Promise.all([
       this.#store.oldestHint().then((oldest) => this.#describeOldHints(config.id, oldest)),
-      ...others.map((id) => (isUp(id) ? this.#findPeerProblems(id, others.filter(isUp)) : [`${id} is down`])),
+      ...otherMembers.map((id) =>
+        isUp(id) ? this.#findPeerProblems(id, otherMembers.filter(isUp)) : [`${id} is down`],
+      ),
     ]);
     const waitingFor = problems.flat();
-    const readinessAfterStop = this.#readinessWith((node) => isStaying(node) && isUp(node));
+    const readinessAfterStop = this.#readinessAssuming((node) => isStaying(node) && isUp(node));
     if (waitingFor.length === 0 && !readinessAfterStop.ready)
       waitingFor.push(`the cluster would not be ready without this node: ${readinessAfterStop.message}`);
     return { spare: waitingFor.length === 0, possible: true, waitingFor };
@@ -98,25 +100,28 @@ export class SafeToStopCheck {
     ]);
   }
 
-  async #findPeerProblems(peer: NodeId, others: readonly NodeId[]): Promise<readonly string[]> {
+  async #findPeerProblems(peer: NodeId, otherMembers: readonly NodeId[]): Promise<readonly string[]> {
     const { calls, clock, config, placement } = this.#nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
     const { isWritable, hasSlowDisk } = await this.#fetchDiskState(peer);
     if (!isWritable) return [`${peer} cannot write to its disk`];
-    const slowDisk = `the disk of ${peer} is slow`;
-    if (hasSlowDisk === true) return [slowDisk];
+    const slowDiskMessage = `the disk of ${peer} is slow`;
+    if (hasSlowDisk === true) return [slowDiskMessage];
     const recordReply = await calls.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     if (recordReply.kind !== 'record') return [`${peer} is not responding`];
-    const unreachable = others.filter((other) => other !== peer && !recordReply.hears.includes(other));
+    const unreachable = otherMembers.filter((other) => other !== peer && !recordReply.hears.includes(other));
     if (unreachable.length > 0) return [`${peer} cannot reach ${unreachable.join(', ')}`];
     const sentAtMs = clock.monotonicNow();
     const report = calls
       .callOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
       .then((reply) => ({ reply, elapsedMs: clock.monotonicNow() - sentAtMs }));
-    const owned = ownedPartitions(placement, peer).map(({ partition }) => ({ partition, floorMs: 0 }));
+    const peerPartitions = ownedPartitions(placement, peer).map(({ partition }) => ({
+      partition,
+      floorMs: 0,
+    }));
     let syncingCount = 0;
-    for (let from = 0; from < owned.length; from += replicaLimits.merklePartitionsPerRequest) {
-      const partitions = owned.slice(from, from + replicaLimits.merklePartitionsPerRequest);
+    for (let start = 0; start < peerPartitions.length; start += replicaLimits.merklePartitionsPerRequest) {
+      const partitions = peerPartitions.slice(start, start + replicaLimits.merklePartitionsPerRequest);
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
       const reply = await calls.callOne(peer, request, timeoutMs);
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
@@ -125,7 +130,7 @@ export class SafeToStopCheck {
     const { reply, elapsedMs } = await report;
     // A peer runs an fsync before it replies to `floor-report`. So the latency reveals a slow disk even if the peer has not noticed it yet,
     // or runs an earlier release that does not report slow disks.
-    if (elapsedMs > slowSyncMs) return [slowDisk];
+    if (elapsedMs > slowSyncMs) return [slowDiskMessage];
     if (reply.kind !== 'floor-report') return [`${peer} is not responding`];
     const hints = this.#describeOldHints(peer, reply.oldestHint);
     return syncingCount === 0

@@ -29,8 +29,8 @@ import {
 } from './node-status.ts';
 import { computeReadiness, type Readiness } from './readiness.ts';
 
-interface ReporterParts {
-  readonly lasting: NodeServices;
+interface StatusReporterDependencies {
+  readonly services: NodeServices;
   readonly liveness: PeerLiveness;
   readonly epoch: () => EpochState;
   readonly membership: () => Membership;
@@ -39,14 +39,14 @@ interface ReporterParts {
 }
 
 export class StatusReporter implements StatusApi {
-  readonly #parts: ReporterParts;
+  readonly #dependencies: StatusReporterDependencies;
   readonly #services: NodeServices;
-  readonly #epoch: () => EpochState;
+  readonly #currentEpoch: () => EpochState;
 
-  constructor(parts: ReporterParts) {
-    this.#parts = parts;
-    this.#services = parts.lasting;
-    this.#epoch = parts.epoch;
+  constructor(dependencies: StatusReporterDependencies) {
+    this.#dependencies = dependencies;
+    this.#services = dependencies.services;
+    this.#currentEpoch = dependencies.epoch;
   }
 
   health(): Health {
@@ -54,12 +54,12 @@ export class StatusReporter implements StatusApi {
   }
 
   readiness(): Readiness {
-    return this.readinessWith(this.#services.isUp);
+    return this.readinessAssuming(this.#services.isUp);
   }
 
   /** The readiness that this node would have if exactly the members for which `isUp` holds were up. */
-  readinessWith(isUp: (node: NodeId) => boolean): Readiness {
-    const { config, placement, authority } = this.#epoch();
+  readinessAssuming(isUp: (node: NodeId) => boolean): Readiness {
+    const { config, placement, authority } = this.#currentEpoch();
     const { health, nodeClock, regions } = this.#services;
     return computeReadiness({
       config,
@@ -79,39 +79,43 @@ export class StatusReporter implements StatusApi {
 
   /** Why this node refuses some or all requests; undefined if it accepts them. */
   get refusal(): string | undefined {
-    if (this.#parts.isStopping()) return 'this node is stopping';
-    return this.#parts.pipeline().groups.arePending
+    if (this.#dependencies.isStopping()) return 'this node is stopping';
+    return this.#dependencies.pipeline().groups.arePending
       ? 'this cluster is new, and its key groups are not enabled yet'
       : undefined;
   }
 
   ring(): RingStatus {
-    return buildRingStatus(this.#epoch());
+    return buildRingStatus(this.#currentEpoch());
   }
 
   placementOf(key: Uint8Array): KeyPlacement {
     // A key in a key group is stored in the group's record, so the key has the replicas of that record.
-    const group = this.#parts.pipeline().groups.groupOf(keyBytes(key));
-    const { placement, partitioner } = this.#epoch().nodeContext;
+    const group = this.#dependencies.pipeline().groups.groupOf(keyBytes(key));
+    const { placement, partitioner } = this.#currentEpoch().nodeContext;
     return buildKeyPlacement(partitioner.tokenOf(group ?? key), placement);
   }
 
   hints(): HintStatus {
-    return buildHintStatus(this.#services.store, this.#services.observer, this.#epoch().handoff.lastError);
+    return buildHintStatus(
+      this.#services.store,
+      this.#services.observer,
+      this.#currentEpoch().handoff.lastError,
+    );
   }
 
   antiEntropy(): AntiEntropyStatus {
-    return this.#epoch().antiEntropy.status();
+    return this.#currentEpoch().antiEntropy.status();
   }
 
   floor(): FloorStatus {
-    return this.#epoch().floor.status(this.#services.observer);
+    return this.#currentEpoch().floor.status(this.#services.observer);
   }
 
   peers(): readonly PeerStatus[] {
     const { clock, health, suspicion, store } = this.#services;
-    const news = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
-    return listPeers(this.#epoch().config).map((id) => buildPeerStatus(id, news));
+    const sources = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
+    return listPeers(this.#currentEpoch().config).map((id) => buildPeerStatus(id, sources));
   }
 
   storage(): StoreStatus {
@@ -119,7 +123,7 @@ export class StatusReporter implements StatusApi {
   }
 
   get durations(): StatusApi['durations'] {
-    return this.#parts.pipeline().coordinator.durations;
+    return this.#dependencies.pipeline().coordinator.durations;
   }
 
   counters(): Readonly<Record<string, number>> {
@@ -128,16 +132,16 @@ export class StatusReporter implements StatusApi {
 
   /** This node's state, as reported in heartbeats. */
   status(): NodeStatus {
-    const epoch = this.#epoch();
+    const epoch = this.#currentEpoch();
     const { nodeClock, store, regions } = this.#services;
     return {
       wallMs: nodeClock.reportWallTime(),
       epoch: epoch.placement.epoch,
       partitionsToFetch: epoch.authority.partitionsToFetch,
-      recordsToHandOff: countRecordsToHandOver(epoch, this.#parts.membership().record, store),
+      recordsToHandOff: countRecordsToHandOver(epoch, this.#dependencies.membership().record, store),
       isAuthoritative: epoch.authority.isFullyAuthoritative,
       supportsPubSub: true,
-      ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
+      ...(this.#dependencies.liveness.isClusterNew ? { isNew: true } : {}),
       ...buildStorageFlags(store),
       ...regions.statusFields,
     };
