@@ -53,8 +53,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-keys-listed',
     guarantee: 'lists leave out keys that the user may not read',
     file: 'src/frontends/redis/keys/scan-commands.ts',
-    find: 'return visible !== undefined && session.mayRead(visible.key);',
-    replace: 'return visible !== undefined;',
+    find: 'return visibleEntry !== undefined && session.mayRead(visibleEntry.key);',
+    replace: 'return visibleEntry !== undefined;',
     tests: [byRedis],
   },
   {
@@ -109,8 +109,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-login-remembered',
     guarantee: 'a password is checked once, not with each request',
     file: 'src/frontends/access/password-checker.ts',
-    find: 'const immediate = findCached() ?? checkBlocked();',
-    replace: 'const immediate = checkBlocked();',
+    find: 'const cachedResult = findCached() ?? checkBlocked();',
+    replace: 'const cachedResult = checkBlocked();',
     tests: [passwords],
   },
   {

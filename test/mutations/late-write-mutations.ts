@@ -56,7 +56,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-expiry-of-redis',
     guarantee: 'an EXPIRE tells the store that it leaves the value as it is',
     file: 'src/frontends/redis/engine/key-cell.ts',
-    find: '    this.#expiryChanges++;\n',
+    find: '    this.#expiryChangeCount++;\n',
     replace: '',
     tests: ['src/frontends/redis/engine/key-cell.test.ts'],
   },

@@ -10,7 +10,7 @@ export const streamMutations: readonly Mutation[] = [
     name: 'stream-ids-ascend',
     guarantee: 'the id of a new entry is above all earlier ids, even with a clock that is behind',
     file: 'src/frontends/values/streams/stream-id.ts',
-    find: 'return now > last ? now : nextStreamId(last);',
+    find: 'return now > lastId ? now : nextStreamId(lastId);',
     replace: 'return now;',
     tests: ['src/frontends/values/streams/stream.test.ts'],
   },

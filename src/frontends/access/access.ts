@@ -113,19 +113,19 @@ export class Access {
     // Treat all unknown user names as one, and group IPv6 addresses by network. Otherwise a client could flood the log by varying its name
     // or address.
     const knownUser = user !== undefined && this.users?.findByName(user) !== undefined ? user : '';
-    const source = JSON.stringify([knownUser, toRateLimitSource(address), reason]);
+    const logKey = JSON.stringify([knownUser, toRateLimitSource(address), reason]);
     const nowMs = this.#now();
-    const last = this.#loggedRefusals.get(source);
+    const last = this.#loggedRefusals.get(logKey);
     if (last !== undefined && nowMs - last.atMs < clientLimits.refusalLogMs) {
       last.count++;
       return;
     }
-    this.#loggedRefusals.delete(source);
+    this.#loggedRefusals.delete(logKey);
     if (this.#loggedRefusals.size >= clientLimits.refusalsLoggedMax) {
       const [oldest = ''] = this.#loggedRefusals.keys();
       this.#loggedRefusals.delete(oldest);
     }
-    this.#loggedRefusals.set(source, { atMs: nowMs, count: 0 });
+    this.#loggedRefusals.set(logKey, { atMs: nowMs, count: 0 });
     const userLabel = user === undefined ? 'an unauthenticated client' : JSON.stringify(user.slice(0, 64));
     this.#observer.log('warn', 'access.refused', `${userLabel} was refused: ${reason}`, {
       address,

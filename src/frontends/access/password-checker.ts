@@ -34,7 +34,7 @@ const invalidLogin: LoginResult = { kind: 'wrong' };
 /** Default number of concurrent checks. It leaves one core free for the event loop, and two of libuv's four threads free for disk I/O. */
 const defaultConcurrency = availableParallelism() > 2 ? 2 : 1;
 /** Matches a trailing line break, which is stripped from names and secrets. A secret read from a file often ends with one. */
-const lineEnd = /\r?\n$/;
+const trailingNewline = /\r?\n$/;
 /** A dummy hash that is checked if the user is unknown, so that response times do not reveal which names exist. */
 const dummyHash = parsePasswordHash(`$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`);
 
@@ -57,8 +57,8 @@ export class PasswordChecker {
   /** Authenticates a client. The result is synchronous for a token or a cached password. */
   login(users: Users, credentials: Credentials, address: string): LoginResult | Promise<LoginResult> {
     // Normalise the credentials in the same way as the users file does; see `readPassword` and `usersSchema`.
-    const name = credentials.name?.replace(lineEnd, '').normalize('NFC');
-    const secret = credentials.secret.replace(lineEnd, '');
+    const name = credentials.name?.replace(trailingNewline, '').normalize('NFC');
+    const secret = credentials.secret.replace(trailingNewline, '');
     const tokenUser = users.findByToken(hashToken(secret));
     if (tokenUser !== undefined && (name === undefined || name === tokenUser.name))
       return { kind: 'authenticated', user: tokenUser };
@@ -79,12 +79,12 @@ export class PasswordChecker {
       const waitMs = this.#failures.remainingBlockMs(address);
       return waitMs > 0 ? { kind: 'blocked', waitMs } : undefined;
     };
-    const immediate = findCached() ?? checkBlocked();
-    if (immediate !== undefined) return immediate;
+    const cachedResult = findCached() ?? checkBlocked();
+    if (cachedResult !== undefined) return cachedResult;
 
     const source = toRateLimitSource(address);
-    const id = `${source} ${digest}`;
-    let check = this.#pendingChecks.get(id);
+    const checkId = `${source} ${digest}`;
+    let check = this.#pendingChecks.get(checkId);
     if (check === undefined) {
       if (this.#pendingChecks.size >= clientLimits.loginsWaitingMax) return { kind: 'busy' };
       check = this.#queue
@@ -95,8 +95,8 @@ export class PasswordChecker {
           cacheDigest(isValid ? this.#validDigests : this.#invalidDigests, digest);
           if (!isValid) this.#failures.add(address);
         })
-        .finally(() => this.#pendingChecks.delete(id));
-      this.#pendingChecks.set(id, check);
+        .finally(() => this.#pendingChecks.delete(checkId));
+      this.#pendingChecks.set(checkId, check);
     }
     return check.then(() => findCached() ?? checkBlocked() ?? { kind: 'busy' });
   }

@@ -23,14 +23,14 @@ export interface PasswordHash {
 /** OWASP's recommended scrypt parameters for 16 MiB of memory. One hash takes a quarter of a second on one core. */
 const defaultCost: PasswordHash['cost'] = { ln: 14, r: 8, p: 5 };
 /** Maximum memory for checking one hash. A users file with a more expensive hash is rejected, since any client can trigger a check. */
-const bytesMax = 256 * 1024 * 1024;
+const memoryBytesMax = 256 * 1024 * 1024;
 const parallelismMax = 16;
 const hashBytes = 32;
 const hashPattern =
   /^\$scrypt\$ln=(\d{1,2}),r=(\d{1,2}),p=(\d{1,2})\$([A-Za-z0-9+/]{11,86})\$([A-Za-z0-9+/]{43})$/;
 const tokenHashPattern = /^\$sha256\$[A-Za-z0-9+/]{43}$/;
 
-const derive: (
+const scryptAsync: (
   password: string,
   salt: Buffer,
   length: number,
@@ -51,7 +51,7 @@ export function parsePasswordHash(text: string): PasswordHash | undefined {
   const [, ln, r, p, salt = '', hash = ''] = hashPattern.exec(text) ?? [];
   const cost = { ln: Number(ln), r: Number(r), p: Number(p) };
   const isValid = cost.ln > 0 && cost.r > 0 && cost.p > 0 && cost.p <= parallelismMax;
-  if (!isValid || computeMemoryBytes(cost) > bytesMax) return undefined;
+  if (!isValid || computeMemoryBytes(cost) > memoryBytesMax) return undefined;
   return { text, cost, salt: Buffer.from(salt, 'base64'), hash: Buffer.from(hash, 'base64') };
 }
 
@@ -77,7 +77,12 @@ export function isTokenHash(text: string): boolean {
 function deriveHash(password: string, cost: PasswordHash['cost'], salt: Buffer): Promise<Buffer> {
   const { ln, r, p } = cost;
   // Normalise, so that a password matches whether the keyboard produces é as one code point or as two.
-  return derive(password.normalize('NFC'), salt, hashBytes, { N: 2 ** ln, r, p, maxmem: 2 * bytesMax });
+  return scryptAsync(password.normalize('NFC'), salt, hashBytes, {
+    N: 2 ** ln,
+    r,
+    p,
+    maxmem: 2 * memoryBytesMax,
+  });
 }
 
 function computeMemoryBytes({ ln, r }: PasswordHash['cost']): number {

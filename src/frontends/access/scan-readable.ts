@@ -38,10 +38,10 @@ export async function scanReadable(
     const page: ScanOutcome = await node.scan({ ...scanRequest, from: next, limit: pageSize });
     if (page.kind !== 'page') return page;
     next = page.next;
-    const found = page.entries
+    const visibleInPage = page.entries
       .filter(isVisible)
       .map((entry) => ({ entry, token: scanPositionOf(entry, node.partitioner) }));
-    visible.push(...found.sort((left, right) => compareTokens(left.token, right.token)));
+    visible.push(...visibleInPage.sort((left, right) => compareTokens(left.token, right.token)));
     const nextVisibleHigh = visible.slice(limit).find(({ token }) => token.high > from.high)?.token.high;
     const cursorHigh =
       nextVisibleHigh ?? (next !== undefined && now() >= deadlineMs ? (next.high & cursorMask) >>> 0 : 0);

@@ -35,9 +35,9 @@ export class User {
   readonly token: string | undefined;
   /** The user's entry without its secrets. */
   readonly rights: UserEntry;
-  readonly #readable: readonly Uint8Array[];
-  readonly #writable: readonly Uint8Array[];
-  readonly #channels: readonly Uint8Array[];
+  readonly #readPrefixes: readonly Uint8Array[];
+  readonly #writePrefixes: readonly Uint8Array[];
+  readonly #channelPrefixes: readonly Uint8Array[];
 
   constructor(entry: UserEntry) {
     const { name, password, token, read, write, channels = [], isMonitor, isAdmin } = entry;
@@ -47,38 +47,38 @@ export class User {
     this.isAdmin = isAdmin;
     this.password = password;
     this.token = token;
-    this.#writable = (isAdmin ? [''] : write).map(encode);
-    this.#readable = [...this.#writable, ...read.map(encode)];
-    this.#channels = (isAdmin ? [''] : channels).map(encode);
+    this.#writePrefixes = (isAdmin ? [''] : write).map(encode);
+    this.#readPrefixes = [...this.#writePrefixes, ...read.map(encode)];
+    this.#channelPrefixes = (isAdmin ? [''] : channels).map(encode);
     const hasSecret = password !== undefined || token !== undefined;
     // The empty placeholder token shows that the user must authenticate. No secret matches it.
     this.rights = { name, read, write, channels, isMonitor, isAdmin, ...(hasSecret ? { token: '' } : {}) };
   }
 
   mayRead(key: Uint8Array): boolean {
-    return hasAnyPrefix(key, this.#readable);
+    return hasAnyPrefix(key, this.#readPrefixes);
   }
 
   mayWrite(key: Uint8Array): boolean {
-    return hasAnyPrefix(key, this.#writable);
+    return hasAnyPrefix(key, this.#writePrefixes);
   }
 
   /** Whether the user may publish to a channel and subscribe to it. */
   mayUseChannel(channel: Uint8Array): boolean {
-    return hasAnyPrefix(channel, this.#channels);
+    return hasAnyPrefix(channel, this.#channelPrefixes);
   }
 
   /** Whether the user may use every channel that the pattern can match. */
   mayUsePattern(pattern: Uint8Array): boolean {
-    return hasAnyPrefix(literalPrefix(pattern), this.#channels);
+    return hasAnyPrefix(literalPrefix(pattern), this.#channelPrefixes);
   }
 
   get mayReadAll(): boolean {
-    return this.#readable.some(({ length }) => length === 0);
+    return this.#readPrefixes.some(({ length }) => length === 0);
   }
 
   get mayWriteAny(): boolean {
-    return this.#writable.length > 0;
+    return this.#writePrefixes.length > 0;
   }
 
   /** Whether the user has neither a password nor a token, so that any client can act as this user. */

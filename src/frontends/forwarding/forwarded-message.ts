@@ -33,7 +33,7 @@ export function decodeForwarded<Header extends object>(content: Uint8Array): For
   const reader = new FieldReader(
     content,
     0,
-    (fault) => new StoreError('FRAME_INVALID', `a forwarded message ${fault}`),
+    (reason) => new StoreError('FRAME_INVALID', `a forwarded message ${reason}`),
   );
   const header = JSON.parse(decoder.decode(reader.bytes(reader.uint32()))) as Header;
   const parts: Uint8Array[] = [];

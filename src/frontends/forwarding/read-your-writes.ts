@@ -31,22 +31,22 @@ export async function waitUntilVisible(
   /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
   const changesByRecord = new Map<string, ChangedKey>();
   for (const change of changes) {
-    const record = keyToString(keyBytes(node.groupOf(change.key) ?? change.key));
-    if (changesByRecord.get(record)?.isDeleted !== false) changesByRecord.set(record, change);
+    const recordKey = keyToString(keyBytes(node.groupOf(change.key) ?? change.key));
+    if (changesByRecord.get(recordKey)?.isDeleted !== false) changesByRecord.set(recordKey, change);
   }
   if (changesByRecord.size === 0) return;
   let isDone = false;
   const cleanups: (() => void)[] = [];
   await new Promise<void>((resolve) => {
-    const missing = new Set(changesByRecord.values());
+    const pending = new Set(changesByRecord.values());
     cleanups.push(after(clientLimits.readYourWritesMsMax, resolve));
     for (const change of changesByRecord.values()) {
       let isWatched = false;
       const check = async (): Promise<void> => {
         const read = await node.get({ key: change.key });
-        if (read.kind === 'unavailable' || isVisible(read, change)) missing.delete(change);
-        if (missing.size === 0) resolve();
-        if (isDone || isWatched || !missing.has(change)) return;
+        if (read.kind === 'unavailable' || isVisible(read, change)) pending.delete(change);
+        if (pending.size === 0) resolve();
+        if (isDone || isWatched || !pending.has(change)) return;
         isWatched = true;
         cleanups.push(
           node.watch(change.key, newestVersionOf(read), () => void check().catch(() => resolve())),

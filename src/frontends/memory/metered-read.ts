@@ -6,7 +6,7 @@ import { DelegatingPageLoader, type PageLoader } from '../../replica/pages/tree-
 import type { ReadMemoryBudget } from '../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from './reservation.ts';
 
-const deferral = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
+const deferredRefusal = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
 
 /** The memory of one attempt. */
 export class ReadMeter implements ReadMemoryBudget {
@@ -23,17 +23,17 @@ export class ReadMeter implements ReadMemoryBudget {
   admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     this.#readBytes = Math.max(this.#readBytes, bytes);
     try {
-      return this.#tryReserve(1) ? undefined : deferral;
+      return this.#tryReserve(1) ? undefined : deferredRefusal;
     } catch (error) {
       return { code: errorCodeOf(error), message: errorMessageOf(error) };
     }
   }
 
-  /** Reserves `bytes` for the reply, or throws. `growing` means that the reply may need more, so a wait asks for twice as much. */
-  require(bytes: number, growing?: 'growing'): void {
+  /** Reserves `bytes` for the reply, or throws. `mayGrow` means that the reply may need more, so a wait asks for twice as much. */
+  require(bytes: number, mayGrow?: 'growing'): void {
     this.#replyBytes = Math.max(this.#replyBytes, bytes);
-    if (!this.#tryReserve(growing === undefined ? 1 : 2))
-      throw new StoreError(deferral.code, deferral.message);
+    if (!this.#tryReserve(mayGrow === undefined ? 1 : 2))
+      throw new StoreError(deferredRefusal.code, deferredRefusal.message);
   }
 
   /** Wraps the pages of a large collection, so that each load is reserved first. */
@@ -46,10 +46,13 @@ export class ReadMeter implements ReadMemoryBudget {
     return new DelegatingPageLoader(() => pages.hasMissing, load);
   }
 
-  #tryReserve(growth: number): boolean {
+  #tryReserve(growthFactor: number): boolean {
     const bytes = Math.max(this.#readBytes, this.#replyBytes);
     if (this.neededBytes === 0 && this.#reservation.tryGrow(bytes)) return true;
-    this.neededBytes = Math.min(growth * bytes, this.#reservation.account.budget.limits.requestBytesMax);
+    this.neededBytes = Math.min(
+      growthFactor * bytes,
+      this.#reservation.account.budget.limits.requestBytesMax,
+    );
     return false;
   }
 }
@@ -94,7 +97,7 @@ export async function readSummaries<Key, Summary>(
   const readSmall = async (key: Key): Promise<{ readonly summary: Summary } | undefined> => {
     let isLarge = false;
     try {
-      return { summary: await read(key, { admit: () => ((isLarge = true), deferral) }) };
+      return { summary: await read(key, { admit: () => ((isLarge = true), deferredRefusal) }) };
     } catch (error) {
       if (!isLarge) throw error;
       return undefined;

@@ -59,7 +59,7 @@ export class ReplyBudget {
   readonly #waiters: BudgetWaiter[] = [];
   #mainBytes = 0;
   #spareBytes = 0;
-  #tickets = 0;
+  #lastTicket = 0;
 
   constructor(limits: ReplyLimits) {
     this.limits = limits;
@@ -103,7 +103,7 @@ export class ReplyBudget {
   }
 
   nextTicket(): number {
-    return ++this.#tickets;
+    return ++this.#lastTicket;
   }
 
   /** Queues a waiter, which may be granted before this call returns. */

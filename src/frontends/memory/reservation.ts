@@ -30,7 +30,7 @@ export class ReplyAccount {
   spareBytes = 0;
   isClosed = false;
   /** The functions that abort the waits of this connection's requests. */
-  readonly waitAborts = new Set<() => void>();
+  readonly abortCallbacks = new Set<() => void>();
 
   constructor(budget: ReplyBudget) {
     this.budget = budget;
@@ -59,7 +59,7 @@ export class ReplyAccount {
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    for (const abort of this.waitAborts) abort();
+    for (const abort of this.abortCallbacks) abort();
     this.budget.add(-this.mainBytes, -this.spareBytes);
   }
 }
@@ -180,11 +180,11 @@ export class Reservation {
     let wake = (): void => undefined;
     if (!account.isClosed) {
       await new Promise<void>((resolve) => {
-        account.waitAborts.add((wake = resolve));
+        account.abortCallbacks.add((wake = resolve));
         start(resolve);
       });
     }
-    account.waitAborts.delete(wake);
+    account.abortCallbacks.delete(wake);
     if (account.isClosed) throw outOfMemoryError();
   }
 

@@ -158,26 +158,26 @@ async function executeByQuorum<Result>(
   const { mode, key, keys: otherKeys = [] } = operation;
   const keys = mode === 'plain write' || mode === 'no key' ? [] : [key, ...otherKeys];
   const reads = keys.length === 0 ? [] : await readEach(access, operation, keys);
-  const failed = reads.find(
+  const failedRead = reads.find(
     (read) => read.kind === 'unavailable' && !(read.code === 'SIBLINGS' && mode === 'plain delete'),
   );
-  if (failed?.kind === 'unavailable') return { ...failed, kind: 'refused' };
-  const trees = reads.map((read) => access.node.pagesOf(read));
+  if (failedRead?.kind === 'unavailable') return { ...failedRead, kind: 'refused' };
+  const pagesByRead = reads.map((read) => access.node.pagesOf(read));
   // `decide` usually passes the same array objects that the operation declared, so compare by identity before comparing bytes.
   const indexOfKey = (storedKey: Uint8Array): number =>
     keys.includes(storedKey)
       ? keys.indexOf(storedKey)
-      : keys.findIndex((declared) => equalBytes(declared, storedKey));
+      : keys.findIndex((declaredKey) => equalBytes(declaredKey, storedKey));
   const getValue = (storedKey: Uint8Array): CurrentValue | undefined => {
     const index = indexOfKey(storedKey);
     const read = reads[index];
     if (read?.kind === 'unavailable') return siblingsPlaceholder;
-    return read?.kind === 'found' ? createCurrentValue(read.version, trees[index]?.trees) : undefined;
+    return read?.kind === 'found' ? createCurrentValue(read.version, pagesByRead[index]?.trees) : undefined;
   };
-  const pages = trees.filter((tree) => tree !== undefined);
+  const loaders = pagesByRead.filter((readPages) => readPages !== undefined);
   const decision = await runDecide(access, operation, {
     stored: getValue,
-    pages: pages[0] && DelegatingPageLoader.all(pages),
+    pages: loaders[0] && DelegatingPageLoader.all(loaders),
   });
   // A page of a large collection could not be fetched, so retry once. A membership change may have aborted the RPC. Or a write may have
   // replaced the version that was read, and freed that version's pages.
@@ -186,7 +186,7 @@ async function executeByQuorum<Result>(
       ? await executeByQuorum(access, operation, attemptsLeft - 1)
       : pagesUnavailableOutcome;
   if (decision.mutations.length === 0) return toDoneOutcome(decision);
-  if (mode === 'touch' && pages.length > 0) return touchRefusal;
+  if (mode === 'touch' && loaders.length > 0) return touchRefusal;
   const failure = await writeEach(
     access,
     operation,
@@ -236,16 +236,16 @@ function readEach(
 function writeEach(
   { node, batcher }: NodeAccess,
   operation: Operation<unknown>,
-  changes: readonly KeyMutation[],
+  mutations: readonly KeyMutation[],
   findRead: (key: Uint8Array) => ReadOutcome | undefined,
 ): Promise<UpdateOutcome<never> | undefined> {
-  let remaining = changes.length;
+  let remaining = mutations.length;
   let failure: UpdateOutcome<never> | undefined;
   return new Promise((resolve) => {
     // The write had already been passed to the node when the exception was thrown, so its outcome is unknown.
     const onThrown = (error: unknown): void =>
       resolve({ kind: 'unknown', ...toRefusal(error), attempts: [] });
-    for (const [index, keyChange] of changes.entries()) {
+    for (const [index, mutation] of mutations.entries()) {
       const onOutcome = (outcome: WriteOutcome): void => {
         operation.onWritten?.(outcome, index);
         if (outcome.kind === 'unknown' && failure?.kind !== 'unknown') failure = { ...outcome, attempts: [] };
@@ -255,8 +255,8 @@ function writeEach(
       const write = createPlainWrite(
         node.partitioner,
         operation,
-        keyChange,
-        findRead(keyChange.key),
+        mutation,
+        findRead(mutation.key),
         onOutcome,
       );
       batcher.write(Object.assign(write, { onThrown }));
@@ -278,10 +278,10 @@ function createPlainWrite(
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? mutation;
   assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
-  const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];
+  const [{ value, contentType }, { expiresAtMs }, originalDot] = [content, mutation, version?.dot];
   return createWrite(
     partitioner,
-    { key, client, context, value, contentType, expiresAtMs, writtenAs: originalVersion },
+    { key, client, context, value, contentType, expiresAtMs, writtenAs: originalDot },
     onOutcome,
   );
 }
@@ -312,22 +312,22 @@ async function runDecide<Result>(
   { decide, mode, options }: Operation<Result>,
   { stored, pages }: { readonly stored: KeyValues; readonly pages: PageLoader | undefined },
 ): Promise<MultiKeyDecision<Result> | undefined> {
-  let loads = 0;
+  let loadCount = 0;
   const load = (): Promise<boolean> => {
     const refusal = options?.memory?.admit('pages', pages?.bytes ?? 0);
     if (refusal !== undefined) throw new StoreError(refusal.code, refusal.message);
-    loads++;
+    loadCount++;
     return pages?.load() ?? Promise.resolve(false);
   };
   const loader = pages && new DelegatingPageLoader(() => pages.hasMissing, load);
   const run = (): ReturnType<typeof decide> => {
     // Newly loaded pages may be from another point in time. Changing the version after each load makes a long-running `decide` restart.
-    const version = String(loads);
-    const versionedKeys = Object.assign((key: Uint8Array) => stored(key), {
+    const version = String(loadCount);
+    const versionedValues = Object.assign((key: Uint8Array) => stored(key), {
       keysAfter: stored.keysAfter,
       fingerprint: () => version,
     });
-    return decide(versionedKeys, getLocalTime(access, mode));
+    return decide(versionedValues, getLocalTime(access, mode));
   };
   for (;;) {
     const result = (await withPages(loader, run))?.result;

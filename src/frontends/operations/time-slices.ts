@@ -3,7 +3,7 @@
 import { clientLimits } from '../client-limits.ts';
 
 /** The tasks of this process that are waiting to run their next time slice, in order. */
-const paused: (() => void)[] = [];
+const pausedTasks: (() => void)[] = [];
 
 /**
  * Resolves when the caller may run its next time slice. Only one task resumes per event-loop tick, so a tick takes one slice however many
@@ -11,13 +11,13 @@ const paused: (() => void)[] = [];
  */
 export function nextSlice(): Promise<void> {
   return new Promise((resolve) => {
-    if (paused.push(resolve) === 1) setImmediate(resumeOne);
+    if (pausedTasks.push(resolve) === 1) setImmediate(resumeOne);
   });
 }
 
 function resumeOne(): void {
-  paused.shift()?.();
-  if (paused.length > 0) setImmediate(resumeOne);
+  pausedTasks.shift()?.();
+  if (pausedTasks.length > 0) setImmediate(resumeOne);
 }
 
 /** When `isTickOverBudget` was first called in the current event-loop tick. */

@@ -46,11 +46,11 @@ function createWatchedKey(): WatchedKey {
 
 export class KeyActivity {
   readonly #wallNow: () => number;
-  readonly #high = new Uint32Array(slotCount);
-  readonly #low = new Uint32Array(slotCount);
-  readonly #atMs = new Float64Array(slotCount);
+  readonly #tokenHighs = new Uint32Array(slotCount);
+  readonly #tokenLows = new Uint32Array(slotCount);
+  readonly #writeTimesMs = new Float64Array(slotCount);
   readonly #clients: string[] = Array.from({ length: slotCount }, () => '');
-  readonly #watched = new Map<string, WatchedKey>();
+  readonly #watchedKeys = new Map<string, WatchedKey>();
 
   constructor(wallNow: () => number) {
     this.#wallNow = wallNow;
@@ -58,32 +58,32 @@ export class KeyActivity {
 
   /** Whether any key is open in the console. If so, callers should call `recordChange` for each write. */
   get isWatching(): boolean {
-    return this.#watched.size > 0;
+    return this.#watchedKeys.size > 0;
   }
 
   /** Records that a client wrote the key with this token. */
   recordWriter({ high, low }: Token, client: string): void {
     const slot = low & (slotCount - 1);
-    this.#high[slot] = high;
-    this.#low[slot] = low;
-    this.#atMs[slot] = this.#wallNow();
+    this.#tokenHighs[slot] = high;
+    this.#tokenLows[slot] = low;
+    this.#writeTimesMs[slot] = this.#wallNow();
     this.#clients[slot] = client;
   }
 
   /** The last client that wrote the key through this node; undefined if unknown. */
   findWriter({ high, low }: Token): Writer | undefined {
     const slot = low & (slotCount - 1);
-    const atMs = this.#atMs[slot] ?? 0;
-    if (atMs === 0 || this.#high[slot] !== high || this.#low[slot] !== low) return undefined;
+    const atMs = this.#writeTimesMs[slot] ?? 0;
+    if (atMs === 0 || this.#tokenHighs[slot] !== high || this.#tokenLows[slot] !== low) return undefined;
     return { client: this.#clients[slot] ?? '', atMs };
   }
 
   /** Records a write and its command, if the key is open in the console. */
-  recordChange(key: Uint8Array, client: string, describe: () => readonly string[]): void {
-    const watched = this.#watched.get(keyToString(keyBytes(key)));
-    if (watched === undefined) return;
-    const change = { client, atMs: this.#wallNow(), args: describe() };
-    watched.changes = [change, ...watched.changes].slice(0, changesMax);
+  recordChange(key: Uint8Array, client: string, formatArgs: () => readonly string[]): void {
+    const watchedKey = this.#watchedKeys.get(keyToString(keyBytes(key)));
+    if (watchedKey === undefined) return;
+    const change = { client, atMs: this.#wallNow(), args: formatArgs() };
+    watchedKey.changes = [change, ...watchedKey.changes].slice(0, changesMax);
   }
 
   /** Registers `viewer`, and returns the key's changes and viewers. The key then stays tracked for `watchTtlMs`. */
@@ -92,15 +92,15 @@ export class KeyActivity {
     viewer: Viewer,
   ): Pick<WatchedKey, 'changes'> & { readonly viewers: readonly Viewer[] } {
     const nowMs = this.#wallNow();
-    for (const [name, { untilMs }] of this.#watched) if (untilMs < nowMs) this.#watched.delete(name);
+    for (const [name, { untilMs }] of this.#watchedKeys) if (untilMs < nowMs) this.#watchedKeys.delete(name);
     const name = keyToString(keyBytes(key));
-    const watched = this.#watched.get(name) ?? createWatchedKey();
-    if (this.#watched.size < watchedKeysMax) this.#watched.set(name, watched);
-    watched.untilMs = nowMs + watchTtlMs;
-    for (const { window, untilMs } of watched.viewers.values())
-      if (untilMs < nowMs) watched.viewers.delete(window);
-    if (watched.viewers.size < viewersMax || watched.viewers.has(viewer.window))
-      watched.viewers.set(viewer.window, { ...viewer, untilMs: watched.untilMs });
-    return { changes: watched.changes, viewers: [...watched.viewers.values()] };
+    const watchedKey = this.#watchedKeys.get(name) ?? createWatchedKey();
+    if (this.#watchedKeys.size < watchedKeysMax) this.#watchedKeys.set(name, watchedKey);
+    watchedKey.untilMs = nowMs + watchTtlMs;
+    for (const { window, untilMs } of watchedKey.viewers.values())
+      if (untilMs < nowMs) watchedKey.viewers.delete(window);
+    if (watchedKey.viewers.size < viewersMax || watchedKey.viewers.has(viewer.window))
+      watchedKey.viewers.set(viewer.window, { ...viewer, untilMs: watchedKey.untilMs });
+    return { changes: watchedKey.changes, viewers: [...watchedKey.viewers.values()] };
   }
 }

@@ -98,12 +98,12 @@ export class RecentRequests {
   readonly #node: DiagnosedNode;
   readonly #wallNow: () => number;
   /** Slow requests, newest first. */
-  #slow: readonly RecordedRequest[] = [];
-  #failed: readonly RecordedRequest[] = [];
+  #slowRequests: readonly RecordedRequest[] = [];
+  #failedRequests: readonly RecordedRequest[] = [];
   /** The number of slow requests since startup. */
   #slowTotal = 0;
   /** The number of failures in each second, including failures that were not stored. */
-  readonly #failures = new Map<number, number>();
+  readonly #failuresBySecond = new Map<number, number>();
 
   constructor(node: DiagnosedNode, wallNow: () => number = () => node.wallNow()) {
     this.#node = node;
@@ -121,7 +121,7 @@ export class RecentRequests {
 
   /** Slow requests, newest first. */
   get slow(): readonly RecordedRequest[] {
-    return this.#slow;
+    return this.#slowRequests;
   }
 
   /** The sequence number of the latest slow request, counting from 0. */
@@ -132,26 +132,29 @@ export class RecentRequests {
   /** Requests that failed within the last `recentWindowMs`, newest first. */
   get failed(): readonly RecordedRequest[] {
     const sinceMs = this.#wallNow() - recentWindowMs;
-    return this.#failed.filter(({ startedAtMs }) => startedAtMs > sinceMs);
+    return this.#failedRequests.filter(({ startedAtMs }) => startedAtMs > sinceMs);
   }
 
   /** How many requests have failed within the last `seconds`. */
   countRecentFailures(seconds: number): number {
-    const since = Math.floor(this.#wallNow() / 1_000) - seconds;
-    return [...this.#failures].reduce((sum, [second, count]) => (second > since ? sum + count : sum), 0);
+    const sinceSecond = Math.floor(this.#wallNow() / 1_000) - seconds;
+    return [...this.#failuresBySecond].reduce(
+      (sum, [second, count]) => (second > sinceSecond ? sum + count : sum),
+      0,
+    );
   }
 
   recordSlow(request: FinishedRequest, failure?: Failure): void {
     const recorded = this.#toRecorded(request, { failure, cause: this.#diagnose(request) });
     this.#slowTotal++;
-    this.#slow = [recorded, ...this.#slow].slice(0, this.lengthMax);
+    this.#slowRequests = [recorded, ...this.#slowRequests].slice(0, this.lengthMax);
   }
 
   /** Counts a failure, and stores the request unless `failuresPerSecondMax` is exceeded. `describe` is called only for a stored request. */
   recordFailure(failure: Failure, describe: () => FinishedRequest): void {
     const second = Math.floor(this.#wallNow() / 1_000);
-    const count = (this.#failures.get(second) ?? 0) + 1;
-    this.#failures.set(second, count);
+    const count = (this.#failuresBySecond.get(second) ?? 0) + 1;
+    this.#failuresBySecond.set(second, count);
     if (count === 1) this.#pruneBefore(second - recentWindowMs / 1_000);
     if (count > failuresPerSecondMax) return;
     const request = describe();
@@ -159,16 +162,16 @@ export class RecentRequests {
       failure,
       cause: this.#diagnose(request) || failure.message,
     });
-    this.#failed = [recorded, ...this.#failed].slice(0, failuresMax);
+    this.#failedRequests = [recorded, ...this.#failedRequests].slice(0, failuresMax);
   }
 
   clearSlow(): void {
-    this.#slow = [];
+    this.#slowRequests = [];
   }
 
   #pruneBefore(second: number): void {
-    for (const countedSecond of this.#failures.keys())
-      if (countedSecond < second) this.#failures.delete(countedSecond);
+    for (const countedSecond of this.#failuresBySecond.keys())
+      if (countedSecond < second) this.#failuresBySecond.delete(countedSecond);
   }
 
   #toRecorded(
@@ -188,10 +191,12 @@ export class RecentRequests {
     const { id } = this.#node;
     const replicaIds = key === undefined ? undefined : new Set(this.#node.placementOf(key).owners);
     const peers = this.#node.peers().filter((peer) => replicaIds === undefined || replicaIds.has(peer.id));
-    const down = peers.filter(({ up }) => !up).map((peer) => peer.id);
-    if (down.length > 0) return `${down.join(' and ')} ${down.length === 1 ? 'is' : 'are'} down`;
-    const slow = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
-    if (slow.length > 0) return `${slow.join(' and ')} ${slow.length === 1 ? 'is' : 'are'} responding slowly`;
+    const downPeerIds = peers.filter(({ up }) => !up).map((peer) => peer.id);
+    if (downPeerIds.length > 0)
+      return `${downPeerIds.join(' and ')} ${downPeerIds.length === 1 ? 'is' : 'are'} down`;
+    const slowPeerIds = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
+    if (slowPeerIds.length > 0)
+      return `${slowPeerIds.join(' and ')} ${slowPeerIds.length === 1 ? 'is' : 'are'} responding slowly`;
     return this.#node.admission().queued > 0 ? `${id} is overloaded` : slowHint;
   }
 }

@@ -167,7 +167,7 @@ export class Session implements WaitingClient {
   /** The watched keys or, if `WATCH` failed, its error. After such an error, the next `EXEC` fails too. */
   watched: readonly WatchedKey[] | CommandError | undefined = undefined;
   /** Which replies `CLIENT REPLY` suppresses. `for-this` refers to the most recently started command. */
-  replySuppression: 'for-all' | 'for-next' | 'for-this' | undefined = undefined;
+  replySuppression: 'off' | 'skip-next' | 'skip-current' | undefined = undefined;
   readonly subscriptions: SessionSubscriptions;
   /** The client's blocking wait; undefined unless the client is blocked on a key. */
   waiter: SessionWaiter | undefined = undefined;
@@ -197,7 +197,7 @@ export class Session implements WaitingClient {
   /** The request that was started last, while it runs. Its operations charge their memory to it. */
   request: (MeteredRequest & { readonly earlierWrites?: EarlierWrites | undefined }) | undefined = undefined;
   /** The operations that are waiting for memory, or for an earlier operation that is. */
-  readonly deferred: OperationMeter[] = [];
+  readonly deferredMeters: OperationMeter[] = [];
   lastCommand = '';
   lastCommandAtMs: number;
   /** The smallest number of replicas that acknowledged any write of this connection since the last `WAIT`. */
@@ -290,9 +290,9 @@ export class Session implements WaitingClient {
 
   /** Whether commands on these keys can run as one atomic operation. False if any key may have siblings. */
   canRunAtomically(keys: readonly Buffer[]): boolean {
-    const [first, ...others] = keys.map((key) => this.toStoredKey(key));
+    const [first, ...otherKeys] = keys.map((key) => this.toStoredKey(key));
     if (first === undefined || keys.some((key) => this.keepsSiblings(key))) return false;
-    return others.every((key) => canUpdateAtomically(this.node, first, key));
+    return otherKeys.every((key) => canUpdateAtomically(this.node, first, key));
   }
 
   /** Whether these keys belong to one key group. */
@@ -340,9 +340,9 @@ export class Session implements WaitingClient {
   /** Advances the `CLIENT REPLY` state at the start of a command, and returns whether that command's reply is suppressed. */
   advanceReplySuppression(): boolean {
     const { replySuppression } = this;
-    if (replySuppression === 'for-next') this.replySuppression = 'for-this';
-    else if (replySuppression === 'for-this') this.replySuppression = undefined;
-    return replySuppression === 'for-next' || replySuppression === 'for-all';
+    if (replySuppression === 'skip-next') this.replySuppression = 'skip-current';
+    else if (replySuppression === 'skip-current') this.replySuppression = undefined;
+    return replySuppression === 'skip-next' || replySuppression === 'off';
   }
 
   /** Restores the defaults, for `RESET`. */

@@ -13,14 +13,14 @@ export interface ClientSocket {
 
 /** Closes a batch of the connections that have been idle longest. Returns false if no connection is idle. */
 export function closeLongestIdle(connections: Iterable<ClientSocket>, nowMs: number): boolean {
-  const idle: { readonly connection: ClientSocket; readonly sinceMs: number }[] = [];
+  const idleConnections: { readonly connection: ClientSocket; readonly sinceMs: number }[] = [];
   for (const connection of connections) {
     const sinceMs = connection.idleSinceMs;
     // A short pause between two requests does not make a client idle.
     if (sinceMs !== undefined && nowMs - sinceMs >= clientLimits.idleMsMin)
-      idle.push({ connection, sinceMs });
+      idleConnections.push({ connection, sinceMs });
   }
-  idle.sort((left, right) => left.sinceMs - right.sinceMs);
-  for (const { connection } of idle.slice(0, clientLimits.idleCloseBatchMax)) connection.destroy();
-  return idle.length > 0;
+  idleConnections.sort((left, right) => left.sinceMs - right.sinceMs);
+  for (const { connection } of idleConnections.slice(0, clientLimits.idleCloseBatchMax)) connection.destroy();
+  return idleConnections.length > 0;
 }

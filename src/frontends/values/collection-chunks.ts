@@ -89,15 +89,15 @@ function createElementChunker(collection: ElementCollection): (start: number) =>
     let bytes = 0;
     for (;;) {
       const from = start + elements.length;
-      const next = slice(from, from + sliceBatchSize);
-      for (const element of next) {
+      const batch = slice(from, from + sliceBatchSize);
+      for (const element of batch) {
         bytes += elementBytes(element);
         // An element that exceeds the size limit gets a part of its own.
         const isFull = elements.length >= chunkElementsMax || bytes > chunkBytesMax;
         if (isFull && elements.length > 0) return toChunk(elements);
         elements.push(element);
       }
-      if (next.length === 0) return toChunk(elements);
+      if (batch.length === 0) return toChunk(elements);
     }
   };
 }

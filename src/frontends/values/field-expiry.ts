@@ -31,15 +31,15 @@ export function decodeExpiringHash(stored: StoredValue): Hash | undefined {
 
 /**
  * Prepares a value for writing. If the value is a hash in which every field has an expiry, sets the stored record to expire no later than
- * the last field does. If the value is only part of a hash, pass the latest field expiry of the whole hash as `lastMs`.
+ * the last field does. If the value is only part of a hash, pass the latest field expiry of the whole hash as `lastFieldExpiryMs`.
  */
 export function withRecordExpiry(
   stored: StoredValue & { readonly expiresAtMs: number },
-  lastMs?: number,
+  lastFieldExpiryMs?: number,
 ): StoredValue & { readonly expiresAtMs: number } {
   const hash = decodeExpiringHash(stored);
   if (hash === undefined) return stored;
-  const expiresAtMs = hash.updateRecordExpiry(stored.expiresAtMs, lastMs);
+  const expiresAtMs = hash.updateRecordExpiry(stored.expiresAtMs, lastFieldExpiryMs);
   return { ...encodeCollection(hash, Infinity), expiresAtMs };
 }
 
@@ -54,9 +54,9 @@ export async function nextFieldExpiryMs(
 ): Promise<number> {
   if (read.kind !== 'found' || kindByContentType.get(read.version.contentType) !== 'hash') return 0;
   const pages = node.pagesOf(read);
-  const next = await withPages(pages, () => {
+  const outcome = await withPages(pages, () => {
     const hash = pages === undefined ? decodeExpiringHash(read.version) : new Hash(pages.trees);
     return hash?.hideExpired(afterMs).nextExpiryMs ?? 0;
   });
-  return next?.result ?? afterMs;
+  return outcome?.result ?? afterMs;
 }

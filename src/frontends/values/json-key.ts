@@ -17,9 +17,9 @@ export interface KeyFields {
   readonly key_base64?: string;
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const base64Prefix = 'base64:';
-const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
+const base64Pattern = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** The bytes of the key in `fields`. Throws `MISSING_KEY`, `KEY_TOO_LARGE` or `BAD_REQUEST`. */
 export function parseKeyFields(fields: KeyFields, fieldPrefix = ''): Uint8Array {
@@ -51,7 +51,7 @@ export function toPropertyName(key: Uint8Array): string {
 
 /** Decodes padded standard base64. If the text is invalid, throws a `BAD_REQUEST` error that names `field`. */
 export function decodeBase64(text: string, field: string): Uint8Array {
-  if (text.length % 4 !== 0 || !base64.test(text)) {
+  if (text.length % 4 !== 0 || !base64Pattern.test(text)) {
     throw badRequest(`${field} is not base64 (standard alphabet, padded)`);
   }
   return Buffer.from(text, 'base64');
@@ -64,7 +64,7 @@ export function encodeBase64(bytes: Uint8Array): string {
 /** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
-    return utf8.decode(bytes);
+    return utf8Decoder.decode(bytes);
   } catch {
     // The decoder throws a TypeError for bytes that are not UTF-8.
     return undefined;

@@ -93,8 +93,8 @@ class ChunkReader {
     this.require(2 * this.expectedBytes);
   }
 
-  require(bytes: number, growing?: 'growing'): void {
-    this.#meter.require(this.#heapBytes + bytes, growing);
+  require(bytes: number, mayGrow?: 'growing'): void {
+    this.#meter.require(this.#heapBytes + bytes, mayGrow);
   }
 
   /** Reserves memory for decoded elements, in addition to the reply. */
@@ -144,8 +144,8 @@ class ChunkReader {
 }
 
 async function buildJson(reader: ChunkReader, nowMs: number): Promise<Uint8Array> {
-  const entries = await reader.read((collection) => (collection.kind === 'stream' ? collection.size : 0));
-  reader.reserveHeap(Math.min(entries * entryHeapBytes, entriesHeapBytesMax));
+  const entryCount = await reader.read((collection) => (collection.kind === 'stream' ? collection.size : 0));
+  reader.reserveHeap(Math.min(entryCount * entryHeapBytes, entriesHeapBytesMax));
   const fragments: Uint8Array[] = [];
   let suffix: string | undefined;
   for await (const chunk of reader.chunks(nowMs)) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { storedLibrariesKey } from '../../frontends/redis/functions/stored-libraries.ts';
+import { storedLibrariesKey } from '../../frontends/redis/functions/library-store.ts';
 import { Hash } from '../../frontends/values/collections/hash.ts';
 import { List } from '../../frontends/values/collections/list.ts';
 import { MemberSet } from '../../frontends/values/collections/member-set.ts';

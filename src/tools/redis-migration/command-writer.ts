@@ -7,10 +7,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import { siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { databases, toKeyName } from '../../frontends/redis/databases/database.ts';
-import {
-  extractLibrarySources,
-  storedLibrariesKey,
-} from '../../frontends/redis/functions/stored-libraries.ts';
+import { extractLibrarySources, storedLibrariesKey } from '../../frontends/redis/functions/library-store.ts';
 import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
 import {
   toStreamContent,

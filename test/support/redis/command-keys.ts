@@ -121,7 +121,7 @@ export class CommandKeys {
     try {
       if (!matchesArity(command, args.length)) throw arityError(command.name);
       const reply = this.#encode(command.onKey?.(cell, args) ?? { kind: 'null' });
-      return { change: cell.change, reply };
+      return { change: cell.mutation, reply };
     } catch (error) {
       return { change: { kind: 'keep' }, reply: this.#encode(errorToReply(error)) };
     }

@@ -21,21 +21,23 @@ export const redisVersion = '7.4.0';
 type Section = readonly (readonly [string, string | number])[];
 
 /** Renders the requested sections, or the default sections if none is requested. Unknown section names are ignored. */
-export async function formatInfo(session: Session, requested: readonly string[]): Promise<string> {
+export async function formatInfo(session: Session, requestedSections: readonly string[]): Promise<string> {
   const isRequested = (name: string): boolean => {
     // As in Redis, `commandstats` must be requested explicitly, and `all` omits `modules`.
-    const isDefault = requested.length === 0 || requested.includes('default');
-    if (requested.includes(name) || requested.includes('everything')) return true;
-    return (isDefault && name !== 'commandstats') || (requested.includes('all') && name !== 'modules');
+    const isDefault = requestedSections.length === 0 || requestedSections.includes('default');
+    if (requestedSections.includes(name) || requestedSections.includes('everything')) return true;
+    return (
+      (isDefault && name !== 'commandstats') || (requestedSections.includes('all') && name !== 'modules')
+    );
   };
   const keyspace = isRequested('keyspace')
-    ? await buildKeyspaceSection(session, requested.includes('keyspace') ? 'count' : 'estimate')
+    ? await buildKeyspaceSection(session, requestedSections.includes('keyspace') ? 'count' : 'estimate')
     : [];
   const isCluster =
     isInClusterMode(session) ||
-    (requested.length === 0 && session.server.clusterClients.isProbingWithInfo(session));
-  const Cluster = [['cluster_enabled', Number(isCluster)]] as const;
-  const sections = Object.entries({ ...buildSections(session), Cluster, Keyspace: keyspace })
+    (requestedSections.length === 0 && session.server.clusterClients.isProbingWithInfo(session));
+  const clusterSection = [['cluster_enabled', Number(isCluster)]] as const;
+  const sections = Object.entries({ ...buildSections(session), Cluster: clusterSection, Keyspace: keyspace })
     .filter(([name]) => isRequested(name.toLowerCase()))
     .map(
       ([name, fields]) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`,
@@ -54,7 +56,8 @@ export function isInClusterMode(session: Session): boolean {
 async function buildKeyspaceSection(session: Session, method: 'count' | 'estimate'): Promise<Section> {
   const exactCounts = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
   // Count only the keys that the user may read.
-  const isVisible = (stored: Uint8Array): boolean => session.isPermitted((user) => user.mayRead(stored));
+  const isVisible = (storedKey: Uint8Array): boolean =>
+    session.isPermitted((user) => user.mayRead(storedKey));
   const counts =
     exactCounts ??
     // `INFO` must reply even if the store can't be read.

@@ -32,7 +32,7 @@ interface Sample {
 
 export class KeySampler {
   readonly #store: Pick<NodeAccess, 'node' | 'wallNow'>;
-  #last: { readonly sample: Sample; readonly atMs: number } | undefined;
+  #cachedSample: { readonly sample: Sample; readonly atMs: number } | undefined;
 
   constructor(store: Pick<NodeAccess, 'node' | 'wallNow'>) {
     this.#store = store;
@@ -45,14 +45,14 @@ export class KeySampler {
    */
   async estimate(
     scope: 'cluster' | 'share',
-    isVisible: (stored: Uint8Array) => boolean,
+    isVisible: (storedKey: Uint8Array) => boolean,
   ): Promise<ReadonlyMap<number, KeyCounts>> {
     const { node, wallNow } = this.#store;
     const { entries, isComplete } = await this.#sample();
     const { partitionsPerNode, quorum } = node.ring();
-    const owned = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
-    const copies = partitionsPerNode.reduce((sum, member) => sum + member.partitions, 0);
-    const localShare = owned === 0 ? 1 : Math.min(1, (quorum.n * owned) / copies);
+    const ownedPartitions = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
+    const totalReplicas = partitionsPerNode.reduce((sum, member) => sum + member.partitions, 0);
+    const localShare = ownedPartitions === 0 ? 1 : Math.min(1, (quorum.n * ownedPartitions) / totalReplicas);
     const weight =
       (isComplete ? 1 : node.storage().keys / entries.length) / (scope === 'share' ? quorum.n : localShare);
     const counts = new Map<number, KeyCounts>();
@@ -72,11 +72,12 @@ export class KeySampler {
   async #sample(): Promise<Sample> {
     const { node, wallNow } = this.#store;
     const atMs = wallNow();
-    if (this.#last !== undefined && Math.abs(atMs - this.#last.atMs) < sampleTtlMs) return this.#last.sample;
+    if (this.#cachedSample !== undefined && Math.abs(atMs - this.#cachedSample.atMs) < sampleTtlMs)
+      return this.#cachedSample.sample;
     const page = await node.local.keys({ limit: sampleSize });
     const entries = await Promise.all(page.entries.map((entry) => this.#withGroupKeys(entry)));
     const sample = { entries, isComplete: page.next === undefined };
-    this.#last = sample.isComplete ? undefined : { sample, atMs };
+    this.#cachedSample = sample.isComplete ? undefined : { sample, atMs };
     return sample;
   }
 

@@ -43,17 +43,17 @@ export function getMemoryStatus(node: NodeApi): MemoryStatus {
 /** Runs `CONFIG SET` for one or both settings. If it throws `CommandError`, nothing was changed. */
 export async function setMemorySettings(
   node: NodeApi,
-  requested: Readonly<Partial<Record<MemorySetting, string>>>,
+  settings: Readonly<Partial<Record<MemorySetting, string>>>,
 ): Promise<void> {
   const { policy: currentPolicy, globalCache, caches } = getMemoryStatus(node);
-  const policy = (requested['maxmemory-policy'] ?? currentPolicy).toLowerCase();
+  const policy = (settings['maxmemory-policy'] ?? currentPolicy).toLowerCase();
   if (policy !== lruPolicy && policy !== noEvictionPolicy) {
     throw configError(
       'maxmemory-policy',
       `the policy must be ${lruPolicy} or ${noEvictionPolicy}. Eviction always removes the least recently used keys, with or without a TTL`,
     );
   }
-  const size = requested.maxmemory;
+  const size = settings.maxmemory;
   const bytes = size === undefined ? (globalCache?.bytes ?? 0) : parseMemorySize(size);
   if (bytes === undefined) throw configError('maxmemory', 'argument must be a memory value');
   if (bytes > 0 && policy === noEvictionPolicy && size !== undefined) {
@@ -69,11 +69,11 @@ export async function setMemorySettings(
     if (trimmer === undefined) throw configError('maxmemory', 'this node does not support caches');
     // A cache that covers all keys must be the only cache. Keep any other caches in the list, so that `trimmer.set` fails with an error
     // that names them.
-    const next = isGlobalCache
+    const newCaches = isGlobalCache
       ? [{ prefix: '', bytes }, ...caches.filter(({ prefix }) => prefix !== '')]
       : [];
     // As in Redis, do not ask for confirmation, even if the new size would evict nearly all keys.
-    await trimmer.set(next, { isConfirmed: true }).catch((error: unknown) => {
+    await trimmer.set(newCaches, { isConfirmed: true }).catch((error: unknown) => {
       throw configError('maxmemory', error instanceof Error ? error.message : String(error));
     });
   }
@@ -82,10 +82,10 @@ export async function setMemorySettings(
 
 /** Parses a size such as `100mb` as Redis does: `mb` is 1,024 × 1,024 bytes, and `m` is a million. Undefined for invalid text. */
 function parseMemorySize(text: string): number | undefined {
-  const [, number, unit = '', isBinary] = /^(\d{1,15})([kmg]?)(b?)$/i.exec(text) ?? [];
+  const [, number, unit = '', binarySuffix] = /^(\d{1,15})([kmg]?)(b?)$/i.exec(text) ?? [];
   if (number === undefined) return undefined;
   const power = ['', 'k', 'm', 'g'].indexOf(unit.toLowerCase());
-  const bytes = Number(number) * (isBinary === '' ? 1_000 : 1_024) ** power;
+  const bytes = Number(number) * (binarySuffix === '' ? 1_000 : 1_024) ** power;
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 

@@ -5,17 +5,17 @@ export interface DisplayedCall {
   readonly args: readonly Buffer[];
 }
 
-const redacted = Buffer.from('(redacted)');
+const redactedArg = Buffer.from('(redacted)');
 
 export function formatArgs(
   { command, args }: DisplayedCall,
   { argsMax, bytesMax }: { readonly argsMax: number; readonly bytesMax: number },
 ): readonly Buffer[] {
   const hasSecrets = command.extraFlags.includes('secret');
-  const included = args.length > argsMax ? args.slice(0, argsMax - 1) : args;
-  const omittedCount = args.length - included.length;
+  const shownArgs = args.length > argsMax ? args.slice(0, argsMax - 1) : args;
+  const omittedCount = args.length - shownArgs.length;
   return [
-    ...included.map((arg, index) => (hasSecrets && index > 0 ? redacted : truncateArg(arg, bytesMax))),
+    ...shownArgs.map((arg, index) => (hasSecrets && index > 0 ? redactedArg : truncateArg(arg, bytesMax))),
     ...(omittedCount > 0 ? [Buffer.from(`... (${omittedCount} more arguments)`)] : []),
   ];
 }
@@ -26,7 +26,7 @@ export function formatPublicArgs(
   keys: readonly Buffer[],
   limits: Parameters<typeof formatArgs>[1],
 ): readonly Buffer[] {
-  const rest = args.length > keys.length + 1 ? [redacted] : [];
+  const rest = args.length > keys.length + 1 ? [redactedArg] : [];
   return formatArgs({ command: { extraFlags: [] }, args: [...args.slice(0, 1), ...keys, ...rest] }, limits);
 }
 

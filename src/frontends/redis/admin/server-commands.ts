@@ -177,14 +177,14 @@ function wait(session: Session, args: Args): Reply {
 }
 
 function waitForSync(session: Session, args: Args): Reply {
-  const [local, replicas] = [parseInteger(args[1]), parseInteger(args[2])];
-  if (local !== 0 && local !== 1)
+  const [localCount, replicaCount] = [parseInteger(args[1]), parseInteger(args[2])];
+  if (localCount !== 0 && localCount !== 1)
     throw new CommandError('ERR value is out of range, value must between 0 and 1');
-  if (replicas < 0) throw new CommandError('ERR value is out of range, must be positive');
+  if (replicaCount < 0) throw new CommandError('ERR value is out of range, must be positive');
   const ackCount = takeAckCount(session, args[3]);
   if (session.node.syncsBeforeAck)
     return arrayReply([Math.min(1, ackCount), Math.max(0, ackCount - 1)].map(integerReply));
-  if (local + replicas === 0) return arrayReply([0, 0].map(integerReply));
+  if (localCount + replicaCount === 0) return arrayReply([0, 0].map(integerReply));
   throw new CommandError('ERR WAITAOF cannot be used unless "durability" in nodes.json is "always"');
 }
 
@@ -206,10 +206,12 @@ function resetStats({ server: { stats } }: Session): Reply {
 
 function configGet(session: Session, args: Args): Reply {
   const patterns = args.slice(2).map((arg) => Buffer.from(toKeyword(arg)));
-  const matching = Object.entries(getSettings(session)).filter(([name]) =>
+  const matchingSettings = Object.entries(getSettings(session)).filter(([name]) =>
     patterns.some((pattern) => matchesGlob(pattern, Buffer.from(name))),
   );
-  return mapReply(Object.fromEntries(matching.map(([name, value]) => [name, textReply(String(value))])));
+  return mapReply(
+    Object.fromEntries(matchingSettings.map(([name, value]) => [name, textReply(String(value))])),
+  );
 }
 
 /**
@@ -218,30 +220,32 @@ function configGet(session: Session, args: Args): Reply {
  */
 function configSet(session: Session, args: Args): Reply | Promise<Reply> {
   const { history, keyspaceEvents } = session.server;
-  const current = new Map(Object.entries(getSettings(session)).map(([name, value]) => [name, String(value)]));
+  const currentValues = new Map(
+    Object.entries(getSettings(session)).map(([name, value]) => [name, String(value)]),
+  );
   if (args.length % 2 !== 0) throw arityError('config|set');
   const setters: Readonly<Record<string, ((value: number) => void) | undefined>> = {
     'slowlog-log-slower-than': (value) => (history.recent.slowerThanMicros = value),
     'slowlog-max-len': (value) => (history.recent.lengthMax = value),
   };
   const changes = new Map<string, () => void>();
-  const memory: Partial<Record<MemorySetting, string>> = {};
-  let events: string | undefined;
+  const memorySettings: Partial<Record<MemorySetting, string>> = {};
+  let eventFlags: string | undefined;
   for (let index = 2; index < args.length; index += 2) {
     const name = toKeyword(args[index]);
-    if (name === 'notify-keyspace-events' && events === undefined) {
+    if (name === 'notify-keyspace-events' && eventFlags === undefined) {
       const flags = String(args[index + 1]);
       if (!KeyspaceEvents.isValidFlags(flags)) throw configError(name, unknownFlagMessage);
-      events = flags;
+      eventFlags = flags;
       continue;
     }
-    if (isMemorySetting(name) && memory[name] === undefined) {
-      memory[name] = String(args[index + 1]);
+    if (isMemorySetting(name) && memorySettings[name] === undefined) {
+      memorySettings[name] = String(args[index + 1]);
       continue;
     }
-    const set = setters[name];
-    if (set === undefined && current.get(name) === String(args[index + 1])) continue;
-    if (set === undefined)
+    const setter = setters[name];
+    if (setter === undefined && currentValues.get(name) === String(args[index + 1])) continue;
+    if (setter === undefined)
       throw new CommandError(
         `ERR CONFIG SET can't change '${formatForError(args[index], 128)}'; ${nodesFileHint}`,
         'latin1',
@@ -256,13 +260,15 @@ function configSet(session: Session, args: Args): Reply | Promise<Reply> {
           ? `argument must be between ${min} and 9223372036854775807 inclusive`
           : undefined;
     if (reason !== undefined) throw configError(name, reason);
-    changes.set(name, () => set(value));
+    changes.set(name, () => setter(value));
   }
   const finish = (): Reply | Promise<Reply> => {
     for (const change of changes.values()) change();
-    return events === undefined ? okReply : keyspaceEvents.storeFlags(events).then(writeToReply);
+    return eventFlags === undefined ? okReply : keyspaceEvents.storeFlags(eventFlags).then(writeToReply);
   };
-  return Object.keys(memory).length === 0 ? finish() : setMemorySettings(session.node, memory).then(finish);
+  return Object.keys(memorySettings).length === 0
+    ? finish()
+    : setMemorySettings(session.node, memorySettings).then(finish);
 }
 
 function configError(name: string, reason: string): CommandError {

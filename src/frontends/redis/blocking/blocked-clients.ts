@@ -132,9 +132,9 @@ class WaiterQueue {
    * Clients that arrived after the last read started. They need a new read, because the last one may have missed a write that was
    * acknowledged before they arrived.
    */
-  readonly #arrived = new Set<Waiter>();
+  readonly #newWaiters = new Set<Waiter>();
   /** The clients that are being checked for the first time in the current read. Only they get `WRONGTYPE` if the key has the wrong type. */
-  readonly #firstCheck = new Set<Waiter>();
+  readonly #firstCheckWaiters = new Set<Waiter>();
   /** The current or most recent read, and the read that is queued after it. */
   #currentCheck = Promise.resolve();
   #nextCheck: Promise<void> | undefined;
@@ -150,14 +150,14 @@ class WaiterQueue {
   /** Adds a client to the queue, and reads the key on its behalf. */
   add(waiter: Waiter, keyIndex: number): Promise<void> {
     this.#waiters.add(waiter);
-    this.#arrived.add(waiter);
+    this.#newWaiters.add(waiter);
     waiter.queues.set(this, keyIndex);
     return this.check();
   }
 
   remove(waiter: Waiter): void {
-    this.#arrived.delete(waiter);
-    this.#firstCheck.delete(waiter);
+    this.#newWaiters.delete(waiter);
+    this.#firstCheckWaiters.delete(waiter);
     if (!this.#waiters.delete(waiter) || this.#waiters.size > 0) return;
     this.#unwatch?.();
     this.#cancelRetry?.();
@@ -190,17 +190,17 @@ class WaiterQueue {
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
     const server = this.#server;
-    for (const waiter of this.#arrived) this.#firstCheck.add(waiter);
-    this.#arrived.clear();
-    let newest: VersionFingerprint | undefined;
-    let candidates = this.#firstCheck;
+    for (const waiter of this.#newWaiters) this.#firstCheckWaiters.add(waiter);
+    this.#newWaiters.clear();
+    let newestVersion: VersionFingerprint | undefined;
+    let candidates = this.#firstCheckWaiters;
     const result = await runOperation(server, [], {
       mode: 'dry run',
       keys: [this.key],
       options: { quorumMode: 'strict' },
       onRead: (read) => {
-        newest = newestVersionOf(read);
-        const version = `${read.kind} ${newest === undefined ? '' : formatDot(newest.dot)}`;
+        newestVersion = newestVersionOf(read);
+        const version = `${read.kind} ${newestVersion === undefined ? '' : formatDot(newestVersion.dot)}`;
         if (version !== this.#lastVersion) candidates = this.#waiters;
         this.#lastVersion = version;
         return read;
@@ -208,7 +208,7 @@ class WaiterQueue {
       work: (cell) =>
         this.#findServable(
           cell,
-          [...candidates].filter((waiter) => !this.#arrived.has(waiter) && this.#isAvailable(waiter)),
+          [...candidates].filter((waiter) => !this.#newWaiters.has(waiter) && this.#isAvailable(waiter)),
         ),
     });
     if ('kind' in result) return this.#fail(result, isTemporary(result));
@@ -217,11 +217,11 @@ class WaiterQueue {
     // By now, the queue of another key may have served some of these clients, or have a pop in flight for them.
     const batch = result.batch.filter((waiter) => this.#isAvailable(waiter));
     if (batch.length > 0) await this.#serve(batch);
-    this.#firstCheck.clear();
+    this.#firstCheckWaiters.clear();
     if (this.#waiters.size === 0) return;
     this.#unwatch ??= server.node.watch(
       toStoredKey(server.database, this.key),
-      newest,
+      newestVersion,
       () => void this.check(),
     );
   }
@@ -239,46 +239,48 @@ class WaiterQueue {
     const tryTake = (waiter: Waiter): TakeResult | undefined => {
       const cacheKey = waiter.request.cacheKey(waiter.queues.get(this) ?? 0);
       // New clients bypass the cache, because only they get an error if the key has the wrong type.
-      if (this.#firstCheck.has(waiter) || cacheKey === undefined) return this.#take(waiter, cell);
+      if (this.#firstCheckWaiters.has(waiter) || cacheKey === undefined) return this.#take(waiter, cell);
       if (resultCache.has(cacheKey)) return resultCache.get(cacheKey);
-      const taken = this.#take(waiter, cell);
+      const takeResult = this.#take(waiter, cell);
       // An error may apply to this client alone, such as a lack of memory.
-      if (taken?.reply.kind !== 'error') resultCache.set(cacheKey, taken);
-      return taken;
+      if (takeResult?.reply.kind !== 'error') resultCache.set(cacheKey, takeResult);
+      return takeResult;
     };
     for (const waiter of candidates.filter(({ request }) => request.isReadOnly === true)) {
-      const taken = tryTake(waiter);
-      if (taken !== undefined)
-        replies.set(waiter, waiter.session.mayRead(this.key) ? taken.reply : noPermissionReply);
+      const takeResult = tryTake(waiter);
+      if (takeResult !== undefined)
+        replies.set(waiter, waiter.session.mayRead(this.key) ? takeResult.reply : noPermissionReply);
     }
-    const poppers = candidates.filter(({ request }) => request.isReadOnly !== true);
-    const first = poppers.findIndex((waiter) => {
+    const poppingWaiters = candidates.filter(({ request }) => request.isReadOnly !== true);
+    const firstIndex = poppingWaiters.findIndex((waiter) => {
       const reply = tryTake(waiter)?.reply;
       if (reply?.kind === 'error') replies.set(waiter, reply);
       return reply !== undefined && reply.kind !== 'error';
     });
-    const next = first < 0 ? [] : poppers.slice(first, first + clientLimits.redisWaitersPerUpdate);
-    const allowed = next.filter(({ session }) =>
+    const nextWaiters =
+      firstIndex < 0 ? [] : poppingWaiters.slice(firstIndex, firstIndex + clientLimits.redisWaitersPerUpdate);
+    const permittedWaiters = nextWaiters.filter(({ session }) =>
       session.isPermitted((user) => user.mayWrite(session.toStoredKey(this.key))),
     );
-    for (const waiter of next) if (!allowed.includes(waiter)) replies.set(waiter, noPermissionReply);
-    return { replies, batch: this.#takeSameUserPrefix(allowed) };
+    for (const waiter of nextWaiters)
+      if (!permittedWaiters.includes(waiter)) replies.set(waiter, noPermissionReply);
+    return { replies, batch: this.#limitToFirstUser(permittedWaiters) };
   }
 
   /**
    * Returns the longest prefix of `waiters` that belongs to one user. A batch is limited to one user, because each of its clients needs
    * permission for all keys that the batch writes.
    */
-  #takeSameUserPrefix(waiters: readonly Waiter[]): readonly Waiter[] {
+  #limitToFirstUser(waiters: readonly Waiter[]): readonly Waiter[] {
     const { users } = this.#server.access;
     if (users === undefined) return waiters;
-    const [first] = waiters.map(({ session }) => session.resolveUser(users));
-    const end = waiters.findIndex(({ session }) => session.resolveUser(users) !== first);
+    const [firstUser] = waiters.map(({ session }) => session.resolveUser(users));
+    const end = waiters.findIndex(({ session }) => session.resolveUser(users) !== firstUser);
     return end < 0 ? waiters : waiters.slice(0, end);
   }
 
   #take(waiter: Waiter, cell: KeyCell): TakeResult | undefined {
-    const isNew = this.#firstCheck.has(waiter);
+    const isNew = this.#firstCheckWaiters.has(waiter);
     try {
       return waiter.request.take(cell, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'retry');
     } catch (error) {
@@ -296,15 +298,15 @@ class WaiterQueue {
      * The clients for which any attempt of the update has popped an element. If the update's outcome is unknown, they get an `UNKNOWN`
      * error.
      */
-    const attempted = new Set<Waiter>();
+    const attemptedWaiters = new Set<Waiter>();
     const popForBatch: OperationBody<PopResult> = (cell) => {
       const { expiresAtMs } = cell;
       const deadlineMs = server.wallNow() + batchCpuMsMax;
-      const taken = new Map<Waiter, TakeResult>();
+      const results = new Map<Waiter, TakeResult>();
       let bytes = 0;
       for (const waiter of batch) {
         const popped = waiter.isWaiting ? this.#take(waiter, cell) : undefined;
-        if (popped !== undefined) taken.set(waiter, popped);
+        if (popped !== undefined) results.set(waiter, popped);
         // Only the first client of the batch has reserved memory for a large reply.
         bytes += popped === undefined ? 0 : measureReply(popped.reply);
         if (
@@ -314,29 +316,29 @@ class WaiterQueue {
         )
           break;
       }
-      for (const waiter of taken.keys()) attempted.add(waiter);
-      return { taken, expiresAtMs };
+      for (const waiter of results.keys()) attemptedWaiters.add(waiter);
+      return { taken: results, expiresAtMs };
     };
     const sessions = batch.map(({ session }) => session);
     const span = batch.find((waiter) => waiter.span !== undefined)?.span;
     const outcome = await this.#update(sessions, { work: popForBatch, span }).catch(errorToReply);
-    const { taken, expiresAtMs } = 'kind' in outcome ? emptyPopResult : outcome;
+    const { taken: results, expiresAtMs } = 'kind' in outcome ? emptyPopResult : outcome;
     const failure = 'kind' in outcome ? outcome : undefined;
     const isUnknown = failure?.text.startsWith('UNKNOWN') === true;
     const undelivered: TakeResult[] = [];
     for (const waiter of batch) {
-      const popped = taken.get(waiter);
-      if (isUnknown && attempted.has(waiter)) waiter.sendReply(failure);
+      const popped = results.get(waiter);
+      if (isUnknown && attemptedWaiters.has(waiter)) waiter.sendReply(failure);
       else if (popped === undefined) waiter.release();
       else if (waiter.session.isDisconnected) {
         undelivered.push(popped);
         waiter.sendReply(disconnectedReply);
       } else waiter.sendReply(popped.reply);
     }
-    if (undelivered.length > 0) await this.#putBack(undelivered, expiresAtMs);
+    if (undelivered.length > 0) await this.#restore(undelivered, expiresAtMs);
     if (failure !== undefined) this.#fail(failure, isUnknown || isTemporary(failure));
     // Read the key again, since it may still have elements for other clients.
-    else if (taken.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
+    else if (results.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
   }
 
   /**
@@ -355,16 +357,16 @@ class WaiterQueue {
    * Puts back the elements that were popped for disconnected clients, in reverse order. If the pop deleted the key, the key's old expiry is
    * restored too.
    */
-  async #putBack(undelivered: readonly TakeResult[], expiresAtMs: number): Promise<void> {
+  async #restore(undelivered: readonly TakeResult[], expiresAtMs: number): Promise<void> {
     const work = (cell: KeyCell): Reply => {
       const { exists } = cell;
-      for (const { putBack } of undelivered.toReversed()) putBack?.(cell);
+      for (const { restore } of undelivered.toReversed()) restore?.(cell);
       if (!exists) cell.expireAt(expiresAtMs);
       return timeoutReply;
     };
     const outcome = await this.#update([], { work });
     if (outcome.kind !== 'error' || !isTemporary(outcome)) return;
-    this.#server.after(clientLimits.redisWaitRetryMs, () => void this.#putBack(undelivered, expiresAtMs));
+    this.#server.after(clientLimits.redisWaitRetryMs, () => void this.#restore(undelivered, expiresAtMs));
   }
 
   /** Retries the read later if the error is temporary. Otherwise all blocked clients get the error. */
@@ -384,8 +386,8 @@ export class BlockedClients {
 
   /** Blocks the client. Resolves to the reply once one of the keys has data for the client, or the timeout expires. */
   take(session: Session, request: TakeRequest): Promise<Reply> {
-    return new Promise((settle) => {
-      const waiter = new Waiter(session, request, settle);
+    return new Promise((resolve) => {
+      const waiter = new Waiter(session, request, resolve);
       session.waiter = waiter;
       // The client may have disconnected while an earlier command was in flight.
       if (session.isDisconnected) waiter.onDisconnect();
@@ -419,8 +421,8 @@ export class BlockedClients {
   async #timeOut(waiter: Waiter): Promise<void> {
     const queues = [...waiter.queues.keys()];
     for (const queue of queues) await queue.check();
-    const failed = queues.find((queue) => queue.failure !== undefined);
-    waiter.unblock(failed?.failure ?? timeoutReply);
+    const failedQueue = queues.find((queue) => queue.failure !== undefined);
+    waiter.unblock(failedQueue?.failure ?? timeoutReply);
   }
 
   #getOrCreateQueue(key: Buffer, server: DatabaseContext): WaiterQueue {

@@ -127,11 +127,11 @@ function defineMove(
 
 function popOneItem(end: ListEnd): PopFunction {
   return (cell) => {
-    const taken = cell.withEvent(popEventName(end), () => popListItems(cell, 1, end));
+    const popped = cell.withEvent(popEventName(end), () => popListItems(cell, 1, end));
     return (
-      taken && {
-        reply: arrayReply([keyNameReply(cell), ...taken.map(elementReply)]),
-        putBack: createItemRestorer(taken, end),
+      popped && {
+        reply: arrayReply([keyNameReply(cell), ...popped.map(elementReply)]),
+        restore: createItemRestorer(popped, end),
       }
     );
   };
@@ -141,14 +141,14 @@ function popItems(args: Args, numKeysIndex: number): PopFunction {
   const [endArg, count] = parseEndAndCount(args, numKeysIndex);
   const end = parseEnd(endArg);
   return (cell) => {
-    const taken = cell.withEvent(popEventName(end), () => popListItems(cell, count, end));
-    const reply = arrayReply([keyNameReply(cell), arrayReply((taken ?? []).map(elementReply))]);
-    return taken && { reply, putBack: createItemRestorer(taken, end) };
+    const popped = cell.withEvent(popEventName(end), () => popListItems(cell, count, end));
+    const reply = arrayReply([keyNameReply(cell), arrayReply((popped ?? []).map(elementReply))]);
+    return popped && { reply, restore: createItemRestorer(popped, end) };
   };
 }
 
-function createItemRestorer(taken: readonly string[], end: ListEnd): (cell: KeyCell) => void {
-  return (cell) => void cell.withEvent(pushEventName(end), () => pushItems(cell, taken.toReversed(), end));
+function createItemRestorer(popped: readonly string[], end: ListEnd): (cell: KeyCell) => void {
+  return (cell) => void cell.withEvent(pushEventName(end), () => pushItems(cell, popped.toReversed(), end));
 }
 
 function popEventName(end: ListEnd): string {
@@ -169,31 +169,31 @@ function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, t
       return list;
     });
     const index = from === 'head' ? 0 : items.size - 1;
-    const taken = items.slice(index, index + 1);
+    const popped = items.slice(index, index + 1);
     // Push before popping. Otherwise, rotating a one-item list would delete the key and lose its expiry.
-    pushItems(target, taken, to);
+    pushItems(target, popped, to);
     popListItems(cell, 1, from);
     target.events.push(pushEventName(to));
     cell.events.push(popEventName(from));
     if (!cell.exists) cell.events.push('del');
-    const putBack = (source: KeyCell): void => {
+    const restore = (source: KeyCell): void => {
       const list = source.forKey(destination);
       const items = list.as('list');
       // There is nothing to put back if source and destination are the same list. Also give up if the item is no longer where it was
       // pushed, for example because another client has popped it.
-      if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
+      if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== popped[0]) return;
       popListItems(list, 1, to);
-      pushItems(source, taken, from);
+      pushItems(source, popped, from);
     };
-    return { reply: elementReply(taken[0]), putBack };
+    return { reply: elementReply(popped[0]), restore };
   };
 }
 
 function popOneMember(end: 'min' | 'max'): PopFunction {
   return (cell) => {
-    const taken = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, 1, end));
-    const reply = arrayReply([keyNameReply(cell), ...taken.flatMap(scoredMemberReplies)]);
-    return taken.length === 0 ? undefined : { reply, putBack: createMemberRestorer(taken) };
+    const popped = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, 1, end));
+    const reply = arrayReply([keyNameReply(cell), ...popped.flatMap(scoredMemberReplies)]);
+    return popped.length === 0 ? undefined : { reply, restore: createMemberRestorer(popped) };
   };
 }
 
@@ -202,19 +202,19 @@ function popMembers(args: Args, numKeysIndex: number): PopFunction {
   const end = toKeyword(endArg);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   return (cell) => {
-    const taken = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, count, end));
-    const members = arrayReply(taken.map((member) => arrayReply(scoredMemberReplies(member))));
-    return taken.length === 0
+    const popped = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, count, end));
+    const members = arrayReply(popped.map((member) => arrayReply(scoredMemberReplies(member))));
+    return popped.length === 0
       ? undefined
-      : { reply: arrayReply([keyNameReply(cell), members]), putBack: createMemberRestorer(taken) };
+      : { reply: arrayReply([keyNameReply(cell), members]), restore: createMemberRestorer(popped) };
   };
 }
 
 /** Puts popped members back. A member that was added again in the meantime keeps its new score. */
-function createMemberRestorer(taken: ReturnType<typeof popSortedMembers>): (cell: KeyCell) => void {
+function createMemberRestorer(popped: ReturnType<typeof popSortedMembers>): (cell: KeyCell) => void {
   return (cell) => {
     const scores = getSortedSet(cell);
-    for (const [member, score] of taken) if (!scores.has(member)) scores.set(member, score);
+    for (const [member, score] of popped) if (!scores.has(member)) scores.set(member, score);
     cell.withEvent('zadd', () => cell.put(scores));
   };
 }

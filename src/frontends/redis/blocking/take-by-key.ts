@@ -41,9 +41,9 @@ export async function takeOrBlock(
  */
 function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest {
   const take: TakeRequest['take'] = (cell, keyIndex, attempt) => {
-    const taken = request.take(cell, keyIndex, attempt);
-    if (cell.operation.isDryRun !== true) return taken;
-    if (taken === undefined) {
+    const result = request.take(cell, keyIndex, attempt);
+    if (cell.operation.isDryRun !== true) return result;
+    if (result === undefined) {
       // A client that goes on waiting holds no memory.
       if (attempt === 'retry' || keyIndex === request.keys.length - 1) meter.release();
       return undefined;
@@ -51,8 +51,8 @@ function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest 
     try {
       meter.restart();
       // The dry run of `XREADGROUP` does not build its reply, so deliveries can overdraw the budget. Then assume the largest reply.
-      if (taken.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
-      return { reply: chargeReply(taken.reply, meter) };
+      if (result.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
+      return { reply: chargeReply(result.reply, meter) };
     } catch (error) {
       if (!(error instanceof OperationAbortedError)) throw error;
       return { reply: error.reply };
@@ -113,13 +113,13 @@ async function takeFromEach(
   let keyEntries = [...request.keys.entries()];
   if (request.merge !== undefined) {
     // Read all keys first. This detects an error on any key before another key is modified, and avoids writing to empty keys.
-    const found = await mapInBatches(keyEntries, (keyEntry) =>
+    const previews = await mapInBatches(keyEntries, (keyEntry) =>
       take(isReadOnly ? 'plain read' : 'dry run', keyEntry),
     );
-    const nonEmpty = found.filter((reply) => reply !== timeoutReply);
-    const error = nonEmpty.find(({ kind }) => kind === 'error');
-    if (error !== undefined || isReadOnly) return error ?? mergeTakeReplies(request, nonEmpty);
-    keyEntries = keyEntries.filter(([keyIndex]) => found[keyIndex] !== timeoutReply);
+    const nonEmptyReplies = previews.filter((reply) => reply !== timeoutReply);
+    const error = nonEmptyReplies.find(({ kind }) => kind === 'error');
+    if (error !== undefined || isReadOnly) return error ?? mergeTakeReplies(request, nonEmptyReplies);
+    keyEntries = keyEntries.filter(([keyIndex]) => previews[keyIndex] !== timeoutReply);
   }
   const replies: Reply[] = [];
   for (const keyEntry of keyEntries) {

@@ -10,7 +10,7 @@ import { CommandError, type Reply } from '../protocol/reply.ts';
 export interface TakeResult {
   readonly reply: Reply;
   /** Puts the taken elements back into the key's current value. */
-  readonly putBack?: (cell: KeyCell) => void;
+  readonly restore?: (cell: KeyCell) => void;
 }
 
 export interface TakeRequest {
@@ -63,8 +63,8 @@ export function takeInOperation(cell: KeyCell, request: TakeRequest): Reply {
   for (const [keyIndex, key] of request.keys.entries()) request.check?.(cell.forKey(key), keyIndex);
   const replies: Reply[] = [];
   for (const [keyIndex, key] of request.keys.entries()) {
-    const taken = request.take(cell.forKey(key), keyIndex, 'first');
-    if (taken !== undefined && replies.push(taken.reply) > 0 && request.merge === undefined) break;
+    const result = request.take(cell.forKey(key), keyIndex, 'first');
+    if (result !== undefined && replies.push(result.reply) > 0 && request.merge === undefined) break;
   }
   return mergeTakeReplies(request, replies);
 }

@@ -25,7 +25,7 @@ import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 export type SlotFilter = (slot: number) => boolean;
 
 /** The evidence for whether a connection is in cluster mode. */
-interface ModeEvidence {
+interface ModeSignals {
   hasRequestedTopology: boolean;
   /** The connection has been classified as cluster-mode. */
   isClusterMode: boolean;
@@ -114,10 +114,10 @@ export class ClusterClients {
   readonly #server: Server;
   /** The topologies that each client has received, by client name; the latest is last. */
   readonly #topologies = new Map<string, readonly Topology[]>();
-  readonly #evidence = new WeakMap<Connection, ModeEvidence>();
+  readonly #signals = new WeakMap<Connection, ModeSignals>();
   /** The queries that clients have just sent to this node. */
   readonly #queries = new Set<Query>();
-  readonly #expected = new Set<ExpectedConnection>();
+  readonly #expectedConnections = new Set<ExpectedConnection>();
 
   constructor(server: Server) {
     this.#server = server;
@@ -131,26 +131,26 @@ export class ClusterClients {
    */
   async announceTopology(
     session: Connection,
-    up: readonly ClusterMember[],
+    liveMembers: readonly ClusterMember[],
     primaries?: readonly ClusterMember[],
   ): Promise<void> {
-    const evidence = this.#getEvidence(session);
-    const opens =
-      evidence.hasRequestedTopology || evidence.isClusterMode
+    const signals = this.#getSignals(session);
+    const connectionCount =
+      signals.hasRequestedTopology || signals.isClusterMode
         ? 0
         : (connectionsPerNode[session.libraryName] ?? 1);
-    evidence.hasRequestedTopology = true;
+    signals.hasRequestedTopology = true;
     await this.#publish({
       client: session.applicationId,
-      up: up.map(memberName),
-      opens,
-      primaries: primaries?.map((node) => up.indexOf(node)),
+      up: liveMembers.map(memberName),
+      opens: connectionCount,
+      primaries: primaries?.map((node) => liveMembers.indexOf(node)),
     });
   }
 
   /** Records the slot of a key that a connection has sent. Returns whether more keys should be sampled. */
   sampleKey(session: Connection, key: Uint8Array): boolean {
-    return this.#getEvidence(session).slots.push(slotOf(key)) < sampledKeyCount;
+    return this.#getSignals(session).slots.push(slotOf(key)) < sampledKeyCount;
   }
 
   /**
@@ -160,9 +160,7 @@ export class ClusterClients {
   isProbingWithInfo(session: Connection): boolean {
     const { libraryName, name } = session;
     if (this.#server.members.length === 1) return false;
-    return (
-      /^(?:redis-py)?$/.test(libraryName) && name === '' && this.#getEvidence(session).slots.length === 0
-    );
+    return /^(?:redis-py)?$/.test(libraryName) && name === '' && this.#getSignals(session).slots.length === 0;
   }
 
   /** Whether the connection's client has requested the topology. */
@@ -178,29 +176,30 @@ export class ClusterClients {
     const topologies = this.#topologies.get(session.applicationId);
     // Redis Cluster supports only database 0.
     if (topologies === undefined || session.server.database.index !== 0) return undefined;
-    const evidence = this.#getEvidence(session);
+    const signals = this.#getSignals(session);
     const slotFilters = topologies.map(({ filter }) => filter);
-    const matchesTopology = ({ slots }: ModeEvidence): boolean =>
+    const matchesTopology = ({ slots }: ModeSignals): boolean =>
       slots.every((slot) => slotFilters.some((filter) => filter(slot)));
-    const isProven = (candidate: ModeEvidence): boolean =>
+    const isConfirmed = (candidate: ModeSignals): boolean =>
       (candidate.isClusterMode || candidate.slots.length >= sampledKeyCount) && matchesTopology(candidate);
     const { libraryName, applicationId, connectedAtMs } = session;
-    const expected = [...this.#expected].find(
+    const expectedConnection = [...this.#expectedConnections].find(
       ({ client, sinceMs }) => client === applicationId && sinceMs <= connectedAtMs,
     );
-    const isFirst = (): boolean =>
+    const isFirstConnection = (): boolean =>
       libraryName !== '' &&
       [...this.#server.sessions].filter(
-        (other) => other.applicationId === applicationId && isProven(this.#getEvidence(other)),
+        (other) => other.applicationId === applicationId && isConfirmed(this.#getSignals(other)),
       ).length < (connectionsPerNode[libraryName] ?? 1);
-    const isExpected = libraryName !== '' && expected !== undefined;
+    const isExpected = libraryName !== '' && expectedConnection !== undefined;
     if (
-      !matchesTopology(evidence) ||
-      !(evidence.hasRequestedTopology || isProven(evidence) || isExpected || isFirst())
+      !matchesTopology(signals) ||
+      !(signals.hasRequestedTopology || isConfirmed(signals) || isExpected || isFirstConnection())
     )
       return undefined;
-    if (!evidence.isClusterMode && expected !== undefined) this.#expected.delete(expected);
-    evidence.isClusterMode = true;
+    if (!signals.isClusterMode && expectedConnection !== undefined)
+      this.#expectedConnections.delete(expectedConnection);
+    signals.isClusterMode = true;
     return slotFilters.at(-1);
   }
 
@@ -208,9 +207,9 @@ export class ClusterClients {
    * Whether the client is currently sending this query to every node, in order to merge the replies. This check covers a case that
    * `getSlotFilter` misses: many clients share a host and a library, send no keys, and only query subscriber counts.
    */
-  async isQueryingAllNodes(session: Connection, question: string): Promise<boolean> {
+  async isQueryingAllNodes(session: Connection, queryText: string): Promise<boolean> {
     if (!this.isKnown(session)) return false;
-    const query: Query = { client: session.applicationId, question, node: this.#server.node.id };
+    const query: Query = { client: session.applicationId, question: queryText, node: this.#server.node.id };
     this.#queries.add(query);
     this.#server.after(3 * fanOutWindowMs, () => this.#queries.delete(query));
     if ((await this.#publish(query)) > 0) return true;
@@ -222,11 +221,11 @@ export class ClusterClients {
   onClosed(session: Connection): void {
     const { applicationId: client } = session;
     if (!this.#topologies.has(client)) return;
-    const { hasRequestedTopology } = this.#getEvidence(session);
+    const { hasRequestedTopology } = this.#getSignals(session);
     this.#server.after(hasRequestedTopology ? graceMs.afterTopology : graceMs.normal, () => {
       if (this.#isConnected(client)) return;
-      void this.#publish({ client }).then((nodes) => {
-        if (nodes === 0) void this.#publish({ client, up: [] });
+      void this.#publish({ client }).then((nodeCount) => {
+        if (nodeCount === 0) void this.#publish({ client, up: [] });
       });
     });
   }
@@ -239,7 +238,7 @@ export class ClusterClients {
   #onMessage(message: ClientMessage): boolean {
     if ('question' in message) return this.#hasSameQuery(message);
     const { client, up } = message;
-    if (up !== undefined && message.opens !== undefined) this.#expect(client, message.opens);
+    if (up !== undefined && message.opens !== undefined) this.#expectConnections(client, message.opens);
     if (up === undefined || (up.length === 0 && this.#isConnected(client))) return this.#isConnected(client);
     const topologies = this.#topologies.get(client) ?? [];
     this.#topologies.delete(client);
@@ -248,19 +247,19 @@ export class ClusterClients {
         message.primaries === undefined
           ? this.#equalShares(up)
           : this.#partitionShares(up, message.primaries);
-      const others = topologies.filter(({ key }) => key !== topology.key);
-      this.#topologies.set(client, [...others.slice(1 - topologiesMax), topology]);
+      const otherTopologies = topologies.filter(({ key }) => key !== topology.key);
+      this.#topologies.set(client, [...otherTopologies.slice(1 - topologiesMax), topology]);
     }
     const [oldest = ''] = this.#topologies.keys();
     if (this.#topologies.size > clientsMax) this.#topologies.delete(oldest);
     return true;
   }
 
-  #expect(client: string, connections: number): void {
-    for (let remaining = connections; remaining > 0; remaining--) {
-      const expected = { client, sinceMs: this.#server.wallNow() };
-      this.#expected.add(expected);
-      this.#server.after(graceMs.afterTopology, () => this.#expected.delete(expected));
+  #expectConnections(client: string, connectionCount: number): void {
+    for (let remaining = connectionCount; remaining > 0; remaining--) {
+      const expectedConnection = { client, sinceMs: this.#server.wallNow() };
+      this.#expectedConnections.add(expectedConnection);
+      this.#server.after(graceMs.afterTopology, () => this.#expectedConnections.delete(expectedConnection));
     }
   }
 
@@ -273,14 +272,14 @@ export class ClusterClients {
     return [...this.#server.sessions].some(({ applicationId }) => applicationId === client);
   }
 
-  #getEvidence(session: Connection): ModeEvidence {
-    const evidence = this.#evidence.get(session) ?? {
+  #getSignals(session: Connection): ModeSignals {
+    const signals = this.#signals.get(session) ?? {
       hasRequestedTopology: false,
       isClusterMode: false,
       slots: [],
     };
-    this.#evidence.set(session, evidence);
-    return evidence;
+    this.#signals.set(session, signals);
+    return signals;
   }
 
   #equalShares(up: readonly string[]): Topology {

@@ -82,22 +82,22 @@ function cluster(session: Session, args: Args): Reply | Promise<Reply> {
 }
 
 const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
-  slots: async (session) => arrayReply((await announceView(session)).slots.map(slotsEntry)),
-  shards: async (session) => arrayReply((await announceView(session)).nodes.map(shardEntry)),
-  nodes: async (session) => textReply((await announceView(session)).nodes.map(nodeLine).join('')),
-  info: (session) => textReply(clusterInfo(session)),
+  slots: async (session) => arrayReply((await announceTopology(session)).slots.map(slotRangeReply)),
+  shards: async (session) => arrayReply((await announceTopology(session)).nodes.map(shardReply)),
+  nodes: async (session) => textReply((await announceTopology(session)).nodes.map(formatNodeLine).join('')),
+  info: (session) => textReply(formatClusterInfo(session)),
   myid: ({ node }) => textReply(toClusterId(node.id)),
   // Each node is a shard of its own.
   myshardid: ({ node }) => textReply(toClusterId(`shard of ${node.id}`)),
   keyslot: (_session, [, , key = emptyBuffer]) => integerReply(slotOf(key)),
   countkeysinslot: countKeysInSlot,
   getkeysinslot: listKeysInSlot,
-  replicas,
-  slaves: replicas,
+  replicas: listReplicas,
+  slaves: listReplicas,
 });
 
 /** Returns the topology for a cluster-mode client. First tells all nodes which topology this client is about to receive. */
-async function announceView(session: Session): Promise<ClusterView> {
+async function announceTopology(session: Session): Promise<ClusterView> {
   const view = new ClusterView(session);
   await session.server.clusterClients.announceTopology(session, view.liveNodes, view.primaries);
   return view;
@@ -120,13 +120,16 @@ class ClusterView {
 
   constructor(session: Session) {
     const { node, server } = session;
-    const up = new Set<string>([node.id, ...node.peers().flatMap((peer) => (peer.up ? [peer.id] : []))]);
-    const isUp = ({ ids }: ClusterMember): boolean => ids.some((id) => up.has(id));
+    const liveNodeIds = new Set<string>([
+      node.id,
+      ...node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])),
+    ]);
+    const isUp = ({ ids }: ClusterMember): boolean => ids.some((id) => liveNodeIds.has(id));
     const members = server.members.map((member) => withReachableHost(member, session));
     this.liveNodes = members.filter(isUp);
     this.primaries =
       node.partitioner.name === 'redis-slots' && this.liveNodes.length > 0
-        ? choosePrimaries(node.members.record.owners, this.liveNodes, (id) => up.has(id))
+        ? choosePrimaries(node.members.record.owners, this.liveNodes, (id) => liveNodeIds.has(id))
         : undefined;
     this.slots = this.primaries === undefined ? slotRanges(members, isUp) : partitionRanges(this.primaries);
     this.nodes = members.map((member) => ({
@@ -139,12 +142,12 @@ class ClusterView {
   }
 }
 
-function slotsEntry({ from, to, node }: SlotRange<ClusterMember>): Reply {
+function slotRangeReply({ from, to, node }: SlotRange<ClusterMember>): Reply {
   const address = [textReply(node.host), integerReply(node.port), textReply(memberClusterId(node))];
   return arrayReply([integerReply(from), integerReply(to), arrayReply(address)]);
 }
 
-function shardEntry({ id, host, port, isUp, slots }: NodeView): Reply {
+function shardReply({ id, host, port, isUp, slots }: NodeView): Reply {
   const node = mapReply({
     id: textReply(id),
     port: integerReply(port),
@@ -158,13 +161,13 @@ function shardEntry({ id, host, port, isUp, slots }: NodeView): Reply {
   return mapReply({ slots: arrayReply(slotBounds), nodes: arrayReply([node]) });
 }
 
-function nodeLine({ id, host, port, isMyself, isUp, slots }: NodeView): string {
+function formatNodeLine({ id, host, port, isMyself, isUp, slots }: NodeView): string {
   const flags = `${isMyself ? 'myself,' : ''}master${isUp ? '' : ',fail'}`;
   const ranges = slots.map(({ from, to }) => ` ${from === to ? from : `${from}-${to}`}`).join('');
   return `${id} ${host}:${port}@${port} ${flags} - 0 0 0 ${isUp ? 'connected' : 'disconnected'}${ranges}\n`;
 }
 
-function clusterInfo(session: Session): string {
+function formatClusterInfo(session: Session): string {
   const { nodes } = new ClusterView(session);
   const fields = {
     // Report `ok` even without a quorum, because `fail` makes ioredis queue its commands and reconnect forever. With `ok`, the commands
@@ -185,7 +188,7 @@ function clusterInfo(session: Session): string {
 }
 
 /** `CLUSTER REPLICAS`. The list is always empty, since every node is presented as a master. */
-function replicas(session: Session, [, , id = emptyBuffer]: Args): Reply {
+function listReplicas(session: Session, [, , id = emptyBuffer]: Args): Reply {
   const text = id.toString('latin1');
   if (new ClusterView(session).nodes.some((node) => node.id === text)) return arrayReply([]);
   throw new CommandError(`ERR Unknown node ${formatForError(id, 128)}`, 'latin1');
@@ -194,18 +197,18 @@ function replicas(session: Session, [, , id = emptyBuffer]: Args): Reply {
 async function countKeysInSlot(session: Session, [, , arg]: Args): Promise<Reply> {
   const slot = parseInteger(arg);
   if (slot < 0 || slot >= slotCount) throw new CommandError('ERR Invalid slot');
-  return integerReply((await keysInSlot(session, slot)).length);
+  return integerReply((await scanSlotKeys(session, slot)).length);
 }
 
 async function listKeysInSlot(session: Session, [, , arg, countArg]: Args): Promise<Reply> {
   const [slot, count] = [parseInteger(arg), parseInteger(countArg)];
   if (slot < 0 || slot >= slotCount || count < 0)
     throw new CommandError('ERR Invalid slot or number of keys');
-  const keys = await keysInSlot(session, slot);
+  const keys = await scanSlotKeys(session, slot);
   return arrayReply(keys.slice(0, count).map((value) => ({ kind: 'bulk', value })));
 }
 
-async function keysInSlot(session: Session, slot: number): Promise<readonly Uint8Array[]> {
+async function scanSlotKeys(session: Session, slot: number): Promise<readonly Uint8Array[]> {
   const { redisKeysCountedMax } = clientLimits;
   if (session.node.storage().keys > redisKeysCountedMax) {
     throw new CommandError(

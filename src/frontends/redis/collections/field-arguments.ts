@@ -10,7 +10,7 @@ export interface FieldSyntax {
   /** The position of the first option, or of `FIELDS`. */
   readonly firstIndex?: number;
   /** Groups of mutually exclusive options, in lower case. */
-  readonly choices?: readonly (readonly string[])[];
+  readonly optionGroups?: readonly (readonly string[])[];
   /** Whether each field is followed by its value. */
   readonly hasValues?: boolean;
   /** Whether the command is one of the `HEXPIRE` family, for which Redis 7.4 words its errors differently. */
@@ -27,25 +27,25 @@ export interface FieldArguments {
 /** Parses the fields and options, or throws `CommandError`. As in Redis 8.4, options may come before or after the fields. */
 export function parseFieldArguments(
   args: Args,
-  { firstIndex = 2, choices = [], hasValues = false, isExpire = false }: FieldSyntax = {},
+  { firstIndex = 2, optionGroups = [], hasValues = false, isExpire = false }: FieldSyntax = {},
 ): FieldArguments {
   const options = new Map<string, Buffer | undefined>();
   const step = hasValues ? 2 : 1;
   let fieldArgs: Args | undefined;
   for (let index = firstIndex; index < args.length; index++) {
     const option = toKeyword(args[index]);
-    const choice = choices.find((names) => names.includes(option));
+    const optionGroup = optionGroups.find((names) => names.includes(option));
     if (option === 'fields' && fieldArgs === undefined) {
       const count = Number(tryParseInt64(args[++index]) ?? 0);
       if (count < 1 && isExpire) throw new CommandError('ERR Parameter `numFields` should be greater than 0');
       if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
       fieldArgs = args.slice(index + 1, (index += count * step) + 1);
       if (fieldArgs.length < count * step) throw fieldCountError();
-    } else if (choice !== undefined && !(isExpire && options.size > 0)) {
-      if (choice.some((name) => options.has(name)))
-        throw new CommandError(`ERR Only one of ${choice.join(', ').toUpperCase()} can be specified`);
+    } else if (optionGroup !== undefined && !(isExpire && options.size > 0)) {
+      if (optionGroup.some((name) => options.has(name)))
+        throw new CommandError(`ERR Only one of ${optionGroup.join(', ').toUpperCase()} can be specified`);
       options.set(option, isExpiryOption(option) ? args[++index] : undefined);
-    } else if (choices.length > 0 && !isExpire)
+    } else if (optionGroups.length > 0 && !isExpire)
       throw new CommandError(`ERR unknown argument: ${formatForError(args[index], 128)}`, 'latin1');
     else throw fieldArgs === undefined ? missingFieldsError() : fieldCountError();
   }

@@ -25,7 +25,7 @@ import { prefetchFields } from './hash-commands.ts';
 /** The per-field result codes. */
 const resultCodes = { missing: -2, noExpiry: -1, conditionNotMet: 0, set: 1, deleted: 2 } as const;
 /** The expiry that a command sets: wall-clock milliseconds, or `passed` for a time in the past, which deletes the field. */
-type NewExpiry = number | 'passed';
+type NewExpiry = number | 'expired';
 
 const fieldList = 'FIELDS numfields field [field ...]';
 const expiryOptions = ['ex', 'px', 'exat', 'pxat'];
@@ -99,7 +99,7 @@ function defineExpiryQuery(
 function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
   const { names, options } = parseFieldArguments(args, {
     firstIndex: 3,
-    choices: [['nx', 'xx', 'gt', 'lt']],
+    optionGroups: [['nx', 'xx', 'gt', 'lt']],
     isExpire: true,
   });
   const atMs = parseExpiryTime(cell, args, option, args[2]);
@@ -108,17 +108,17 @@ function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
   const results = names.map((name) => {
     if (!hash.has(name)) return resultCodes.missing;
     // A field without an expiry is treated as having an infinite TTL.
-    const current = hash.getFieldExpiry(name) || Infinity;
-    const isMet = {
-      nx: current === Infinity,
-      xx: current !== Infinity,
-      gt: atMs > current,
-      lt: atMs < current,
+    const currentExpiryMs = hash.getFieldExpiry(name) || Infinity;
+    const conditions = {
+      nx: currentExpiryMs === Infinity,
+      xx: currentExpiryMs !== Infinity,
+      gt: atMs > currentExpiryMs,
+      lt: atMs < currentExpiryMs,
     };
-    if (Object.entries(isMet).some(([condition, isSatisfied]) => options.has(condition) && !isSatisfied))
+    if (Object.entries(conditions).some(([condition, isSatisfied]) => options.has(condition) && !isSatisfied))
       return resultCodes.conditionNotMet;
     applyExpiry(hash, name, expiry);
-    return expiry === 'passed' ? resultCodes.deleted : resultCodes.set;
+    return expiry === 'expired' ? resultCodes.deleted : resultCodes.set;
   });
   if (results.some((result) => result > 0)) putExpiries(cell, hash, expiry);
   return arrayReply(results.map(integerReply));
@@ -138,25 +138,25 @@ function persist(cell: KeyCell, args: Args): Reply {
 }
 
 function getAndExpire(cell: KeyCell, args: Args): Reply {
-  const { names, options } = parseFieldArguments(args, { choices: [[...expiryOptions, 'persist']] });
+  const { names, options } = parseFieldArguments(args, { optionGroups: [[...expiryOptions, 'persist']] });
   const expiry = options.has('persist') ? 0 : parseExpiryOption(cell, args, options);
   const hash = prefetchFields(cell, names);
   // Build the reply first: if it is too large, the call fails before anything changes.
   const reply = toArrayReply(names, (name) => elementReply(hash.get(name)));
   if (expiry === undefined) return reply;
-  const changed = names.filter((name) => hash.has(name) && hash.getFieldExpiry(name) !== expiry);
-  for (const name of changed) applyExpiry(hash, name, expiry);
-  if (changed.length > 0) putExpiries(cell, hash, expiry);
+  const changedNames = names.filter((name) => hash.has(name) && hash.getFieldExpiry(name) !== expiry);
+  for (const name of changedNames) applyExpiry(hash, name, expiry);
+  if (changedNames.length > 0) putExpiries(cell, hash, expiry);
   return reply;
 }
 
 function setAndExpire(cell: KeyCell, args: Args): Reply {
-  const choices = [
+  const optionGroups = [
     ['nx', 'xx'],
     ['fnx', 'fxx'],
     [...expiryOptions, 'keepttl'],
   ];
-  const { names, values, options } = parseFieldArguments(args, { choices, hasValues: true });
+  const { names, values, options } = parseFieldArguments(args, { optionGroups, hasValues: true });
   const expiry = parseExpiryOption(cell, args, options);
   const hash = prefetchFields(cell, names);
   const isRefused =
@@ -169,7 +169,7 @@ function setAndExpire(cell: KeyCell, args: Args): Reply {
     if (expiry !== undefined) applyExpiry(hash, name, expiry);
   }
   cell.put(hash);
-  raiseEvents(cell, hash, ['hset', ...(expiry === undefined ? [] : [expiryEventName(expiry)])]);
+  emitEvents(cell, hash, ['hset', ...(expiry === undefined ? [] : [expiryEventName(expiry)])]);
   return integerReply(1);
 }
 
@@ -198,25 +198,25 @@ function parseExpiryTime(
  * expiries yet. Call it before making any change.
  */
 function toNewExpiry(cell: KeyCell, atMs: number): NewExpiry {
-  if (hasPassed(atMs, cell.time)) return 'passed';
+  if (hasPassed(atMs, cell.time)) return 'expired';
   cell.checkFieldExpiry();
   return atMs;
 }
 
 function applyExpiry(hash: Hash, name: BinaryText, expiry: NewExpiry): void {
-  if (expiry === 'passed') hash.delete(name);
+  if (expiry === 'expired') hash.delete(name);
   else hash.expireAt(name, expiry);
 }
 
 function expiryEventName(expiry: NewExpiry): string {
-  return expiry === 'passed' ? 'hdel' : expiry === 0 ? 'hpersist' : 'hexpire';
+  return expiry === 'expired' ? 'hdel' : expiry === 0 ? 'hpersist' : 'hexpire';
 }
 
 function putExpiries(cell: KeyCell, hash: Hash, expiry: NewExpiry): void {
   cell.putExpiries(hash);
-  raiseEvents(cell, hash, [expiryEventName(expiry)]);
+  emitEvents(cell, hash, [expiryEventName(expiry)]);
 }
 
-function raiseEvents(cell: KeyCell, hash: Hash, events: readonly string[]): void {
+function emitEvents(cell: KeyCell, hash: Hash, events: readonly string[]): void {
   cell.events.push(...events, ...(hash.size === 0 ? ['del'] : []));
 }

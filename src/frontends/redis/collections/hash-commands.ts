@@ -107,9 +107,9 @@ export const hashCommands: readonly Command[] = [
       onKey: (cell, args) => {
         const names = args.slice(2).map(argToText);
         const fields = prefetchFields(cell, names);
-        const deleted = names.filter((name) => fields.delete(name)).length;
-        if (deleted > 0) cell.put(fields);
-        return integerReply(deleted);
+        const deletedCount = names.filter((name) => fields.delete(name)).length;
+        if (deletedCount > 0) cell.put(fields);
+        return integerReply(deletedCount);
       },
     },
   ),

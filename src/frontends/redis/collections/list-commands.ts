@@ -101,7 +101,7 @@ export const listCommands: readonly Command[] = [
     'lrem key count element',
     'list write 1.0.0',
     'Removes up to `count` matching elements. A negative count searches from the tail, and 0 removes all matches.',
-    removeEqual,
+    removeMatches,
   ),
   defineCommand(
     'ltrim key start stop',
@@ -120,7 +120,7 @@ export const listCommands: readonly Command[] = [
     'lpos key element [RANK rank] [COUNT num-matches] [MAXLEN len]',
     'list readonly 6.0.6',
     'Returns the index of a matching element, or the indexes of up to COUNT matches.',
-    findEqual,
+    findMatches,
   ),
 ];
 
@@ -131,9 +131,9 @@ function push(cell: KeyCell, args: Args, end: ListEnd): Reply {
 function pop(cell: KeyCell, args: Args, end: ListEnd): Reply {
   if (args.length > 3) throw arityError(toKeyword(args[0]));
   const count = args.length === 3 ? parseCount(args[2]) : undefined;
-  const taken = popListItems(cell, count ?? 1, end);
-  if (taken === undefined) return count === undefined ? nullReply : { kind: 'null-array' };
-  return count === undefined ? elementReply(taken[0]) : lazyReply('array', taken, elementReply);
+  const popped = popListItems(cell, count ?? 1, end);
+  if (popped === undefined) return count === undefined ? nullReply : { kind: 'null-array' };
+  return count === undefined ? elementReply(popped[0]) : lazyReply('array', popped, elementReply);
 }
 
 function replace(cell: KeyCell, args: Args): Reply {
@@ -157,16 +157,18 @@ function insert(cell: KeyCell, args: Args): Reply {
   return integerReply(replaceItems(cell, { start: position, end: position }, [argToText(args[4])]));
 }
 
-function removeEqual(cell: KeyCell, args: Args): Reply {
+function removeMatches(cell: KeyCell, args: Args): Reply {
   const count = parseInteger(args[2]);
   const items = getList(cell);
   const matches = findPositions(items, argToText(args[3]));
-  const removed = count < 0 ? matches.slice(count) : matches.slice(0, count === 0 ? undefined : count);
-  for (const position of removed.toReversed()) replaceItems(cell, { start: position, end: position + 1 });
-  return integerReply(removed.length);
+  const removedPositions =
+    count < 0 ? matches.slice(count) : matches.slice(0, count === 0 ? undefined : count);
+  for (const position of removedPositions.toReversed())
+    replaceItems(cell, { start: position, end: position + 1 });
+  return integerReply(removedPositions.length);
 }
 
-function findEqual(cell: KeyCell, args: Args): Reply {
+function findMatches(cell: KeyCell, args: Args): Reply {
   let [rank, count, maxLength]: [number, number | undefined, number] = [1, undefined, 0];
   for (let index = 3; index < args.length; index += 2) {
     const [option, value] = [toKeyword(args[index]), args[index + 1]];
@@ -181,10 +183,10 @@ function findEqual(cell: KeyCell, args: Args): Reply {
   const isReverse = rank < 0;
   const start = isReverse ? items.size - scanLength : 0;
   const matches = findPositions(items.walk({ start, end: start + scanLength }), argToText(args[2]));
-  const found = (isReverse ? matches.reverse() : matches).slice(Math.abs(rank) - 1);
+  const positions = (isReverse ? matches.reverse() : matches).slice(Math.abs(rank) - 1);
   const positionReply = (position: number): Reply => integerReply(start + position);
-  if (count === undefined) return found[0] === undefined ? nullReply : positionReply(found[0]);
-  return lazyReply('array', count === 0 ? found : found.slice(0, count), positionReply);
+  if (count === undefined) return positions[0] === undefined ? nullReply : positionReply(positions[0]);
+  return lazyReply('array', count === 0 ? positions : positions.slice(0, count), positionReply);
 }
 
 function parseRank(arg: Buffer): number {

@@ -13,18 +13,18 @@ export function getList(cell: KeyCell): List {
   return cell.as('list') ?? new List();
 }
 
-/** Replaces a range of a list with `added`; returns the new length. */
-export function replaceItems(cell: KeyCell, range: TreeRange, added: readonly BinaryText[] = []): number {
+/** Replaces a range of a list with `newItems`; returns the new length. */
+export function replaceItems(cell: KeyCell, range: TreeRange, newItems: readonly BinaryText[] = []): number {
   const items = getList(cell);
-  items.replace(range, added);
+  items.replace(range, newItems);
   cell.put(items);
   return items.size;
 }
 
 /** Pushes items at one end, one after the other; returns the new length. */
-export function pushItems(cell: KeyCell, added: readonly BinaryText[], end: ListEnd): number {
+export function pushItems(cell: KeyCell, newItems: readonly BinaryText[], end: ListEnd): number {
   const index = end === 'head' ? 0 : getList(cell).size;
-  return replaceItems(cell, { start: index, end: index }, end === 'head' ? added.toReversed() : added);
+  return replaceItems(cell, { start: index, end: index }, end === 'head' ? newItems.toReversed() : newItems);
 }
 
 /** Pops items from one end, and returns them in the order of removal; undefined if the list does not exist. */

@@ -43,14 +43,14 @@ export function* sampleRandom<Element>(
     for (let remaining = -count; remaining > 0; remaining--) yield pickRandom(cell, elements);
     return;
   }
-  const isAll = count >= elements.length;
-  // A partial Fisher-Yates shuffle. `swapped` maps each swapped position to the original index of the element that is now there.
-  const swapped = new Map<number, number>();
+  const selectsAll = count >= elements.length;
+  // A partial Fisher-Yates shuffle. `swaps` maps each swapped position to the original index of the element that is now there.
+  const swaps = new Map<number, number>();
   for (let pickedCount = 0; pickedCount < Math.min(count, elements.length); pickedCount++) {
-    const index = isAll
+    const index = selectsAll
       ? pickedCount
       : pickedCount + Math.floor(cell.random() * (elements.length - pickedCount));
-    yield elements.at(swapped.get(index) ?? index) as Element;
-    swapped.set(index, swapped.get(pickedCount) ?? pickedCount);
+    yield elements.at(swaps.get(index) ?? index) as Element;
+    swaps.set(index, swaps.get(pickedCount) ?? pickedCount);
   }
 }

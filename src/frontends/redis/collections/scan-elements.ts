@@ -38,14 +38,14 @@ export function scanReply(args: Args, collection: Hash | MemberSet | SortedSet):
   const { elements, next } = isOnePage
     ? { elements: collection, next: 0 }
     : collection.scan(parseElementCursor(args), count);
-  const found: Reply[] = [];
+  const items: Reply[] = [];
   for (const [name, value] of elements) {
     if (pattern !== undefined && !matchesGlob(pattern, Buffer.from(name, 'latin1'))) continue;
-    found.push(elementReply(name));
+    items.push(elementReply(name));
     if (value === undefined || !withValues) continue;
-    found.push(typeof value === 'number' ? textReply(formatDouble(value + 0)) : elementReply(value));
+    items.push(typeof value === 'number' ? textReply(formatDouble(value + 0)) : elementReply(value));
   }
-  return arrayReply([textReply(String(next)), arrayReply(found)]);
+  return arrayReply([textReply(String(next)), arrayReply(items)]);
 }
 
 /** The reply to a scan of a missing key, whatever its options. */

@@ -29,10 +29,10 @@ export const setCommands: readonly Command[] = [
       isIdempotent: () => true,
       elements: { argsPerElement: 1 },
       onKey: (cell, args) => {
-        const added = args.slice(2).map(argToText);
-        const members = prefetchMembers(cell, added);
+        const names = args.slice(2).map(argToText);
+        const members = prefetchMembers(cell, names);
         const sizeBefore = members.size;
-        for (const member of added) members.add(member);
+        for (const member of names) members.add(member);
         if (members.size > sizeBefore) cell.put(members);
         return integerReply(members.size - sizeBefore);
       },
@@ -113,9 +113,9 @@ function prefetchMembers(cell: KeyCell, names: readonly BinaryText[]): MemberSet
 /** Removes members; returns how many existed. */
 function remove(cell: KeyCell, names: readonly BinaryText[]): number {
   const members = prefetchMembers(cell, names);
-  const removed = names.filter((name) => members.delete(name)).length;
-  if (removed > 0) cell.put(members);
-  return removed;
+  const removedCount = names.filter((name) => members.delete(name)).length;
+  if (removedCount > 0) cell.put(members);
+  return removedCount;
 }
 
 function popMembers(cell: KeyCell, args: Args): Reply {

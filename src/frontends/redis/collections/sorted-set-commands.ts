@@ -114,13 +114,16 @@ export const sortedSetCommands: readonly Command[] = [
 ];
 
 function add(cell: KeyCell, args: Args, { isIncrement }: { readonly isIncrement: boolean }): Reply {
-  const first = findFirstScore(args);
-  const options = new Set([...(isIncrement ? ['incr'] : []), ...args.slice(2, first).map(toKeyword)]);
-  const count = (args.length - first) / 2;
+  const firstScoreIndex = findFirstScore(args);
+  const options = new Set([
+    ...(isIncrement ? ['incr'] : []),
+    ...args.slice(2, firstScoreIndex).map(toKeyword),
+  ]);
+  const count = (args.length - firstScoreIndex) / 2;
   if (count === 0 || !Number.isInteger(count)) throw syntaxError();
   checkOptions(options, count);
   const members = Array.from({ length: count }, (_, index): ScoredMember => {
-    const scoreIndex = first + 2 * index;
+    const scoreIndex = firstScoreIndex + 2 * index;
     return [argToText(args[scoreIndex + 1]), parseDouble(args[scoreIndex])];
   });
   const scores = prefetchScores(
@@ -129,27 +132,27 @@ function add(cell: KeyCell, args: Args, { isIncrement }: { readonly isIncrement:
     members.map(([, score]) => score),
   );
   const sizeBefore = scores.size;
-  let changed = 0;
+  let changedCount = 0;
   let newScore: number | undefined;
   for (const [member, score] of members) {
     const current = scores.get(member);
     newScore = computeScore(current, score, options);
     if (newScore === undefined || newScore === current) continue;
-    if (current !== undefined) changed++;
+    if (current !== undefined) changedCount++;
     scores.set(member, newScore);
   }
-  const added = scores.size - sizeBefore;
+  const addedCount = scores.size - sizeBefore;
   const event = options.has('incr') ? 'zincr' : 'zadd';
-  if (added + changed > 0) cell.withEvent(event, () => cell.put(scores));
+  if (addedCount + changedCount > 0) cell.withEvent(event, () => cell.put(scores));
   if (options.has('incr')) return scoreReply(newScore);
-  return integerReply(options.has('ch') ? added + changed : added);
+  return integerReply(options.has('ch') ? addedCount + changedCount : addedCount);
 }
 
 /** The position of the first score, after the options. */
 function findFirstScore(args: Args): number {
-  let first = 2;
-  while (addOptions.has(toKeyword(args[first]))) first++;
-  return first;
+  let firstScoreIndex = 2;
+  while (addOptions.has(toKeyword(args[firstScoreIndex]))) firstScoreIndex++;
+  return firstScoreIndex;
 }
 
 /** Throws `CommandError` if incompatible options are combined. */
@@ -174,9 +177,11 @@ function computeScore(
 ): number | undefined {
   if (current === undefined) return options.has('xx') ? undefined : score;
   if (options.has('nx')) return undefined;
-  const next = options.has('incr') ? current + score : score;
-  if (Number.isNaN(next)) throw new CommandError('ERR resulting score is not a number (NaN)');
-  return (options.has('gt') && next <= current) || (options.has('lt') && next >= current) ? undefined : next;
+  const newScore = options.has('incr') ? current + score : score;
+  if (Number.isNaN(newScore)) throw new CommandError('ERR resulting score is not a number (NaN)');
+  return (options.has('gt') && newScore <= current) || (options.has('lt') && newScore >= current)
+    ? undefined
+    : newScore;
 }
 
 /** Replies with a member's rank, counted from the lowest score (`min`) or from the highest (`max`). */

@@ -10,7 +10,7 @@ import type { KeyCell } from '../engine/key-cell.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { estimateReplyBytes } from './elements.ts';
-import { checkRemoval, membersReply, removeMembers, getSortedSet } from './sorted-set.ts';
+import { checkRemovalLimit, membersReply, removeMembers, getSortedSet } from './sorted-set.ts';
 import { parseRangeSelector, type RangeKind } from './sorted-set-ranges.ts';
 
 export const sortedSetRangeCommands: readonly Command[] = [
@@ -98,21 +98,21 @@ interface RangeRequest extends Required<RangeDirection> {
   readonly limit: number;
 }
 
-function readRange(cell: KeyCell, args: Args, implied: RangeDirection): Reply {
-  const { members, count, withScores } = selectRange(cell, args, implied);
+function readRange(cell: KeyCell, args: Args, impliedOptions: RangeDirection): Reply {
+  const { members, count, withScores } = selectRange(cell, args, impliedOptions);
   return membersReply(members, { withScores, expectedBytes: estimateReplyBytes(getSortedSet(cell), count) });
 }
 
 /**
- * The members selected by `ZRANGE`, or by a variant such as `ZREVRANGE`. `implied` holds the options that the variant's name implies. Throws
+ * The members selected by `ZRANGE`, or by a variant such as `ZREVRANGE`. `impliedOptions` holds the options that the variant's name implies. Throws
  * `CommandError`.
  */
 export function selectRange(
   cell: KeyCell,
   args: Args,
-  implied: RangeDirection,
+  impliedOptions: RangeDirection,
 ): { readonly members: Iterable<ScoredMember>; readonly count: number; readonly withScores: boolean } {
-  const { kind, isReverse, withScores, offset, limit } = parseRangeRequest(args, implied);
+  const { kind, isReverse, withScores, offset, limit } = parseRangeRequest(args, impliedOptions);
   // With `REV`, score and lexicographical bounds are given as max, then min.
   const [low, high] = isReverse && kind !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
   const selector = parseRangeSelector(kind, low, high);
@@ -147,8 +147,8 @@ function* iterateMembers(
   }
 }
 
-function parseRangeRequest(args: Args, implied: RangeDirection): RangeRequest {
-  let { kind, isReverse } = implied;
+function parseRangeRequest(args: Args, impliedOptions: RangeDirection): RangeRequest {
+  let { kind, isReverse } = impliedOptions;
   let withScores = false;
   let [offset, limit] = [0, -1];
   for (let index = 4; index < args.length; index++) {
@@ -189,7 +189,7 @@ function removeRange(cell: KeyCell, args: Args, kind: RangeKind): Reply {
   const selector = parseRangeSelector(kind, args[2], args[3]);
   const scores = getSortedSet(cell);
   const { start, end } = selector(scores);
-  checkRemoval(scores, end - start);
-  const removed = scores.elements.slice(start, end).map(([member]) => member);
-  return integerReply(removeMembers(cell, removed));
+  checkRemovalLimit(scores, end - start);
+  const members = scores.elements.slice(start, end).map(([member]) => member);
+  return integerReply(removeMembers(cell, members));
 }

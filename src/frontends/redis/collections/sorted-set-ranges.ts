@@ -13,7 +13,7 @@ export type RangeKind = 'rank' | 'score' | 'lex';
 export type RangeSelector = (set: SortedSet) => TreeRange;
 
 /** A string that sorts after every member, since each character of a member is at most 0xff. */
-const afterAllMembers = '\u0100';
+const lexInfinity = '\u0100';
 
 /** Parses the bounds of a range. Throws `CommandError`. */
 export function parseRangeSelector(
@@ -58,7 +58,7 @@ function parseLexBound(
 ): RangeBound<BinaryText> {
   const text = arg?.toString('latin1') ?? '';
   if (text === '-') return { value: '', isExclusive: !isLow };
-  if (text === '+') return { value: afterAllMembers, isExclusive: true };
+  if (text === '+') return { value: lexInfinity, isExclusive: true };
   if (!/^[[(]/.test(text)) throw new CommandError('ERR min or max not valid string range item');
   return { value: text.slice(1), isExclusive: text.startsWith('(') };
 }

@@ -7,7 +7,7 @@ import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, lazyReply } from './elements.ts';
 
 /** Maximum members that one command may remove from a large sorted set. Removing this many blocks the node for about half a second. */
-const removedMax = 50_000;
+const removalCountMax = 50_000;
 
 /** Returns the key's sorted set, or an empty one if the key does not exist. */
 export function getSortedSet(cell: KeyCell): SortedSet {
@@ -27,24 +27,26 @@ export function prefetchScores(
 
 /** Removes members; returns how many existed. */
 export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): number {
-  checkRemoval(getSortedSet(cell), names.length);
+  checkRemovalLimit(getSortedSet(cell), names.length);
   const scores = prefetchScores(cell, names);
-  const removed = names.filter((name) => scores.delete(name)).length;
-  if (removed > 0) cell.put(scores);
-  return removed;
+  const removedCount = names.filter((name) => scores.delete(name)).length;
+  if (removedCount > 0) cell.put(scores);
+  return removedCount;
 }
 
-/** Throws `CommandError` if more than `removedMax` members would be removed from a large sorted set. Call it before reading the members. */
-export function checkRemoval({ isLarge }: SortedSet, count: number): void {
-  if (!isLarge || count <= removedMax) return;
-  throw new CommandError(`ERR cannot remove ${count} members in one command; the limit is ${removedMax}`);
+/** Throws `CommandError` if more than `removalCountMax` members would be removed from a large sorted set. Call it before reading the members. */
+export function checkRemovalLimit({ isLarge }: SortedSet, count: number): void {
+  if (!isLarge || count <= removalCountMax) return;
+  throw new CommandError(
+    `ERR cannot remove ${count} members in one command; the limit is ${removalCountMax}`,
+  );
 }
 
 /** Removes and returns up to `count` members with the lowest (`min`) or highest (`max`) scores. */
 export function popSortedMembers(cell: KeyCell, count: number, end: 'min' | 'max'): readonly ScoredMember[] {
   const scores = getSortedSet(cell);
   const { size, elements } = scores;
-  checkRemoval(scores, Math.min(count, size));
+  checkRemovalLimit(scores, Math.min(count, size));
   const popped =
     end === 'min' ? elements.slice(0, count) : elements.slice(Math.max(0, size - count), size).toReversed();
   removeMembers(

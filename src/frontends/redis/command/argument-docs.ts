@@ -60,10 +60,11 @@ function toBlock(sequence: readonly Argument[]): Argument {
 
 /** Appends an optional argument to `sequence`. The pattern `x [x ...]` is merged into one repeatable argument. */
 function addOptional(sequence: Argument[], argument: Argument): void {
-  const { isMultiple: _, ...single } = argument;
-  const length = single.type === 'block' ? (single.children?.length ?? 1) : 1;
+  const { isMultiple: _, ...singleArgument } = argument;
+  const length = singleArgument.type === 'block' ? (singleArgument.children?.length ?? 1) : 1;
   const previous = toBlock(sequence.slice(-length));
-  const isRepeated = argument.isMultiple === true && JSON.stringify(previous) === JSON.stringify(single);
+  const isRepeated =
+    argument.isMultiple === true && JSON.stringify(previous) === JSON.stringify(singleArgument);
   if (isRepeated) sequence.splice(-length, length, argument);
   else sequence.push({ ...argument, isOptional: true });
 }

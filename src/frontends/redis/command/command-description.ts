@@ -46,15 +46,17 @@ export function isExtraFlag(flag: string): boolean {
 export function listCategories(command: Command): readonly string[] {
   const { group, extraFlags } = command;
   const flags = listFlags(command);
-  const declared = extraFlags.filter((flag) => flag.startsWith('@')).map((flag) => flag.slice(1));
-  const keepsDefault = declared.every((category) => category === 'dangerous' || category === 'admin');
+  const declaredCategories = extraFlags.filter((flag) => flag.startsWith('@')).map((flag) => flag.slice(1));
+  const keepsDefault = declaredCategories.every(
+    (category) => category === 'dangerous' || category === 'admin',
+  );
   const candidates = [
     ...['read', 'write', 'admin', 'pubsub', 'blocking'].filter((category) =>
       flags.includes(category === 'read' ? 'readonly' : category),
     ),
     ...(flags.includes('admin') ? ['dangerous'] : []),
     ...(keepsDefault ? [categoryByGroup[group] ?? group] : []),
-    ...declared,
+    ...declaredCategories,
     flags.includes('fast') ? 'fast' : 'slow',
   ];
   return [...new Set(candidates)].filter((category) => category !== '');

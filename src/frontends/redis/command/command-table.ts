@@ -79,7 +79,7 @@ const commandSubcommands = createDispatcher<Session, Reply>(commandSyntax, {
     ),
   getkeysandflags: (_session, args) => keysAndFlagsReply(lookupGetKeysTarget(args), args.slice(2)),
 });
-const commandCommand: Command = defineCommand(
+const introspectionCommand: Command = defineCommand(
   commandSyntax,
   'server loading stale 2.8.13 @connection nondeterministic_output_order needs:user',
   'Describes the supported commands.',
@@ -136,10 +136,10 @@ export const commands: readonly Command[] = [
   ...sentinelCommands,
   ...scriptCommands(scripts),
   ...functionCommands(scripts),
-  commandCommand,
+  introspectionCommand,
 ];
 
-const byName: ReadonlyMap<string, Command> = new Map(
+const commandsByName: ReadonlyMap<string, Command> = new Map(
   // Index both spellings to avoid a case conversion: client libraries send names in upper case, and people type them in lower case.
   commands.flatMap((command) => [
     [command.name, command],
@@ -157,7 +157,7 @@ export function matchesArity(command: Command, count: number): boolean {
  */
 export function lookupCommand(args: readonly Buffer[]): Command {
   const name = args[0]?.toString('latin1', 0, 64) ?? '';
-  const command = byName.get(name) ?? byName.get(name.toLowerCase());
+  const command = commandsByName.get(name) ?? commandsByName.get(name.toLowerCase());
   if (command === undefined) {
     const refusal = findUnsupportedMessage(name.toLowerCase());
     throw refusal === undefined ? unknownCommandError(args) : new CommandError(refusal);
@@ -169,7 +169,7 @@ export function lookupCommand(args: readonly Buffer[]): Command {
 
 /** Whether `name` is a Redis command, including commands that this store does not support. Case-insensitive. */
 export function isCommandName(name: string): boolean {
-  return byName.has(name.toLowerCase()) || findUnsupportedMessage(name.toLowerCase()) !== undefined;
+  return commandsByName.has(name.toLowerCase()) || findUnsupportedMessage(name.toLowerCase()) !== undefined;
 }
 
 /** Redis' "unknown command" error, which quotes up to 128 bytes of the name and about 128 bytes of the arguments. */
@@ -185,7 +185,7 @@ function unknownCommandError(args: readonly Buffer[]): CommandError {
 
 /** Looks up the command names that follow `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if no name is given. */
 function lookupNamedCommands(args: readonly Buffer[]): readonly (Command | undefined)[] {
-  return args.length === 2 ? commands : args.slice(2).map((name) => byName.get(toKeyword(name)));
+  return args.length === 2 ? commands : args.slice(2).map((name) => commandsByName.get(toKeyword(name)));
 }
 
 /** The names that `COMMAND LIST` returns. A subcommand is listed as `client|kill`. */
@@ -218,7 +218,7 @@ function listCommandNames(args: readonly Buffer[]): readonly string[] {
 /** Looks up the full command that follows `COMMAND GETKEYS` or `COMMAND GETKEYSANDFLAGS`. */
 function lookupGetKeysTarget(args: readonly Buffer[]): Command {
   const targetArgs = args.slice(2);
-  const command = byName.get(toKeyword(targetArgs[0]));
+  const command = commandsByName.get(toKeyword(targetArgs[0]));
   if (command === undefined) throw new CommandError('ERR Invalid command specified');
   if (command.keys === undefined) throw new CommandError('ERR The command has no key arguments');
   if (!matchesArity(command, targetArgs.length)) {

@@ -60,15 +60,15 @@ export function defineCommand(
   if (blocking !== undefined) {
     const onKey: KeyHandler = (cell, args) =>
       takeInOperation(cell, blocking(args, extractKeys(command, args)));
-    return { isPipelineBarrier: always, ...command, onKey };
+    return { isPipelineBarrier: alwaysTrue, ...command, onKey };
   }
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
   const keyCommand = { ...command, event: options.event ?? (isWrite ? name : '') };
   // A multi-key command may have a large reply or read undeclared keys, so it does not run concurrently with other pipelined commands.
   // Commands that only return a count are exempt.
-  if (keys === undefined || !isOneKey(keys))
-    return mergeMode === 'sum' ? keyCommand : { isPipelineBarrier: always, ...keyCommand };
+  if (keys === undefined || !hasSingleKey(keys))
+    return mergeMode === 'sum' ? keyCommand : { isPipelineBarrier: alwaysTrue, ...keyCommand };
   // Only updates are batched, because a batch of reads with large replies could exhaust memory.
   return {
     ...keyCommand,
@@ -103,7 +103,7 @@ function mayWake({ name, group, flags, extraFlags }: CommandSpec): boolean {
   return addsData || group === 'scripting' || name === 'xgroup';
 }
 
-function always(): true {
+function alwaysTrue(): true {
   return true;
 }
 
@@ -117,13 +117,13 @@ function parsePermissions(trait: string): readonly (readonly [subcommand: string
 /** Derives the arity from a syntax string; negative if there are optional arguments. Subcommands check their own arity. */
 export function parseArity(syntax: string): number {
   if (/^\S+ [A-Z]/.test(syntax)) return -2;
-  let required = syntax;
-  for (let previous = ''; previous !== required;)
-    [previous, required] = [required, required.replace(/ ?\[[^[\]]*\]/g, '')];
+  let requiredSyntax = syntax;
+  for (let previous = ''; previous !== requiredSyntax;)
+    [previous, requiredSyntax] = [requiredSyntax, requiredSyntax.replace(/ ?\[[^[\]]*\]/g, '')];
   // For a choice such as `<A | B>`, count only the first alternative, which is always the shortest.
-  for (let previous = ''; previous !== required;)
-    [previous, required] = [required, required.replace(/<([^<>|]*) \|[^<>]*>/g, '$1')];
-  const count = required.split(' ').length;
+  for (let previous = ''; previous !== requiredSyntax;)
+    [previous, requiredSyntax] = [requiredSyntax, requiredSyntax.replace(/<([^<>|]*) \|[^<>]*>/g, '$1')];
+  const count = requiredSyntax.split(' ').length;
   return syntax.includes('[') ? -count : count;
 }
 
@@ -140,6 +140,6 @@ function parseKeyPositions(syntax: string): CommandKeys | undefined {
 }
 
 /** Whether every call has exactly one key, at a fixed position. */
-function isOneKey({ first, last, numKeysIndex, extract }: CommandKeys): boolean {
+function hasSingleKey({ first, last, numKeysIndex, extract }: CommandKeys): boolean {
   return first === last && numKeysIndex === undefined && extract === undefined;
 }

@@ -54,8 +54,8 @@ const irregularCommands = invertTable({
 
 /** The key specifications in a command's entry of `COMMAND`. */
 export function keySpecsReply(command: Command): Reply {
-  const irregular = irregularCommands.get(command.name)?.split(', ');
-  if (irregular !== undefined) return arrayReply(irregular.map(parseIrregularSpec));
+  const irregularSpecs = irregularCommands.get(command.name)?.split(', ');
+  if (irregularSpecs !== undefined) return arrayReply(irregularSpecs.map(parseIrregularSpec));
   const { keys } = command;
   return arrayReply(
     keys === undefined || keys.extract !== undefined ? [] : [keySpecReply(getCommandFlags(command), keys)],
@@ -64,13 +64,13 @@ export function keySpecsReply(command: Command): Reply {
 
 /** The reply to `COMMAND GETKEYSANDFLAGS`. */
 export function keysAndFlagsReply(command: Command, args: Args): Reply {
-  const irregular = irregularCommands
+  const irregularSpecs = irregularCommands
     .get(command.name)
     ?.split(', ')
     .map((text) => text.replace(/:.*/, ''));
   return arrayReply(
     extractKeys(command, args).map((value, index) => {
-      const flags = irregular?.at(index === 0 ? 0 : -1) ?? getCallFlags(command, args);
+      const flags = irregularSpecs?.at(index === 0 ? 0 : -1) ?? getCallFlags(command, args);
       return arrayReply([{ kind: 'bulk', value }, flagsReply(flags)]);
     }),
   );
@@ -81,11 +81,11 @@ function getCommandFlags({ name, flags }: Command): string {
 }
 
 function getCallFlags(command: Command, args: Args): string {
-  const has = (option: string, from: number): boolean =>
+  const hasOption = (option: string, from: number): boolean =>
     args.slice(from).some((arg) => toKeyword(arg) === option);
-  if (command.name === 'set') return has('get', 3) ? 'RW access update' : 'OW update';
+  if (command.name === 'set') return hasOption('get', 3) ? 'RW access update' : 'OW update';
   if (command.name === 'bitfield')
-    return has('set', 2) || has('incrby', 2) ? 'RW access update' : 'RO access';
+    return hasOption('set', 2) || hasOption('incrby', 2) ? 'RW access update' : 'RO access';
   return flagsByCommand.get(`${command.name}|${toKeyword(args[1])}`) ?? getCommandFlags(command);
 }
 
@@ -117,8 +117,8 @@ function keySpecReply(flags: string, { first, last, step, numKeysIndex }: Comman
   return specReply(flags, searchReply('index', { index: numKeysIndex ?? first }), findKeys);
 }
 
-function specReply(flags: string, begin: Reply, find: Reply): Reply {
-  return mapReply({ flags: flagsReply(flags), begin_search: begin, find_keys: find });
+function specReply(flags: string, beginSearch: Reply, findKeys: Reply): Reply {
+  return mapReply({ flags: flagsReply(flags), begin_search: beginSearch, find_keys: findKeys });
 }
 
 function searchReply(type: string, spec: Readonly<Record<string, number | string>>): Reply {

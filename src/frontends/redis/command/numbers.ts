@@ -59,10 +59,10 @@ export function tryParseDouble(text: string): number | undefined {
 export function parseDouble(arg: Buffer | undefined, message = 'value is not a valid float'): number {
   const text = arg?.toString('latin1') ?? '';
   const value = tryParseDouble(text);
-  const isExact = value !== undefined && !/^\s/.test(text);
-  const isOverflow = isExact && !Number.isFinite(value) && /\d/.test(text);
+  const isValid = value !== undefined && !/^\s/.test(text);
+  const isOverflow = isValid && !Number.isFinite(value) && /\d/.test(text);
   const isUnderflow = value === 0 && /^(?:[^ex]*[1-9]|[^p]*x[^p]*[1-9a-f])/i.test(text);
-  if (!isExact || isOverflow || isUnderflow) throw new CommandError(`ERR ${message}`);
+  if (!isValid || isOverflow || isUnderflow) throw new CommandError(`ERR ${message}`);
   return value;
 }
 

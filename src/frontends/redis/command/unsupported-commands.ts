@@ -18,12 +18,12 @@ const reasons: readonly (readonly [string, string])[] = [
   ],
 ];
 
-const byName: ReadonlyMap<string, string> = new Map(
+const reasonsByName: ReadonlyMap<string, string> = new Map(
   reasons.flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
 
 /** The error message for an unsupported command; undefined for any other name. */
 export function findUnsupportedMessage(name: string): string | undefined {
-  const reason = byName.get(name);
+  const reason = reasonsByName.get(name);
   return reason === undefined ? undefined : `ERR ${name.toUpperCase()} ${reason}`;
 }

@@ -26,20 +26,22 @@ const unrestrictedUser: UserEntry = {
   isAdmin: true,
 };
 
-/** Defines the `ACL` command. `commands` returns the full command table. */
-export function aclCommands(commands: () => readonly Command[]): readonly Command[] {
+/** Defines the `ACL` command. `getCommands` returns the full command table. */
+export function aclCommands(getCommands: () => readonly Command[]): readonly Command[] {
   const run = createDispatcher<Session, Reply>(`acl ${syntax}`, {
     whoami: ({ user }) => textReply(user?.name ?? defaultUser),
     list: (session) =>
-      arrayReply(listUsers(session).map((entry) => textReply(formatRule(entry, commands())))),
+      arrayReply(listUsers(session).map((entry) => textReply(formatRule(entry, getCommands())))),
     users: (session) => arrayReply(listUsers(session).map(({ name }) => textReply(name))),
     getuser: (session, args) => {
       const entry = listUsers(session).find(({ name }) => name === args[2]?.toString());
-      return entry === undefined ? nullReply : describe(entry, commands());
+      return entry === undefined ? nullReply : userReply(entry, getCommands());
     },
-    cat: (_session, args) => arrayReply(listCategory(commands(), args[2]).map(textReply)),
+    cat: (_session, args) => arrayReply(listCategory(getCommands(), args[2]).map(textReply)),
     genpass: (_session, args) => textReply(generatePassword(args[2])),
-    ...Object.fromEntries('deluser dryrun load log save setuser'.split(' ').map((name) => [name, refuse])),
+    ...Object.fromEntries(
+      'deluser dryrun load log save setuser'.split(' ').map((name) => [name, rejectUnsupported]),
+    ),
   });
   return [
     defineCommand(
@@ -51,7 +53,7 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
   ];
 }
 
-function refuse(_session: Session, args: Args): never {
+function rejectUnsupported(_session: Session, args: Args): never {
   const name = toKeyword(args[1]).toUpperCase();
   throw new CommandError(
     `ERR ACL ${name} is not supported: users are defined in the nodes file. Change them with \`mini-dynamo user\``,
@@ -73,8 +75,8 @@ interface Rules {
 function buildRules(entry: UserEntry, allCommands: readonly Command[]): Rules {
   const { token, read, write, channels = [], isAdmin } = entry;
   const user = new User(entry);
-  const toPatterns = (sign: string, prefixes: readonly string[]): string[] =>
-    prefixes.map((prefix) => `${sign}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
+  const toPatterns = (sigil: string, prefixes: readonly string[]): string[] =>
+    prefixes.map((prefix) => `${sigil}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
   return {
     flags: ['on', ...(user.isAnonymous ? ['nopass'] : [])],
     // Redis lists the SHA-256 hash of each password. This server uses SHA-256 only for access tokens. Passwords use a slower hash, so they
@@ -112,7 +114,7 @@ function formatRule(entry: UserEntry, allCommands: readonly Command[]): string {
   return ['user', entry.name, ...rules].filter((rule) => rule !== '').join(' ');
 }
 
-function describe(entry: UserEntry, allCommands: readonly Command[]): Reply {
+function userReply(entry: UserEntry, allCommands: readonly Command[]): Reply {
   const { flags, passwords, commands, keys, channels } = buildRules(entry, allCommands);
   return mapReply({
     flags: { kind: 'set', items: flags.map(textReply) },

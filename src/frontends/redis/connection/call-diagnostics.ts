@@ -86,12 +86,14 @@ export function recordChange(session: Session, call: Call): void {
     activity.recordWriter(session.node.partitioner.tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.recordChange(key, session.label, () => {
-      const [first = '', ...others] = formatArgs(call, displayLimits).map((arg) => String(redactTokens(arg)));
+      const [commandName = '', ...restArgs] = formatArgs(call, displayLimits).map((arg) =>
+        String(redactTokens(arg)),
+      );
       // Record only the command name for a multi-key command or a script. Their arguments may hold data that a viewer of this key is not
       // allowed to read.
       return keys.length > 1 || command.script !== undefined
-        ? [first]
-        : [first, ...others.filter((_, index) => args[index + 1] !== name)];
+        ? [commandName]
+        : [commandName, ...restArgs.filter((_, index) => args[index + 1] !== name)];
     });
   }
 }

@@ -16,7 +16,7 @@ import {
 } from '../protocol/reply.ts';
 import type { DatabaseContext, Session } from '../session.ts';
 import type { ClientQueryResult } from './peer-clients.ts';
-import { getRedirectId, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
+import { getRedirectId, setCaching, setTracking, trackingInfo } from '../tracking/tracking-commands.ts';
 import { timeoutReply } from '../blocking/take-request.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 import { createDispatcher } from '../command/subcommands.ts';
@@ -39,13 +39,13 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`client ${
   info: (session) => ({ kind: 'verbatim', text: formatClient(session) }),
   'no-evict': ignoreSetting,
   'no-touch': ignoreSetting,
-  tracking: track,
+  tracking: setTracking,
   caching: setCaching,
   trackinginfo: trackingInfo,
   reply: setReplyMode,
   getredir: (session) => integerReply(getRedirectId(session)),
-  unblock: countAffected,
-  kill: countAffected,
+  unblock: killOrUnblock,
+  kill: killOrUnblock,
   pause,
   unpause: ({ server }) => {
     server.pause.end();
@@ -94,8 +94,8 @@ function pause({ server }: Session, args: Args): Reply {
 function setReplyMode(session: Session, args: Args): Reply {
   const setting = toKeyword(args[2]);
   if (!/^(?:on|off|skip)$/.test(setting)) throw syntaxError();
-  if (setting !== 'skip') session.replySuppression = setting === 'off' ? 'for-all' : undefined;
-  else if (session.replySuppression !== 'for-all') session.replySuppression = 'for-next';
+  if (setting !== 'skip') session.replySuppression = setting === 'off' ? 'off' : undefined;
+  else if (session.replySuppression !== 'off') session.replySuppression = 'skip-next';
   return okReply;
 }
 
@@ -130,7 +130,7 @@ async function list(session: Session, args: Args): Promise<Reply> {
 }
 
 /** Replies to `KILL` or `UNBLOCK` with the number of clients affected. */
-async function countAffected(session: Session, args: Args): Promise<Reply> {
+async function killOrUnblock(session: Session, args: Args): Promise<Reply> {
   // Require at least one filter, since `KILL` without a filter would close all connections.
   if (args.length === 2) throw arityError('client|kill');
   const counts = (await queryAllNodes(session, args)).map(Number);
@@ -180,9 +180,9 @@ function kill(server: DatabaseContext, args: Args, requester: Session | undefine
   const sessions = [...server.sessions];
   if (args.length === 3) {
     const address = args[2]?.toString('latin1');
-    const found = sessions.filter((candidate) => candidate.address === address);
-    for (const candidate of found) hangUp(candidate, requester);
-    return found.length;
+    const targets = sessions.filter((candidate) => candidate.address === address);
+    for (const candidate of targets) hangUp(candidate, requester);
+    return targets.length;
   }
   if (args.length % 2 !== 0) throw syntaxError();
   const conditions: ((candidate: Session) => boolean)[] = [];
@@ -222,12 +222,12 @@ function kill(server: DatabaseContext, args: Args, requester: Session | undefine
         throw syntaxError();
     }
   }
-  const matching = sessions.filter(
+  const targets = sessions.filter(
     (candidate) =>
-      conditions.every((isMet) => isMet(candidate)) && !(skipsRequester && candidate === requester),
+      conditions.every((condition) => condition(candidate)) && !(skipsRequester && candidate === requester),
   );
-  for (const candidate of matching) hangUp(candidate, requester);
-  return matching.length;
+  for (const candidate of targets) hangUp(candidate, requester);
+  return targets.length;
 }
 
 /** Closes a connection. If a client kills its own connection, the reply is sent first. */
@@ -274,15 +274,15 @@ function parseClientLabel(arg: Buffer, errorMessage: string): string {
 function formatClient(session: Session): string {
   const { subscriptions } = session;
   const nowMs = session.server.wallNow();
-  const seconds = (sinceMs: number): number => Math.max(0, Math.floor((nowMs - sinceMs) / 1_000));
+  const secondsSince = (sinceMs: number): number => Math.max(0, Math.floor((nowMs - sinceMs) / 1_000));
   const fields: readonly (readonly [string, string | number])[] = [
     ['id', session.id],
     ['addr', session.address],
     ['laddr', session.localAddress],
     ['fd', -1],
     ['name', session.name],
-    ['age', seconds(session.connectedAtMs)],
-    ['idle', seconds(session.lastCommandAtMs)],
+    ['age', secondsSince(session.connectedAtMs)],
+    ['idle', secondsSince(session.lastCommandAtMs)],
     ['flags', formatFlags(session)],
     ['db', session.server.database.index],
     ['sub', subscriptions.count('channels')],

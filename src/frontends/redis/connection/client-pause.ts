@@ -10,7 +10,7 @@ export class ClientPause {
   /** Which requests are paused; undefined if none are. */
   mode: PauseMode | undefined = undefined;
   #untilMs = 0;
-  #cancel = (): void => {};
+  #cancelTimer = (): void => {};
 
   constructor(
     {
@@ -31,12 +31,12 @@ export class ClientPause {
   begin(durationMs: number, mode: PauseMode): void {
     this.#untilMs = Math.max(this.#untilMs, this.#wallNow() + durationMs);
     if (this.mode !== 'all') this.mode = mode;
-    this.#cancel();
-    this.#cancel = this.#after(Math.min(this.#untilMs - this.#wallNow(), 2 ** 31 - 1), () => this.end());
+    this.#cancelTimer();
+    this.#cancelTimer = this.#after(Math.min(this.#untilMs - this.#wallNow(), 2 ** 31 - 1), () => this.end());
   }
 
   end(): void {
-    this.#cancel();
+    this.#cancelTimer();
     this.mode = undefined;
     this.#untilMs = 0;
     this.#onEnd();

@@ -100,18 +100,18 @@ function select({ client, database }: KeylessContext, args: Args): Reply {
 
 function hello(session: Session, args: Args): Reply | Promise<Reply> {
   const { protocol = session.protocol, login, name } = parseHello(args);
-  const greet = (): Reply => {
+  const completeHandshake = (): Reply => {
     if (name !== undefined) setClientName(session, name);
     session.protocol = protocol;
     return helloReply(session);
   };
   if (login !== undefined) {
     const loginResult = logIn(session, login);
-    return loginResult instanceof Promise ? loginResult.then(greet) : greet();
+    return loginResult instanceof Promise ? loginResult.then(completeHandshake) : completeHandshake();
   }
   const { users } = session.server.access;
   if (users !== undefined && session.resolveUser(users) === undefined) throw helloNoAuthError();
-  return greet();
+  return completeHandshake();
 }
 
 function helloReply(session: Session): Reply {

@@ -49,7 +49,7 @@ export class ConnectionlessCalls implements Requester {
 
   /** Resolves to the replies of the calls that were started. At least one call is always started. */
   async run(calls: readonly ConnectionlessCall[]): Promise<readonly Reply[]> {
-    const started: PendingRequest[] = [];
+    const startedRequests: PendingRequest[] = [];
     const { request } = this.session;
     if (request !== undefined && calls.length > 1)
       request.reservation.upfrontBytes = clientLimits.replyUpfrontBytes;
@@ -61,7 +61,7 @@ export class ConnectionlessCalls implements Requester {
       if (this.#isFull && this.#overflow === undefined) break;
       if (this.#isFull && pending.command?.flags.includes('write') === false && pending.access !== 'publish')
         pending.reply ??= this.#overflow?.skippedReply;
-      started.push(pending);
+      startedRequests.push(pending);
       if (pending.reply !== undefined) continue;
       this.#queue.begin(pending);
       run().then(
@@ -69,8 +69,8 @@ export class ConnectionlessCalls implements Requester {
         (error: unknown) => pending.onThrown(error),
       );
     }
-    while (this.#queue.running > 0) await this.#waitForCompletion();
-    return started.map(({ reply = nullReply }) => reply);
+    while (this.#queue.runningCount > 0) await this.#waitForCompletion();
+    return startedRequests.map(({ reply = nullReply }) => reply);
   }
 
   reserve(): Reservation {
@@ -98,7 +98,9 @@ export class ConnectionlessCalls implements Requester {
       next.access === 'read'
         ? computeBatchSize(this.#finishedCount, this.#replyBytes)
         : clientLimits.clientPipelineMax;
-    return (this.#overflow === undefined || this.#queue.running < runningMax) && this.#queue.canStart(next);
+    return (
+      (this.#overflow === undefined || this.#queue.runningCount < runningMax) && this.#queue.canStart(next)
+    );
   }
 
   get #isFull(): boolean {

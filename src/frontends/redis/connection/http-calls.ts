@@ -30,13 +30,13 @@ export async function runHttpCalls(server: DatabaseContext, request: GatewayRequ
   session.request = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
   const slices = new TimeSlices();
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
-  const runnable = calls.map((args) => ({
+  const runnableCalls = calls.map((args) => ({
     args,
     run: async () => moveOffHeap(await runOne(session, args), 2),
   }));
   const replies = isTransaction
     ? [await runTransaction(session, calls, slices).catch(errorToReply)]
-    : await new ConnectionlessCalls(session, { tooLargeReply, skippedReply, slices }).run(runnable);
+    : await new ConnectionlessCalls(session, { tooLargeReply, skippedReply, slices }).run(runnableCalls);
   const encoder = new ReplyEncoder();
   for (const reply of replies) {
     encoder.encode(reply, 2);
@@ -82,9 +82,9 @@ async function runOne(session: Session, args: readonly Buffer[]): Promise<Reply>
   let call: Call;
   try {
     call = resolveCall(session, args);
-    const isKeyByKey = (): boolean =>
+    const isSplitByKey = (): boolean =>
       call.command.mergeMode !== undefined && !session.isSingleGroup(extractKeys(call.command, args));
-    if (args.length > keysReadMax && !isKeyByKey()) checkKeysRead([call]);
+    if (args.length > atomicReadKeysMax && !isSplitByKey()) checkAtomicReadLimit([call]);
   } catch (error) {
     // Return the error instead of throwing it. A thrown error would be reported as an unknown outcome, though the command never ran.
     return errorToReply(error);
@@ -109,7 +109,7 @@ async function runTransaction(
     resolvedCalls.push(resolveCall(session, args));
     if (slices.isExpired) await slices.next();
   }
-  checkKeysRead(resolvedCalls);
+  checkAtomicReadLimit(resolvedCalls);
   if (resolvedCalls.filter(({ command }) => command.run !== undefined).length > serverCallsMax)
     throw new CommandError(
       `ERR a transaction over HTTP may contain at most ${serverCallsMax} server-wide commands, such as INFO or SCAN`,
@@ -130,7 +130,7 @@ async function runTransaction(
  * The maximum number of keys in one atomic read. Such a read needs a few kilobytes of memory per key, and does not yield to the event loop.
  * Atomic updates have a separate, lower limit.
  */
-const keysReadMax = 10_000;
+const atomicReadKeysMax = 10_000;
 
 /**
  * The maximum number of server-wide commands, such as INFO or SCAN, in a transaction. These commands run before the rest of the
@@ -138,12 +138,14 @@ const keysReadMax = 10_000;
  */
 const serverCallsMax = 64;
 
-function checkKeysRead(calls: readonly Call[]): void {
+function checkAtomicReadLimit(calls: readonly Call[]): void {
   const reads = calls.filter(({ command }) => !command.flags.includes('write'));
-  if (reads.reduce((sum, { command, args }) => sum + extractKeys(command, args).length, 0) <= keysReadMax)
+  if (
+    reads.reduce((sum, { command, args }) => sum + extractKeys(command, args).length, 0) <= atomicReadKeysMax
+  )
     return;
   throw new CommandError(
-    `ERR a command or transaction over HTTP may read at most ${keysReadMax} keys atomically`,
+    `ERR a command or transaction over HTTP may read at most ${atomicReadKeysMax} keys atomically`,
   );
 }
 

@@ -27,12 +27,12 @@ export class PeerClients {
   readonly #runQuery: (args: readonly Buffer[]) => ClientQueryResult;
   #lastQueryId = 0;
   /** The callbacks for this node's queries in flight, by query number. */
-  readonly #pendingQueries = new Map<number, (answer: ClientQueryResult) => void>();
+  readonly #pendingQueries = new Map<number, (result: ClientQueryResult) => void>();
 
-  /** `answer` handles a query for the clients of this node, and may throw. */
-  constructor(server: Server, answer: (args: readonly Buffer[]) => ClientQueryResult) {
+  /** `runQuery` handles a query for the clients of this node, and may throw. */
+  constructor(server: Server, runQuery: (args: readonly Buffer[]) => ClientQueryResult) {
     this.#server = server;
-    this.#runQuery = answer;
+    this.#runQuery = runQuery;
     server.node.messages.subscribe('nodes', channel, {
       receive: ({ content }) => this.#onMessage(JSON.parse(Buffer.from(content).toString()) as QueryMessage),
     });
@@ -40,28 +40,28 @@ export class PeerClients {
 
   /** Sends a `CLIENT` command to all other live nodes, and collects their replies. */
   async queryPeers(args: readonly Buffer[]): Promise<readonly ClientQueryResult[]> {
-    const number = ++this.#lastQueryId;
+    const queryId = ++this.#lastQueryId;
     const results: ClientQueryResult[] = [];
     const completion = createDeferred<void>();
-    let expected = Infinity;
-    const check = (): void => {
-      if (results.length >= expected) completion.resolve();
+    let expectedCount = Infinity;
+    const resolveIfComplete = (): void => {
+      if (results.length >= expectedCount) completion.resolve();
     };
-    this.#pendingQueries.set(number, (answer) => {
-      results.push(answer);
-      check();
+    this.#pendingQueries.set(queryId, (result) => {
+      results.push(result);
+      resolveIfComplete();
     });
     const { node, after } = this.#server;
-    expected = await this.#publish({
+    expectedCount = await this.#publish({
       from: node.id,
-      number,
+      number: queryId,
       words: args.map((arg) => arg.toString('latin1')),
     });
     const cancelTimer = after(replyTimeoutMs, () => completion.resolve());
-    check();
+    resolveIfComplete();
     await completion.promise;
     cancelTimer();
-    this.#pendingQueries.delete(number);
+    this.#pendingQueries.delete(queryId);
     return results;
   }
 
@@ -83,11 +83,11 @@ export class PeerClients {
       return false;
     }
     if (message.from === id) return false;
-    const { from: to, number, words: args } = message;
+    const { from: to, number: queryId, words: args } = message;
     try {
-      const answer = this.#runQuery(args.map((arg) => Buffer.from(arg, 'latin1')));
+      const result = this.#runQuery(args.map((arg) => Buffer.from(arg, 'latin1')));
       // A reply that exceeds the message size limit is dropped.
-      this.#publish({ to, number, answer }).catch(() => {});
+      this.#publish({ to, number: queryId, answer: result }).catch(() => {});
       return true;
     } catch {
       return false;

@@ -67,7 +67,7 @@ test('a request may start exactly when it conflicts with no running request', ()
           ended.setReply(okReply, 0);
         }
         while (queue.head?.reply !== undefined) queue.shift();
-        assert.equal(queue.running, running.length);
+        assert.equal(queue.runningCount, running.length);
       }
     }),
     { numRuns: 2_000 },

@@ -23,7 +23,7 @@ export class PendingQueue {
   head: PendingRequest | undefined = undefined;
   #tail: PendingRequest | undefined;
   length = 0;
-  running = 0;
+  runningCount = 0;
   /** The total size of the running requests. */
   runningBytes = 0;
   /**
@@ -40,8 +40,8 @@ export class PendingQueue {
    * 32-bit Bloom filters of the keys read and written since the connection was last idle. Each key's token selects one bit. The
    * filters rule out most conflicts without a scan of the queue.
    */
-  #readKeys = 0;
-  #writtenKeys = 0;
+  #readKeyFilter = 0;
+  #writtenKeyFilter = 0;
   /** The scripts that wait for earlier writes. */
   #waitingScripts: Map<PendingRequest, () => void> | undefined;
 
@@ -67,16 +67,16 @@ export class PendingQueue {
   /** Appends a request and marks it as running. */
   begin(pending: PendingRequest): void {
     this.push(pending);
-    if (this.running === this.#runningPublishes) {
-      this.#readKeys = 0;
-      this.#writtenKeys = 0;
+    if (this.runningCount === this.#runningPublishes) {
+      this.#readKeyFilter = 0;
+      this.#writtenKeyFilter = 0;
     }
     pending.isRunning = true;
     if (pending.needsForwarding) this.#runningForwarded++;
-    this.running++;
+    this.runningCount++;
     this.runningBytes += pending.requestBytes;
-    if (pending.access === 'read') this.#readKeys |= filterBit(pending.token);
-    else if (pending.access === 'write') this.#writtenKeys |= filterBit(pending.token);
+    if (pending.access === 'read') this.#readKeyFilter |= filterBit(pending.token);
+    else if (pending.access === 'write') this.#writtenKeyFilter |= filterBit(pending.token);
     else if (pending.access === 'publish') this.#runningPublishes++;
     else {
       this.#runningExclusive++;
@@ -87,7 +87,7 @@ export class PendingQueue {
   /** Marks a request as finished. Its reply may still have to wait for earlier replies. */
   end(pending: PendingRequest): void {
     pending.isRunning = false;
-    this.running--;
+    this.runningCount--;
     this.runningBytes -= pending.requestBytes;
     if (pending.needsForwarding) this.#runningForwarded--;
     if (pending.access === 'exclusive') this.#runningExclusive--;
@@ -97,7 +97,7 @@ export class PendingQueue {
 
   /** The number of running requests that later requests may have to wait for. */
   get blockingCount(): number {
-    return this.running - this.#runningPublishes;
+    return this.runningCount - this.#runningPublishes;
   }
 
   /** Whether only the order of waking writes, and no exclusive request, keeps this request from starting. */
@@ -131,16 +131,16 @@ export class PendingQueue {
 
   /** Whether a request may start while the current requests are running. */
   canStart(next: PendingRequest, option?: 'ignore waking'): boolean {
-    if (this.running === this.#runningPublishes) return true;
+    if (this.runningCount === this.#runningPublishes) return true;
     // Forward requests to the other region concurrently. Sent one by one, each would cost a cross-region round trip.
-    if (next.needsForwarding && this.running === this.#runningForwarded) return true;
+    if (next.needsForwarding && this.runningCount === this.#runningForwarded) return true;
     if (next.access === 'publish') return false;
     if (next.access === 'exclusive') return next.batchesByKey && this.#isRunningOnlyGroup(next.token);
     if (this.#runningExclusive > 0) return false;
     if (next.mayWake && option === undefined && this.#hasWriteToOtherKey(next.token)) return false;
     const isWrite = next.access === 'write';
-    const keys = isWrite ? this.#writtenKeys | this.#readKeys : this.#writtenKeys;
-    return (keys & filterBit(next.token)) === 0 || !this.#conflictsWith(next);
+    const keyFilter = isWrite ? this.#writtenKeyFilter | this.#readKeyFilter : this.#writtenKeyFilter;
+    return (keyFilter & filterBit(next.token)) === 0 || !this.#conflictsWith(next);
   }
 
   /** Whether all running requests are scripts or similar calls on this key group. */

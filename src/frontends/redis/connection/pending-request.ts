@@ -195,8 +195,8 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
 }
 
 /** Creates the queue entry for a `GET` or `SET` from the parser's fast path. */
-export function createPlainRequest(requester: Requester, plain: PlainCommandReader): PendingRequest {
-  const { access, name, source, keyStart, keyLength, valueStart, valueLength } = plain;
+export function createPlainRequest(requester: Requester, reader: PlainCommandReader): PendingRequest {
+  const { access, name, source, keyStart, keyLength, valueStart, valueLength } = reader;
   const pending = new PendingRequest(requester);
   pending.args = name;
   pending.isPlain = true;
@@ -208,7 +208,7 @@ export function createPlainRequest(requester: Requester, plain: PlainCommandRead
   if (access === 'write') pending.value = source.subarray(valueStart, valueStart + valueLength);
   const { prefix } = requester.session.server.database;
   if (prefix.length > 0) pending.addKeyPrefix(prefix);
-  pending.requestBytes = plain.requestBytes;
+  pending.requestBytes = reader.requestBytes;
   return pending;
 }
 
@@ -226,9 +226,9 @@ export function createPendingRequest(
     pending.command = command;
     if (command.publishes === true) pending.access = 'publish';
     const { batchesByGroup } = command;
-    const [first] = batchesByGroup === undefined ? [] : extractKeys(command, args);
+    const [firstKey] = batchesByGroup === undefined ? [] : extractKeys(command, args);
     const { session } = requester;
-    const group = first && session.node.groupOf(session.toStoredKey(first));
+    const group = firstKey && session.node.groupOf(session.toStoredKey(firstKey));
     if (group !== undefined) {
       pending.batchesByKey = batchesByGroup?.(args) === true;
       pending.token = session.node.partitioner.tokenOf(group);

@@ -17,25 +17,25 @@ const acceptChannel = 'net.server.socket';
 /** How long to wait before draining the backlog. If the whole machine was paused, the kernel must first deliver delayed packets. */
 const packetDelayMs = 50;
 /** The number of event-loop ticks between accepting a connection and reading its first request, plus one as a margin. */
-const quietTicksMin = 4;
+const idleTicksMin = 4;
 
 export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
-  drainedStalls = 0;
+  drainedStallCount = 0;
 
   constructor(node: Pick<AdmissionApi, 'watchStalls'>) {
-    node.watchStalls((stalls) => {
-      if (stalls > this.drainedStalls) void this.#drain(stalls);
+    node.watchStalls((stallCount) => {
+      if (stallCount > this.drainedStallCount) void this.#drain(stallCount);
     });
   }
 
-  async #drain(stalls: number): Promise<void> {
+  async #drain(stallCount: number): Promise<void> {
     await sleep(packetDelayMs, undefined, { ref: false });
-    let quietTicks = 0;
-    const onAccept = (): void => void (quietTicks = 0);
+    let idleTicks = 0;
+    const onAccept = (): void => void (idleTicks = 0);
     subscribe(acceptChannel, onAccept);
-    while (quietTicks++ < quietTicksMin) await nextTurn();
+    while (idleTicks++ < idleTicksMin) await nextTurn();
     unsubscribe(acceptChannel, onAccept);
-    this.drainedStalls = Math.max(this.drainedStalls, stalls);
+    this.drainedStallCount = Math.max(this.drainedStallCount, stallCount);
   }
 }

@@ -20,7 +20,7 @@ const speculationBackoffScripts = 1_000;
 export class WakingWrites {
   readonly #requester: Requester;
   readonly #queue: PendingQueue;
-  #parked: PendingRequest[] = [];
+  #parkedWrites: PendingRequest[] = [];
   #parkedBytes = 0;
   /** The number of scripts that still wait from the start, because a recent script had to run twice. */
   #backoffScripts = 0;
@@ -32,7 +32,7 @@ export class WakingWrites {
 
   /** While writes are parked, only further writes that join them may start. */
   get hasParked(): boolean {
-    return this.#parked.length > 0;
+    return this.#parkedWrites.length > 0;
   }
 
   /** Whether a request has to wait for earlier writes, and can share a transaction with its neighbours. */
@@ -62,20 +62,20 @@ export class WakingWrites {
   }
 
   park(pending: PendingRequest): void {
-    this.#parked.push(pending);
+    this.#parkedWrites.push(pending);
     this.#parkedBytes += pending.requestBytes;
   }
 
   /** Starts the parked writes if all earlier requests have finished. */
   startIfReady(): void {
-    const parked = this.#parked;
-    const [first] = parked;
-    if (first === undefined || this.#queue.blockingCount > parked.length) return;
-    this.#parked = [];
+    const parkedWrites = this.#parkedWrites;
+    const [first] = parkedWrites;
+    if (first === undefined || this.#queue.blockingCount > parkedWrites.length) return;
+    this.#parkedWrites = [];
     this.#parkedBytes = 0;
     // Later updates of these keys must wait, because these writes don't pass through the keys' queues at once.
-    for (const pending of parked) pending.batchesByKey = false;
-    void this.#run(first, parked);
+    for (const pending of parkedWrites) pending.batchesByKey = false;
+    void this.#run(first, parkedWrites);
   }
 
   /** Never rejects. */

@@ -10,16 +10,16 @@ import { BlockedClients } from '../blocking/blocked-clients.ts';
 export class DatabaseContexts {
   readonly #contexts: DatabaseContext[];
 
-  constructor(first: DatabaseContext) {
-    this.#contexts = [first];
+  constructor(defaultContext: DatabaseContext) {
+    this.#contexts = [defaultContext];
   }
 
   /** Returns the view of a database; undefined if the index is out of range. */
   at(index: number): DatabaseContext | undefined {
     const database = databases[index];
-    const [first] = this.#contexts;
-    if (database === undefined || first === undefined) return undefined;
-    return (this.#contexts[index] ??= Object.assign(Object.create(first) as DatabaseContext, {
+    const [defaultContext] = this.#contexts;
+    if (database === undefined || defaultContext === undefined) return undefined;
+    return (this.#contexts[index] ??= Object.assign(Object.create(defaultContext) as DatabaseContext, {
       database,
       blockedClients: new BlockedClients(),
     }));

@@ -19,7 +19,7 @@ export const databases: readonly Database[] = Array.from({ length: databaseCount
 export const defaultDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
 /** The prefix of internal keys, which belong to no database. */
 export const internalPrefix = Buffer.from('@db0/');
-const otherPrefixes = [internalPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
+const reservedPrefixes = [internalPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
 
 /** Converts a key name in a database to the stored key, by adding the database's prefix. */
 export function toStoredKey({ prefix }: Database, name: Uint8Array): Buffer {
@@ -27,17 +27,19 @@ export function toStoredKey({ prefix }: Database, name: Uint8Array): Buffer {
 }
 
 /** Converts a stored key to its name in a database, by removing the prefix. Returns undefined if the key is not in that database. */
-export function toKeyName({ index, prefix }: Database, stored: Uint8Array): Uint8Array | undefined {
+export function toKeyName({ index, prefix }: Database, storedKey: Uint8Array): Uint8Array | undefined {
   if (index === 0) {
-    const isInOtherDatabase = stored[0] === 0x40 && otherPrefixes.some((other) => startsWith(stored, other));
-    return isInOtherDatabase ? undefined : stored;
+    const isInOtherDatabase =
+      storedKey[0] === 0x40 &&
+      reservedPrefixes.some((reservedPrefix) => startsWith(storedKey, reservedPrefix));
+    return isInOtherDatabase ? undefined : storedKey;
   }
-  return startsWith(stored, prefix) ? stored.subarray(prefix.length) : undefined;
+  return startsWith(storedKey, prefix) ? storedKey.subarray(prefix.length) : undefined;
 }
 
 /** The database of a stored key; undefined for an internal key of this frontend. */
-export function findDatabase(stored: Uint8Array): Database | undefined {
-  return databases.find((database) => toKeyName(database, stored) !== undefined);
+export function findDatabase(storedKey: Uint8Array): Database | undefined {
+  return databases.find((database) => toKeyName(database, storedKey) !== undefined);
 }
 
 function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {

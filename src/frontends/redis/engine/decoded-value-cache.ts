@@ -16,16 +16,16 @@ interface CacheKey {
 }
 
 export class DecodedValueCache {
-  #last: (CacheKey & { readonly dot: Dot; readonly value: RedisValue }) | undefined;
+  #entry: (CacheKey & { readonly dot: Dot; readonly value: RedisValue }) | undefined;
 
   /** Returns the decoded value of a key. The object may be shared with other callers, so it must not be modified. */
   decode(
     { name, database }: CacheKey,
     stored: Pick<CurrentValue, 'value' | 'trees' | 'contentType' | 'dot'>,
   ): RedisValue {
-    const [last, { dot }] = [this.#last, stored];
-    if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
-      return last.value;
+    const [entry, { dot }] = [this.#entry, stored];
+    if (entry?.database === database && compareDots(entry.dot, dot) === 0 && entry.name.equals(name))
+      return entry.value;
     const value = openValue(stored);
     // Do not cache a large collection, because only some of its B+tree pages are loaded. Do not cache a hash with field expiries either,
     // because its contents depend on the time of the read.
@@ -34,7 +34,7 @@ export class DecodedValueCache {
       stored.trees === undefined &&
       !(value.kind === 'hash' && value.hasExpiries)
     )
-      this.#last = { name: Buffer.from(name), database, dot, value };
+      this.#entry = { name: Buffer.from(name), database, dot, value };
     return value;
   }
 }

@@ -20,17 +20,17 @@ export function runInElementChunks(
 ): MaybeSliced<Reply> {
   const { event, elements = { argsPerElement: 1 } } = command;
   const { argsPerElement, findFirst = () => 2, check } = elements;
-  const from = findFirst(args);
-  const count = (args.length - from) / argsPerElement;
+  const firstIndex = findFirst(args);
+  const count = (args.length - firstIndex) / argsPerElement;
   // If the last element lacks an argument, do not split the command, so that its handler reports the error.
   if (count <= chunkSize || !Number.isInteger(count)) return cell.withEvent(event, onKey, args);
   // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
   if (check !== undefined)
-    for (let index = from; index < args.length; index += argsPerElement) check(args[index]);
-  const head = args.slice(0, from);
+    for (let index = firstIndex; index < args.length; index += argsPerElement) check(args[index]);
+  const leadingArgs = args.slice(0, firstIndex);
   const chunks = Array.from({ length: Math.ceil(count / chunkSize) }, (_, chunk) => {
-    const start = from + chunk * argsPerElement * chunkSize;
-    return [...head, ...args.slice(start, start + argsPerElement * chunkSize)];
+    const start = firstIndex + chunk * argsPerElement * chunkSize;
+    return [...leadingArgs, ...args.slice(start, start + argsPerElement * chunkSize)];
   });
   const run: KeyHandler = (_, chunk) => cell.withEvent(event, onKey, chunk);
   return runChunks(cell, chunks, run, command.group === 'list' ? 'last' : 'sum');
@@ -43,7 +43,7 @@ function* runChunks(
   onKey: KeyHandler,
   replyMode: 'sum' | 'last',
 ): Sliced<Reply> {
-  const eventsBefore = cell.events.length;
+  const initialEventCount = cell.events.length;
   const replies: Reply[] = [];
   for (const args of chunks) {
     if (replies.length > 0) yield;
@@ -58,7 +58,7 @@ function* runChunks(
     cell.flushEdits();
   }
   // Each part has raised the same keyspace events, so remove the duplicates.
-  const uniqueEvents = new Set(cell.events.splice(eventsBefore));
+  const uniqueEvents = new Set(cell.events.splice(initialEventCount));
   cell.events.push(...uniqueEvents);
   const [last = integerReply(0)] = replies.slice(-1);
   if (replyMode === 'last' || last.kind !== 'integer') return last;

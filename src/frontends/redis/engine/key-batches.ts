@@ -10,8 +10,8 @@ const { redisKeyConcurrencyMax } = clientLimits;
  * memory, so batches are smaller if values are large.
  */
 export function computeBatchSize(doneCount: number, bytes: number): number {
-  const areSmall = doneCount > 0 && bytes <= doneCount * limits.sampledReplyBytesMax;
-  return areSmall ? limits.keysPerMessageMax : redisKeyConcurrencyMax;
+  const hasSmallValues = doneCount > 0 && bytes <= doneCount * limits.sampledReplyBytesMax;
+  return hasSmallValues ? limits.keysPerMessageMax : redisKeyConcurrencyMax;
 }
 
 /**

@@ -31,10 +31,10 @@ test('a key with an unreadable value can be deleted, and every other access fail
   ]) {
     assert.throws(look, /nobody can read it/);
   }
-  assert.deepEqual(cell.change, { kind: 'keep' });
+  assert.deepEqual(cell.mutation, { kind: 'keep' });
   cell.delete();
   assert.equal(cell.exists, false);
-  assert.deepEqual(cell.change, { kind: 'delete' });
+  assert.deepEqual(cell.mutation, { kind: 'delete' });
 });
 
 test('the key of an empty cell does not exist until a value is put', () => {
@@ -42,7 +42,7 @@ test('the key of an empty cell does not exist until a value is put', () => {
   assert.deepEqual([cell.exists, cell.value, cell.expiresAtMs], [false, undefined, 0]);
   cell.put({ kind: 'string', bytes: Buffer.from('a'), contentType: '' });
   assert.equal(cell.exists, true);
-  assert.equal(cell.change.kind, 'put');
+  assert.equal(cell.mutation.kind, 'put');
 });
 
 test('a change reports whether it only updates the expiry, even if it sets the same value', () => {
@@ -50,7 +50,7 @@ test('a change reports whether it only updates the expiry, even if it sets the s
   const cell = cellOf(createCurrentValue({ value, contentType: '', expiresAtMs: 0, dot: noDot }));
   const change = { kind: 'put', value, contentType: '', expiresAtMs: 5_000 };
   cell.expireAt(5_000);
-  assert.deepEqual(cell.change, { ...change, isExpiryOnly: true });
+  assert.deepEqual(cell.mutation, { ...change, isExpiryOnly: true });
   cell.putBytes(value);
-  assert.deepEqual(cell.change, { ...change, isExpiryOnly: false });
+  assert.deepEqual(cell.mutation, { ...change, isExpiryOnly: false });
 });

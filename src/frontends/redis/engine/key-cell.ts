@@ -126,9 +126,9 @@ export class KeyCell {
   #isDecoded = false;
   #value: RedisValue | undefined;
   #expiresAtMs = 0;
-  #changes = 0;
-  /** The number of changes, out of `#changes`, that affected only the expiry. */
-  #expiryChanges = 0;
+  #changeCount = 0;
+  /** The number of changes, out of `#changeCount`, that affected only the expiry. */
+  #expiryChangeCount = 0;
 
   constructor(
     stored: CurrentValue | undefined,
@@ -261,8 +261,8 @@ export class KeyCell {
       return;
     }
     this.#decode();
-    this.#value = value !== this.#value && value.kind === 'hash' ? value.toCopyable() : value;
-    this.#changes++;
+    this.#value = value !== this.#value && value.kind === 'hash' ? value.compactForCopy() : value;
+    this.#changeCount++;
   }
 
   /**
@@ -271,7 +271,7 @@ export class KeyCell {
    */
   putExpiries(hash: ValueOfKind<'hash'>): void {
     this.put(hash);
-    if (this.#value !== undefined) this.#expiryChanges++;
+    if (this.#value !== undefined) this.#expiryChangeCount++;
   }
 
   /** Replaces the bytes of a string, and keeps its content type and expiry. */
@@ -281,7 +281,7 @@ export class KeyCell {
 
   /** Applies the buffered edits of a large collection now, so that they do not accumulate until the end of the operation. */
   flushEdits(): void {
-    if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
+    if (this.#value?.kind === 'hash') this.#value.purgeExpiredBatch();
     const encoded = this.#value && toStored(this.#value, this.treeThresholdBytes);
     if (encoded === undefined || !('trees' in encoded)) return;
     this.#value = openLargeValue(encoded);
@@ -296,8 +296,8 @@ export class KeyCell {
       return;
     }
     if (expiresAtMs === this.#expiresAtMs) return;
-    this.#changes++;
-    this.#expiryChanges++;
+    this.#changeCount++;
+    this.#expiryChangeCount++;
     this.#expiresAtMs = expiresAtMs;
   }
 
@@ -306,7 +306,7 @@ export class KeyCell {
    * flight.
    */
   delete(): void {
-    this.#changes++;
+    this.#changeCount++;
     this.#isDecoded = true;
     this.#value = undefined;
     this.#expiresAtMs = 0;
@@ -323,11 +323,11 @@ export class KeyCell {
   ): Result {
     if (event === '') return run(this, args);
     const { exists } = this;
-    const changes = this.#changes;
+    const changeCount = this.#changeCount;
     const eventCount = this.events.length;
     const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
     const result = run(this, args);
-    if (this.#changes === changes || this.events.length > eventCount) return result;
+    if (this.#changeCount === changeCount || this.events.length > eventCount) return result;
     if (this.#value !== undefined) {
       this.events = append(this.events, event);
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
@@ -341,14 +341,14 @@ export class KeyCell {
   }
 
   /** The write that the store must apply so that the key matches this cell. */
-  get change(): Mutation {
-    if (this.#changes === 0) return { kind: 'keep' };
+  get mutation(): Mutation {
+    if (this.#changeCount === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };
     const value = this.#value;
-    if (value.kind === 'hash') value.removeSomeExpired();
+    if (value.kind === 'hash') value.purgeExpiredBatch();
     const expiresAtMs =
       value.kind === 'hash' ? value.updateRecordExpiry(this.#expiresAtMs) : this.#expiresAtMs;
-    const isExpiryOnly = this.#changes === this.#expiryChanges;
+    const isExpiryOnly = this.#changeCount === this.#expiryChangeCount;
     if (value.kind === 'string')
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
     const encoded = toStored(value, this.treeThresholdBytes);

@@ -109,9 +109,9 @@ export class OperationCells implements CellContext {
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;
   readonly #getStored: KeyValues;
-  readonly #first: OperationCell;
+  readonly #firstCell: OperationCell;
   /** The other cells, by stored key as text. Not allocated for a single-key operation. */
-  #others: Map<string, OperationCell> | undefined;
+  #otherCells: Map<string, OperationCell> | undefined;
   #random: (() => number) | undefined;
   #seedCount = 0;
 
@@ -128,8 +128,8 @@ export class OperationCells implements CellContext {
     this.isMonitored = server.monitors.size > 0;
     this.isDryRun = path === 'dry run';
     this.valueCache = operation.sharesValues ? server.valueCache : undefined;
-    this.#first = this.#createCell(operation.key, operation.name, server.database.index);
-    this.first = this.#first.cell;
+    this.#firstCell = this.#createCell(operation.key, operation.name, server.database.index);
+    this.first = this.#firstCell.cell;
   }
 
   get random(): () => number {
@@ -153,7 +153,7 @@ export class OperationCells implements CellContext {
 
   get group(): OperationGroup | undefined {
     const { server } = this.#operation;
-    const name = this.#isAtomic ? server.node.groupOf(this.#first.storedKey) : undefined;
+    const name = this.#isAtomic ? server.node.groupOf(this.#firstCell.storedKey) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
@@ -169,15 +169,15 @@ export class OperationCells implements CellContext {
     const storedKey = toStoredKey(context.database, name);
     // Read-only cells need not be cached.
     if (path === 'plain read') return this.#createCell(storedKey, name, database).cell;
-    if (equalBytes(storedKey, this.#first.storedKey)) return this.first;
-    const text = toMapKey(storedKey);
-    const existing = this.#others?.get(text);
+    if (equalBytes(storedKey, this.#firstCell.storedKey)) return this.first;
+    const mapKey = toMapKey(storedKey);
+    const existing = this.#otherCells?.get(mapKey);
     if (existing !== undefined) return existing.cell;
-    if (this.#isAtomic && !canUpdateAtomically(server.node, this.#first.storedKey, storedKey))
-      throw crossGroupError([this.#first.storedKey, storedKey]);
-    const added = this.#createCell(storedKey, name, database);
-    if (use === undefined || path !== 'read') (this.#others ??= new Map()).set(text, added);
-    return added.cell;
+    if (this.#isAtomic && !canUpdateAtomically(server.node, this.#firstCell.storedKey, storedKey))
+      throw crossGroupError([this.#firstCell.storedKey, storedKey]);
+    const newCell = this.#createCell(storedKey, name, database);
+    if (use === undefined || path !== 'read') (this.#otherCells ??= new Map()).set(mapKey, newCell);
+    return newCell.cell;
   }
 
   /** Returns a page of keys, adjusted for the operation's own changes. Throws `MissingListingError` if the page has not been fetched yet. */
@@ -194,18 +194,18 @@ export class OperationCells implements CellContext {
         this.#getStored(storedKey) === undefined &&
         this.#isVisibleToAll(storedKey),
     );
-    const byName = new Map(
+    const keysByName = new Map(
       [...listing.keys, ...createdCells.map(({ cell }) => cell.name)].map((key) => [toMapKey(key), key]),
     );
     const exists = (key: Uint8Array): boolean =>
       this.#findCell(toStoredKey(server.database, key))?.cell.exists ?? true;
-    return { keys: [...byName.values()].filter(exists), cursor: listing.cursor };
+    return { keys: [...keysByName.values()].filter(exists), cursor: listing.cursor };
   }
 
   #findCell(storedKey: Uint8Array): OperationCell | undefined {
-    return equalBytes(storedKey, this.#first.storedKey)
-      ? this.#first
-      : this.#others?.get(toMapKey(storedKey));
+    return equalBytes(storedKey, this.#firstCell.storedKey)
+      ? this.#firstCell
+      : this.#otherCells?.get(toMapKey(storedKey));
   }
 
   #createCell(storedKey: Uint8Array, name: Buffer, database: number): OperationCell {
@@ -219,7 +219,9 @@ export class OperationCells implements CellContext {
   }
 
   get #cells(): readonly OperationCell[] {
-    return this.#others === undefined ? [this.#first] : [this.#first, ...this.#others.values()];
+    return this.#otherCells === undefined
+      ? [this.#firstCell]
+      : [this.#firstCell, ...this.#otherCells.values()];
   }
 
   /** The stored names of the keys that the run has accessed so far. */
@@ -230,10 +232,10 @@ export class OperationCells implements CellContext {
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly CellChange[] {
     if (readingPaths.has(this.#operation.path)) return noChanges;
-    const first = this.#changeOf(this.#first);
+    const first = this.#changeOf(this.#firstCell);
     const changes = first === undefined ? [] : [first];
-    if (this.#others === undefined) return changes;
-    for (const other of this.#others.values()) {
+    if (this.#otherCells === undefined) return changes;
+    for (const other of this.#otherCells.values()) {
       const change = this.#changeOf(other);
       if (change !== undefined) changes.push(change);
     }
@@ -241,7 +243,7 @@ export class OperationCells implements CellContext {
   }
 
   #changeOf({ storedKey: key, cell }: OperationCell): CellChange | undefined {
-    const { change: mutation } = cell;
+    const { mutation } = cell;
     if (mutation.kind === 'keep') return undefined;
     if (!this.#operation.server.access.isAuthDisabled) this.#checkWrite(key);
     return { key, mutation, cell };
@@ -250,8 +252,8 @@ export class OperationCells implements CellContext {
   /** A page of the key group's keys, including the operation's changes so far. */
   #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<OperationGroup['keysAfter']> {
     const getStored = this.#getStored;
-    const listed = getStored.keysAfter?.(after, limit) ?? [];
-    const last = listed.length < limit ? undefined : listed.at(-1);
+    const storedKeys = getStored.keysAfter?.(after, limit) ?? [];
+    const last = storedKeys.length < limit ? undefined : storedKeys.at(-1);
     const isInPage = (key: Uint8Array): boolean =>
       (after === undefined || compareBytes(key, after) > 0) &&
       (last === undefined || compareBytes(key, last) < 0);
@@ -261,7 +263,7 @@ export class OperationCells implements CellContext {
     const exists = (key: Uint8Array): boolean =>
       this.#findCell(key)?.cell.exists ?? getStored(key) !== undefined;
     return {
-      keys: [...listed, ...createdCells.map(({ storedKey }) => storedKey)]
+      keys: [...storedKeys, ...createdCells.map(({ storedKey }) => storedKey)]
         .filter((key) => this.#isVisibleToAll(key) && exists(key))
         .toSorted(compareBytes),
       last,

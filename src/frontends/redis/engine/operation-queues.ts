@@ -145,13 +145,14 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   async #failBatch(result: ErrorReply): Promise<void> {
-    const failed = this.#waiting.splice(0, this.#sessions.length);
+    const failedUpdates = this.#waiting.splice(0, this.#sessions.length);
     this.#sessions = [];
     // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
     // In that case, retry each request separately.
-    const shouldRetrySingly =
-      failed.length > 1 && !this.#isUnavailable && !result.text.startsWith('UNKNOWN ');
-    for (const update of failed) update.resolve(shouldRetrySingly ? await this.#runAlone(update) : result);
+    const shouldRetryIndividually =
+      failedUpdates.length > 1 && !this.#isUnavailable && !result.text.startsWith('UNKNOWN ');
+    for (const update of failedUpdates)
+      update.resolve(shouldRetryIndividually ? await this.#runIndividually(update) : result);
     this.#endBatch();
   }
 
@@ -166,18 +167,18 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
 
   /** Rejects requests that have waited too long. Requests in the current batch are exempt, because they may already have run. */
   #rejectExpired(): void {
-    const from = this.#sessions.length;
-    let end = from;
+    const start = this.#sessions.length;
+    let end = start;
     while (this.#isExpired(this.#waiting[end])) end++;
-    if (end > from)
-      for (const update of this.#waiting.splice(from, end - from)) update.resolve(this.#timeOut());
+    if (end > start)
+      for (const update of this.#waiting.splice(start, end - start)) update.resolve(this.#recordTimeout());
   }
 
   #isExpired(update: QueuedRequest | undefined): boolean {
     return update !== undefined && this.ageMs - update.queuedAtMs >= limits.queueWaitMsMax;
   }
 
-  #timeOut(): Reply {
+  #recordTimeout(): Reply {
     this.#server.observer.count('key-queue.timeouts');
     return queueTimeoutReply;
   }
@@ -215,8 +216,8 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
-  #runAlone(update: QueuedRequest): Promise<Reply> {
-    if (this.#isExpired(update)) return Promise.resolve(this.#timeOut());
+  #runIndividually(update: QueuedRequest): Promise<Reply> {
+    if (this.#isExpired(update)) return Promise.resolve(this.#recordTimeout());
     return runOperation(this.#server, [update.session], { ...update, mode: 'update' }).catch(errorToReply);
   }
 }

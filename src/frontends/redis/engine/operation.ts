@@ -69,7 +69,7 @@ export interface OperationRequest<Result = Reply> extends Pick<
 
 /** Receives the result of an operation. Exactly one method is called, once. */
 export interface OperationListener<Result> {
-  resolve(answer: Result | ErrorReply): void;
+  resolve(value: Result | ErrorReply): void;
   /** Called with `UndeclaredKeyError` if the work accesses an undeclared key that cannot be read on demand. */
   reject(error: unknown): void;
 }
@@ -95,7 +95,7 @@ const tooManyListingsReply = errorReply(
 
 /** The result of one run. The store answers with the run that took effect, which is not the last one if an earlier proposal was chosen. */
 interface RunResult<Result> {
-  readonly answer: Result | ErrorReply | MissingListingError;
+  readonly value: Result | ErrorReply | MissingListingError;
   /** Undefined if the run was aborted. */
   readonly cells: OperationCells | undefined;
   readonly changes: readonly CellChange[];
@@ -167,14 +167,14 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   }
 
   #onOutcome(listener: OperationListener<Result>, outcome: UpdateOutcome<RunResult<Result>>): void {
-    let answer: RunResult<Result>['answer'];
+    let value: RunResult<Result>['value'];
     try {
-      answer = outcome.kind === 'done' ? this.#onDone(outcome.result, outcome) : this.#onFailed(outcome);
+      value = outcome.kind === 'done' ? this.#onDone(outcome.result, outcome) : this.#onFailed(outcome);
     } catch (error) {
       return this.#onThrown(listener, error);
     }
-    if (answer instanceof MissingListingError) void this.#restartWithListing(answer, listener);
-    else listener.resolve(answer);
+    if (value instanceof MissingListingError) void this.#restartWithListing(value, listener);
+    else listener.resolve(value);
   }
 
   #onFailed(outcome: Exclude<UpdateOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
@@ -227,8 +227,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
       return this.#slices.runSlice(current.fingerprint, () => this.#run(current, time));
     } catch (error) {
       if (error instanceof MissingPagesError || error instanceof UndeclaredKeyError) throw error;
-      const answer = error instanceof MissingListingError ? error : this.#toAbortReply(error);
-      return { mutations: [], result: { answer, cells: undefined, changes: [] } };
+      const value = error instanceof MissingListingError ? error : this.#toAbortReply(error);
+      return { mutations: [], result: { value, cells: undefined, changes: [] } };
     }
   };
 
@@ -240,10 +240,10 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     return isSliced(work) ? mapSliced(work, this.#endRun.bind(this, cells)) : this.#endRun(cells, work);
   }
 
-  #endRun(cells: OperationCells, answer: Result): OperationDecision<Result> {
+  #endRun(cells: OperationCells, value: Result): OperationDecision<Result> {
     const mutations = (this.#changes = cells.changes);
     this.#hasChanged ||= mutations.length > 0;
-    return { mutations, result: { answer, cells, changes: mutations } };
+    return { mutations, result: { value, cells, changes: mutations } };
   }
 
   #toAbortReply(error: unknown): ErrorReply {
@@ -263,10 +263,10 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   }
 
   /** Called once a run has taken effect. */
-  #onDone({ answer, cells, changes }: RunResult<Result>, outcome: WriteSummary): RunResult<Result>['answer'] {
+  #onDone({ value, cells, changes }: RunResult<Result>, outcome: WriteSummary): RunResult<Result>['value'] {
     if (this.mode === 'update' && changes.length > 0) this.#recordChanges(changes, outcome);
     void cells?.messages?.send();
-    return answer;
+    return value;
   }
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
@@ -307,7 +307,7 @@ export function* runInOrder<Item>(
   const replies: Reply[] = [];
   let missingPages: MissingPagesError | undefined;
   for (const item of items) {
-    let next: ReturnType<typeof afterEach>;
+    let action: ReturnType<typeof afterEach>;
     try {
       let reply: Reply;
       try {
@@ -318,16 +318,16 @@ export function* runInOrder<Item>(
         reply = error.reply;
       }
       replies.push(reply);
-      next = afterEach(reply);
+      action = afterEach(reply);
     } catch (error) {
       // After a missing page, the later parts run on wrong values, so their errors mean nothing.
       if (!(error instanceof MissingPagesError)) throw missingPages ?? error;
       // Continue, so that later parts report their missing B+tree pages too and all pages can be fetched at once.
       missingPages ??= error;
-      next = afterEach(nullReply);
+      action = afterEach(nullReply);
     }
-    if (next === 'stop') break;
-    if (next === 'pause') yield;
+    if (action === 'stop') break;
+    if (action === 'pause') yield;
   }
   if (missingPages !== undefined) throw missingPages;
   return replies;

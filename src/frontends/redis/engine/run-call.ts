@@ -154,11 +154,11 @@ export function runPlanned(
   work: OperationBody,
   { meter = new OperationMeter(session), ensureOrdered }: Pick<CellContext, 'meter' | 'ensureOrdered'> = {},
 ): Promise<Reply> {
-  const metered: OperationBody = (cell) => {
+  const meteredWork: OperationBody = (cell) => {
     cell.operation.ensureOrdered = ensureOrdered;
     return meter.begin(cell, work);
   };
-  return meter.run(() => runWithKeys(session, plan, metered, meter));
+  return meter.run(() => runWithKeys(session, plan, meteredWork, meter));
 }
 
 /** If `work` accesses an undeclared key, the operation restarts with that key added. */
@@ -195,17 +195,17 @@ export function runOnCell(cell: KeyCell, call: Call): MaybeSliced<Reply> {
   if (onKey !== undefined) {
     if (elements !== undefined) return runInElementChunks(cell, call, onKey);
     const reply = cell.withEvent(event, onKey, args);
-    return isTiny(reply) ? reply : meterReply(reply, meter);
+    return isTrivialReply(reply) ? reply : meterReply(reply, meter);
   }
   const work = script ?? keyless;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
   return mapSliced(work(cell, args), (reply) =>
-    meter === undefined || isTiny(reply) ? reply : chargeReply(reply, meter),
+    meter === undefined || isTrivialReply(reply) ? reply : chargeReply(reply, meter),
   );
 }
 
 /** Whether a reply takes less memory than its request did, so that it need not be charged. */
-function isTiny(reply: Reply): boolean {
+function isTrivialReply(reply: Reply): boolean {
   return reply.kind === 'integer' || reply.kind === 'null' || reply === okReply;
 }
 

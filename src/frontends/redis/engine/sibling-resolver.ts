@@ -25,7 +25,7 @@ export class SiblingResolver implements ClientRequests {
   readonly #node: NodeApi;
   readonly #siblings: SiblingsApi;
   /** The most recent write in flight for each key with the `newest` policy. */
-  readonly #queues = new Map<string, Promise<unknown>>();
+  readonly #lastWrites = new Map<string, Promise<unknown>>();
 
   constructor(node: NodeApi) {
     this.#node = node;
@@ -33,7 +33,7 @@ export class SiblingResolver implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const plain = this.#filterPlain(reads, (read, prefix) => {
+    const plainRequests = this.#filterPlain(reads, (read, prefix) => {
       const onError = (error: unknown): void =>
         read.onOutcome({ kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 });
       void this.#read({ ...toSiblingRequest(read), memory: read.memory }, prefix).then(
@@ -41,17 +41,17 @@ export class SiblingResolver implements ClientRequests {
         onError,
       );
     });
-    if (plain.length > 0) this.#node.requests.get(plain);
+    if (plainRequests.length > 0) this.#node.requests.get(plainRequests);
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const plain = this.#filterPlain(writes, (write, prefix) => {
+    const plainRequests = this.#filterPlain(writes, (write, prefix) => {
       void this.#write(write, prefix).then(
         (outcome) => write.onOutcome(outcome),
         createWriteErrorHandler(write),
       );
     });
-    if (plain.length > 0) this.#node.requests.put(plain);
+    if (plainRequests.length > 0) this.#node.requests.put(plainRequests);
   }
 
   flushAfter(work: () => void): void {
@@ -109,12 +109,12 @@ export class SiblingResolver implements ClientRequests {
         current.kind === 'found' ? { ...write, context: current.context } : write,
       );
     };
-    const result = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);
-    this.#queues.set(name, result);
+    const result = (this.#lastWrites.get(name) ?? Promise.resolve()).then(replace, replace);
+    this.#lastWrites.set(name, result);
     try {
       return await result;
     } finally {
-      if (this.#queues.get(name) === result) this.#queues.delete(name);
+      if (this.#lastWrites.get(name) === result) this.#lastWrites.delete(name);
     }
   }
 }
@@ -126,7 +126,7 @@ function toSiblingRequest(request: ReadRequest | WriteRequest): SiblingRequest {
   const {
     context: _context,
     writtenAs: _writtenAs,
-    onDotAssigned: _onStamped,
+    onDotAssigned: _onDotAssigned,
     ...options
   } = request.options ?? {};
   return { ...options, key: keyOf(request), client: request.client };

@@ -25,11 +25,11 @@ import { distinct, mapInBatches, computeBatchSize } from './key-batches.ts';
 import { runOperation, type OperationRequest } from './operation.ts';
 
 const { clientOutputBytesMax, clientPipelineMax, redisKeyConcurrencyMax } = clientLimits;
-const message = `the values exceed ${formatExactSize(clientOutputBytesMax)} in total; request fewer keys at once`;
+const tooLargeMessage = `the values exceed ${formatExactSize(clientOutputBytesMax)} in total; request fewer keys at once`;
 const tooLargeOutcome = {
   kind: 'unavailable',
   code: 'BAD_REQUEST',
-  message,
+  message: tooLargeMessage,
   answered: 0,
   required: 0,
 } as const;

@@ -64,9 +64,9 @@ export function readToReply(outcome: ReadOutcome): Reply {
 }
 
 /** Whether a read found a string. As a fast path, a value without a content type is always a string. */
-function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
-  if (found.record !== undefined && !hasContentType(found.record)) return true;
-  return detectKind(found.version) === 'string';
+function isString(outcome: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
+  if (outcome.record !== undefined && !hasContentType(outcome.record)) return true;
+  return detectKind(outcome.version) === 'string';
 }
 
 export function writeToReply(outcome: WriteOutcome): Reply {

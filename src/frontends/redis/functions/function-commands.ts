@@ -31,7 +31,7 @@ import {
   type Libraries,
   type LibraryFunction,
 } from './library.ts';
-import { StoredLibraries } from './stored-libraries.ts';
+import { LibraryStore } from './library-store.ts';
 import { scriptError } from '../scripts/script-header.ts';
 import { createDispatcher } from '../command/subcommands.ts';
 
@@ -41,23 +41,23 @@ const functionSyntax =
 
 export function functionCommands(runner: ScriptRunner): readonly Command[] {
   /** The library cache of each node. One process may host several nodes, as in a simulation. */
-  const byNode = new WeakMap<NodeApi, StoredLibraries>();
-  const getStoredLibraries = ({ node }: Session): StoredLibraries => {
-    const stored = byNode.get(node) ?? new StoredLibraries((code) => loadLibrary(code, runner));
-    byNode.set(node, stored);
-    return stored;
+  const storesByNode = new WeakMap<NodeApi, LibraryStore>();
+  const getLibraryStore = ({ node }: Session): LibraryStore => {
+    const libraryStore = storesByNode.get(node) ?? new LibraryStore((code) => loadLibrary(code, runner));
+    storesByNode.set(node, libraryStore);
+    return libraryStore;
   };
 
   function defineFcall(name: 'fcall' | 'fcall_ro', summary: string): Command {
     const isReadOnly = name === 'fcall_ro';
     /** The libraries that `prepare` has fetched for each call. */
-    const fetched = new WeakMap<Args, Libraries>();
+    const librariesByCall = new WeakMap<Args, Libraries>();
     const prepare = async (session: Session, args: Args): Promise<void> => {
       runner.prepare();
-      fetched.set(args, await getStoredLibraries(session).getCurrent(session.server));
+      librariesByCall.set(args, await getLibraryStore(session).getCurrent(session.server));
     };
     const resolveFunction = (args: Args): LibraryFunction | undefined =>
-      findFunction(fetched.get(args) ?? new Map(), argToText(args[1]).toLowerCase());
+      findFunction(librariesByCall.get(args) ?? new Map(), argToText(args[1]).toLowerCase());
     const parseCall = (args: Args): ScriptCall => {
       const target = resolveFunction(args);
       if (target === undefined) throw scriptError('Function not found');
@@ -92,7 +92,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
         run: (session, args) => {
           runner.prepare();
           return functionSubcommands(
-            { server: session.server, stored: getStoredLibraries(session), runner },
+            { server: session.server, libraryStore: getLibraryStore(session), runner },
             args,
           );
         },
@@ -103,7 +103,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
 
 interface FunctionContext {
   readonly server: DatabaseContext;
-  readonly stored: StoredLibraries;
+  readonly libraryStore: LibraryStore;
   readonly runner: ScriptRunner;
 }
 
@@ -111,72 +111,77 @@ const functionSubcommands = createDispatcher<FunctionContext, Reply | Promise<Re
   `function ${functionSyntax}`,
   {
     load,
-    delete: ({ server, stored }, args) =>
-      stored.update(server, (current) => {
+    delete: ({ server, libraryStore }, args) =>
+      libraryStore.update(server, (current) => {
         const remaining = new Map(current);
         if (!remaining.delete(argToText(args[2]))) throw scriptError('Library not found');
         return remaining;
       }),
-    flush: ({ server, stored }, args) => {
+    flush: ({ server, libraryStore }, args) => {
       if (!/^(?:sync|async|)$/.test(toKeyword(args[2])))
         throw scriptError('FUNCTION FLUSH only supports SYNC|ASYNC option');
-      return stored.update(server, () => new Map());
+      return libraryStore.update(server, () => new Map());
     },
-    list: async ({ server, stored }, args) => list(await stored.getCurrent(server), args.slice(2)),
+    list: async ({ server, libraryStore }, args) =>
+      list(await libraryStore.getCurrent(server), args.slice(2)),
     stats,
     kill: ({ runner }) => {
       runner.kill('function');
       return okReply;
     },
-    dump: async ({ server, stored }) => ({
+    dump: async ({ server, libraryStore }) => ({
       kind: 'bulk',
-      value: dumpLibraries(await stored.getCurrent(server)),
+      value: dumpLibraries(await libraryStore.getCurrent(server)),
     }),
     restore,
   },
 );
 
-async function stats({ server, stored, runner }: FunctionContext): Promise<Reply> {
-  const [running] = runner.running('function');
-  const libraries = await stored.getCurrent(server);
+async function stats({ server, libraryStore, runner }: FunctionContext): Promise<Reply> {
+  const [runningScript] = runner.listRunning('function');
+  const libraries = await libraryStore.getCurrent(server);
   const functions = [...libraries.values()].flatMap((library) => library.functions);
   const counts = {
     libraries_count: integerReply(libraries.size),
     functions_count: integerReply(functions.length),
   };
   return mapReply({
-    running_script: running === undefined ? nullReply : runningReply(running),
+    running_script: runningScript === undefined ? nullReply : runningReply(runningScript),
     engines: mapReply({ LUA: mapReply(counts) }),
   });
 }
 
-async function load({ server, stored, runner }: FunctionContext, [, , ...rest]: Args): Promise<Reply> {
+async function load({ server, libraryStore, runner }: FunctionContext, [, , ...rest]: Args): Promise<Reply> {
   const options = rest.slice(0, -1);
-  const unknown = options.find((option) => toKeyword(option) !== 'replace');
-  if (unknown !== undefined) throw scriptError(`Unknown option given: ${formatForError(unknown, 128)}`);
+  const unknownOption = options.find((option) => toKeyword(option) !== 'replace');
+  if (unknownOption !== undefined)
+    throw scriptError(`Unknown option given: ${formatForError(unknownOption, 128)}`);
   const code = Buffer.from(rest.at(-1) ?? []);
   const policy = {
-    replaces: options.length > 0,
+    allowsReplace: options.length > 0,
     conflictMessage: (name: string) => `Library '${name}' already exists`,
   };
   const name = parseLibraryName(code);
-  if (!policy.replaces && (await stored.getCurrent(server)).has(name))
+  if (!policy.allowsReplace && (await libraryStore.getCurrent(server)).has(name))
     throw scriptError(policy.conflictMessage(name));
   const library = loadLibrary(code, runner);
-  const reply = await stored.update(server, (current) => mergeLibraries(current, [library], policy));
+  const reply = await libraryStore.update(server, (current) => mergeLibraries(current, [library], policy));
   return reply.kind === 'error' ? reply : textReply(name);
 }
 
-async function restore({ server, stored, runner }: FunctionContext, [, , dump, arg]: Args): Promise<Reply> {
+async function restore(
+  { server, libraryStore, runner }: FunctionContext,
+  [, , dump, arg]: Args,
+): Promise<Reply> {
   const policy = arg === undefined ? 'append' : toKeyword(arg);
   if (!/^(?:append|replace|flush)$/.test(policy)) {
     throw scriptError('Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   }
   const sources = parseLibraryDump(dump ?? Buffer.alloc(0), server.valueBytesMax);
-  const added = sources.map((code) => loadLibrary(code, runner));
-  return await stored.update(server, (current) =>
-    mergeLibraries(policy === 'flush' ? new Map() : current, added, {
-      replaces: policy === 'replace',
+  const newLibraries = sources.map((code) => loadLibrary(code, runner));
+  return await libraryStore.update(server, (current) =>
+    mergeLibraries(policy === 'flush' ? new Map() : current, newLibraries, {
+      allowsReplace: policy === 'replace',
       conflictMessage: (name) => `Library ${name} already exists`,
     }),
   );

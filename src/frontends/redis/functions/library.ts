@@ -56,26 +56,26 @@ export function findFunction(libraries: Libraries, name: string): LibraryFunctio
 }
 
 /**
- * Merges the `added` libraries into a copy of `current`. An added library replaces a library of the same name only if `replaces` is set.
+ * Merges the `newLibraries` libraries into a copy of `current`. An added library replaces a library of the same name only if `allowsReplace` is set.
  * Throws `CommandError` for a name conflict.
  */
 export function mergeLibraries(
   current: Libraries,
-  added: readonly Library[],
+  newLibraries: readonly Library[],
   {
-    replaces,
+    allowsReplace,
     conflictMessage,
-  }: { readonly replaces: boolean; readonly conflictMessage: (name: string) => string },
+  }: { readonly allowsReplace: boolean; readonly conflictMessage: (name: string) => string },
 ): Libraries {
   const merged = new Map(current);
-  for (const { name } of added) {
-    if (merged.delete(name) && !replaces) throw scriptError(conflictMessage(name));
+  for (const { name } of newLibraries) {
+    if (merged.delete(name) && !allowsReplace) throw scriptError(conflictMessage(name));
   }
   const existingNames = new Set([...merged.values()].flatMap(listFunctionNames));
-  const functions = added.flatMap((library) => library.functions);
+  const functions = newLibraries.flatMap((library) => library.functions);
   const duplicate = functions.find(({ name }) => existingNames.has(name.toLowerCase()));
   if (duplicate !== undefined) throw scriptError(`Function ${duplicate.name} already exists`);
-  for (const library of added) merged.set(library.name, library);
+  for (const library of newLibraries) merged.set(library.name, library);
   return merged;
 }
 

@@ -27,11 +27,11 @@ export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
   const name = parseLibraryName(code);
   runner.check({ source: code, kind: 'function' });
   const script = wrapLibrary(code, { sha: name, isReadOnly: true }, ')');
-  const registered = runToCompletion(
+  const reply = runToCompletion(
     runner.run({ script, keys: [], args: [], isReadOnly: true }, new KeyCell(undefined, stubContext)),
   );
-  if (registered.kind === 'error') throw scriptError(registered.text.replace(/^ERR /, ''));
-  const functions = getItems(registered).map((item) => parseFunction(code, getItems(item)));
+  if (reply.kind === 'error') throw scriptError(reply.text.replace(/^ERR /, ''));
+  const functions = getItems(reply).map((item) => parseFunction(code, getItems(item)));
   if (functions.length === 0) throw scriptError('No functions registered');
   return { name, code, functions };
 }

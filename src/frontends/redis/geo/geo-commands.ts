@@ -29,7 +29,7 @@ import {
 } from './geo-hash.ts';
 
 const zaddHandler = sortedSetCommands.find(({ name }) => name === 'zadd')?.onKey;
-const units: ReadonlyMap<string, number> = new Map([
+const metersPerUnit: ReadonlyMap<string, number> = new Map([
   ['m', 1],
   ['km', 1_000],
   ['ft', 0.3048],
@@ -52,7 +52,7 @@ const storeVariantKeys: CommandKeys = {
 };
 
 /** The options of a search. Lengths are in metres. */
-interface Search {
+interface SearchQuery {
   readonly getCenter: (cell: KeyCell) => GeoPoint;
   readonly area: { readonly radius: number } | { readonly width: number; readonly height: number };
   /** The distance unit of the reply, in metres: for example, 1,000 for `KM`. */
@@ -66,7 +66,7 @@ interface Search {
 }
 
 /** The search parameters from the positional arguments. `optionIndex` is the position of the first option. */
-type PositionalOptions = { readonly optionIndex: number } & Partial<Search>;
+type PositionalOptions = { readonly optionIndex: number } & Partial<SearchQuery>;
 
 interface SearchMatch extends GeoPoint {
   readonly member: string;
@@ -134,11 +134,11 @@ export const geoCommands: readonly Command[] = [
     'Stores the result of GEOSEARCH in another key. Returns the number of members.',
     (cell, args) => {
       const query = parseSearch(args, { optionIndex: 3, extras: /^storedist$/ });
-      const isDistance = query.extraFields.has('storedist');
+      const storesDistance = query.extraFields.has('storedist');
       return storeMatches(query, {
         source: cell.forKey(args[2] ?? emptyBuffer),
         target: cell,
-        isDistance,
+        storesDistance,
         event: 'geosearchstore',
       });
     },
@@ -161,26 +161,26 @@ export const geoCommands: readonly Command[] = [
 ];
 
 function add(cell: KeyCell, args: Args): Reply {
-  let first = 2;
-  while (/^(?:nx|xx|ch)$/.test(toKeyword(args[first]))) first++;
-  const options = args.slice(2, first);
+  let firstPointIndex = 2;
+  while (/^(?:nx|xx|ch)$/.test(toKeyword(args[firstPointIndex]))) firstPointIndex++;
+  const options = args.slice(2, firstPointIndex);
   const optionNames = new Set(options.map(toKeyword));
-  const pointArgs = args.slice(first);
+  const pointArgs = args.slice(firstPointIndex);
   if (
     pointArgs.length === 0 ||
     pointArgs.length % 3 !== 0 ||
     (optionNames.has('nx') && optionNames.has('xx'))
   )
     throw syntaxError();
-  const scored: Buffer[] = [];
+  const scoreArgs: Buffer[] = [];
   for (let index = 0; index < pointArgs.length; index += 3) {
     const score = encodeScore(parsePoint(pointArgs[index], pointArgs[index + 1]));
-    scored.push(Buffer.from(String(score)), pointArgs[index + 2] ?? Buffer.alloc(0));
+    scoreArgs.push(Buffer.from(String(score)), pointArgs[index + 2] ?? Buffer.alloc(0));
   }
-  return zaddHandler?.(cell, [...args.slice(0, 2), ...options, ...scored]) ?? nullReply;
+  return zaddHandler?.(cell, [...args.slice(0, 2), ...options, ...scoreArgs]) ?? nullReply;
 }
 
-function search(cell: KeyCell, query: Search): Reply {
+function search(cell: KeyCell, query: SearchQuery): Reply {
   const { extraFields, unit } = query;
   return arrayReply(
     findMatches(cell, query).map((match) => {
@@ -199,14 +199,14 @@ function search(cell: KeyCell, query: Search): Reply {
 /** Defines a legacy radius command such as `GEORADIUS`, and its read-only `_RO` variant. */
 function defineRadiusCommands(
   name: string,
-  centre: string,
+  centerSyntax: string,
   {
     summary,
     parsePositional,
   }: { readonly summary: string; readonly parsePositional: (args: Args) => PositionalOptions },
 ): readonly Command[] {
-  const syntax = `key ${centre} radius <M | KM | FT | MI>`;
-  const arity = -4 - centre.split(' ').length;
+  const syntax = `key ${centerSyntax} radius <M | KM | FT | MI>`;
+  const arity = -4 - centerSyntax.split(' ').length;
   const storeVariant = defineCommand(
     `${name} ${syntax} ${radiusOptions}`,
     'sorted-set write 3.2.0 denyoom @geo',
@@ -216,11 +216,11 @@ function defineRadiusCommands(
       keys: storeVariantKeys,
       onKey: (cell, args) => {
         const storeIndex = findStoreOption(args) ?? args.length;
-        const positional = parsePositional(args);
+        const positionalOptions = parsePositional(args);
         const searchArgs = args.filter(
-          (_, index) => index < positional.optionIndex || !isStoreArg(args, index),
+          (_, index) => index < positionalOptions.optionIndex || !isStoreArg(args, index),
         );
-        const query = parseSearch(searchArgs, positional);
+        const query = parseSearch(searchArgs, positionalOptions);
         if (query.extraFields.size > 0) {
           throw new CommandError(
             'ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options',
@@ -229,7 +229,7 @@ function defineRadiusCommands(
         return storeMatches(query, {
           source: cell,
           target: cell.forKey(args[storeIndex + 1] ?? emptyBuffer),
-          isDistance: toKeyword(args[storeIndex]) === 'storedist',
+          storesDistance: toKeyword(args[storeIndex]) === 'storedist',
           event: 'georadiusstore',
         });
       },
@@ -270,15 +270,15 @@ interface StoreOptions {
   readonly source: KeyCell;
   readonly target: KeyCell;
   /** Whether to store distances as the scores (`STOREDIST`), instead of geohashes. */
-  readonly isDistance: boolean;
+  readonly storesDistance: boolean;
   readonly event: string;
 }
 
-function storeMatches(query: Search, { source, target, isDistance, event }: StoreOptions): Reply {
+function storeMatches(query: SearchQuery, { source, target, storesDistance, event }: StoreOptions): Reply {
   const matches = findMatches(source, query);
   const scores = new SortedSet(
     new Map(
-      matches.map(({ member, score, distance }) => [member, isDistance ? distance / query.unit : score]),
+      matches.map(({ member, score, distance }) => [member, storesDistance ? distance / query.unit : score]),
     ),
   );
   target.withEvent(event, () => replaceValue(target, scores));
@@ -288,15 +288,15 @@ function storeMatches(query: Search, { source, target, isDistance, event }: Stor
 /** The heap that a search result takes, with its reply. */
 const matchHeapBytes = 512;
 
-function findMatches(cell: KeyCell, query: Search): readonly SearchMatch[] {
+function findMatches(cell: KeyCell, query: SearchQuery): readonly SearchMatch[] {
   if (cell.as('zset') === undefined) return [];
   const { area, order, count, isAny } = query;
-  const centre = query.getCenter(cell);
+  const center = query.getCenter(cell);
   const matches: SearchMatch[] = [];
   for (const [member, score] of getSortedSet(cell)) {
     const point = decodeScore(score);
-    const distance = distanceBetween(centre, point);
-    if (isWithin(area, { centre, point, distance })) matches.push({ ...point, member, score, distance });
+    const distance = distanceBetween(center, point);
+    if (isWithin(area, { center, point, distance })) matches.push({ ...point, member, score, distance });
     if (isAny && matches.length === count) break;
     if (matches.length % 1_024 === 0) cell.operation.meter?.reserveScratch(matches.length * matchHeapBytes);
   }
@@ -309,31 +309,34 @@ function findMatches(cell: KeyCell, query: Search): readonly SearchMatch[] {
 }
 
 function isWithin(
-  area: Search['area'],
+  area: SearchQuery['area'],
   {
-    centre,
+    center,
     point,
     distance,
-  }: { readonly centre: GeoPoint; readonly point: GeoPoint; readonly distance: number },
+  }: { readonly center: GeoPoint; readonly point: GeoPoint; readonly distance: number },
 ): boolean {
   if ('radius' in area) return distance <= area.radius;
-  const latitudeDistance = distanceBetween(centre, { ...centre, latitude: point.latitude });
-  const longitudeDistance = distanceBetween(point, { ...point, longitude: centre.longitude });
+  const latitudeDistance = distanceBetween(center, { ...center, latitude: point.latitude });
+  const longitudeDistance = distanceBetween(point, { ...point, longitude: center.longitude });
   return latitudeDistance <= area.height / 2 && longitudeDistance <= area.width / 2;
 }
 
-/** Parses the options, starting at index `positional.optionIndex`. `positional` also holds the search parameters that were given as positional arguments. */
-function parseSearch(args: Args, positional: PositionalOptions & { readonly extras?: RegExp }): Search {
-  let { optionIndex, getCenter, area, unit, order } = positional;
-  const { extras = /^with(?:coord|dist|hash)$/ } = positional;
+/** Parses the options, starting at index `positionalOptions.optionIndex`. `positionalOptions` also holds the search parameters that were given as positional arguments. */
+function parseSearch(
+  args: Args,
+  positionalOptions: PositionalOptions & { readonly extras?: RegExp },
+): SearchQuery {
+  let { optionIndex, getCenter, area, unit, order } = positionalOptions;
+  const { extras = /^with(?:coord|dist|hash)$/ } = positionalOptions;
   let [count, isAny] = [Infinity, false];
   const extraFields = new Set<string>();
   const hasPositionalArea = area !== undefined;
   // An option may be repeated (go-redis does this), and the last occurrence wins. But some options, such as `BYRADIUS` and `BYBOX`, are
   // mutually exclusive.
   const optionNames = new Set<string>();
-  const tryUseOption = (option: string, conflicting: string): boolean => {
-    if (hasPositionalArea || optionNames.has(conflicting)) return false;
+  const tryUseOption = (option: string, conflictingOption: string): boolean => {
+    if (hasPositionalArea || optionNames.has(conflictingOption)) return false;
     optionNames.add(option);
     return true;
   };
@@ -395,7 +398,7 @@ function parseBox(...[widthArg, heightArg, unitArg]: readonly (Buffer | undefine
 }
 
 function parseUnit(arg: Buffer | undefined): number {
-  const unit = units.get(toKeyword(arg));
+  const unit = metersPerUnit.get(toKeyword(arg));
   if (unit === undefined) throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return unit;
 }
@@ -408,7 +411,7 @@ function parsePoint(longitudeArg: Buffer | undefined, latitudeArg: Buffer | unde
   throw new CommandError(`ERR invalid longitude,latitude pair ${pair}`);
 }
 
-function createMemberLocator(arg: Buffer | undefined): Search['getCenter'] {
+function createMemberLocator(arg: Buffer | undefined): SearchQuery['getCenter'] {
   return (cell) => {
     const point = findMemberPoint(cell, arg);
     if (point === undefined) throw new CommandError('ERR could not decode requested zset member');

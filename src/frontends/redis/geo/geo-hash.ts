@@ -11,7 +11,7 @@ export interface GeoPoint {
 /** The maximum latitude of the Web Mercator projection, in degrees. */
 export const latitudeMax = 85.05112878;
 export const longitudeMax = 180;
-const earthRadiusMetres = 6_372_797.560856;
+const earthRadiusMeters = 6_372_797.560856;
 const gridSize = 2 ** 26;
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 
@@ -54,5 +54,5 @@ export function distanceBetween(start: GeoPoint, end: GeoPoint): number {
   const [from, to] = [radians(start.latitude), radians(end.latitude)];
   const u = Math.sin((to - from) / 2);
   const v = Math.sin((radians(end.longitude) - radians(start.longitude)) / 2);
-  return 2 * earthRadiusMetres * Math.asin(Math.sqrt(u * u + Math.cos(from) * Math.cos(to) * v * v));
+  return 2 * earthRadiusMeters * Math.asin(Math.sqrt(u * u + Math.cos(from) * Math.cos(to) * v * v));
 }

@@ -95,8 +95,8 @@ class ForwardingQueue {
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const operations = this.#takeNext();
-      const replies = await sendOperations(this.#session, operations).catch((thrown: unknown) =>
-        operations.map(() => writeErrorToReply(thrown)),
+      const replies = await sendOperations(this.#session, operations).catch((error: unknown) =>
+        operations.map(() => writeErrorToReply(error)),
       );
       for (const [index, reply] of replies.entries()) operations[index]?.resolve(reply);
       this.#waiting.unshift(...operations.slice(replies.length));
@@ -142,10 +142,10 @@ async function send(
   const [key] = operations.flatMap(({ calls }) =>
     calls.flatMap(({ command, args }) => extractKeys(command, args)),
   );
-  const stored = session.toStoredKey(key ?? Buffer.alloc(0));
+  const storedKey = session.toStoredKey(key ?? Buffer.alloc(0));
   const response = await node.members.regions.home.send(operations[0]?.region ?? '', {
     service: callsService,
-    key: node.groupOf(stored) ?? stored,
+    key: node.groupOf(storedKey) ?? storedKey,
     content: encodeForwarded(encodeOperations(session, operations)),
     signal,
     timeoutMs: signal === undefined ? undefined : blockTimeoutMsMax,
@@ -213,15 +213,15 @@ async function sendBlocking(
   const controller = new AbortController();
   /** Each cancellation adds a function here. If the call popped nothing, the first function builds the client's reply. */
   const cancellations: (() => Reply)[] = [];
-  const leave = (end: () => Reply): void => {
-    cancellations.push(end);
+  const cancel = (getReply: () => Reply): void => {
+    cancellations.push(getReply);
     controller.abort();
   };
   session.waiter = {
-    unblock: (reply) => leave(() => reply),
-    onDisconnect: () => leave(() => disconnectedReply),
+    unblock: (reply) => cancel(() => reply),
+    onDisconnect: () => cancel(() => disconnectedReply),
     hangUp: () =>
-      leave(() => {
+      cancel(() => {
         session.hangUp('waits_elsewhere');
         return disconnectedReply;
       }),
@@ -234,11 +234,11 @@ async function sendBlocking(
   const unsubscribe = access.onChange(() => {
     const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && authorizeCall(session, call);
-    if (refusal !== undefined) leave(() => refusal);
+    if (refusal !== undefined) cancel(() => refusal);
   });
   const replies = await send(session, operations, controller.signal).finally(unsubscribe);
   session.waiter = undefined;
-  const [end] = cancellations;
+  const [getReply] = cancellations;
   // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.
-  return replies[0] === disconnectedReply && end !== undefined ? [end()] : replies;
+  return replies[0] === disconnectedReply && getReply !== undefined ? [getReply()] : replies;
 }

@@ -73,25 +73,26 @@ export class ForwardedSessions {
     this.#server = server;
   }
 
-  open(head: RequestHeader, client: RemoteClient): Session {
-    const server = this.#getContext(head.rights).databases.at(head.database);
+  open(header: RequestHeader, client: RemoteClient): Session {
+    const server = this.#getContext(header.rights).databases.at(header.database);
     if (server === undefined) throw new CommandError('ERR DB index is out of range');
     const options = { address: 'another region:0', localAddress: '', isForwarded: true };
-    const session = new Session({ id: head.client, server, ...options });
-    session.protocol = head.protocol;
-    session.user = head.rights && server.access.users?.findByName(head.rights.name);
+    const session = new Session({ id: header.client, server, ...options });
+    session.protocol = header.protocol;
+    session.user = header.rights && server.access.users?.findByName(header.rights.name);
     client.onGone = () => session.onDisconnect();
     if (client.isDisconnected) session.onDisconnect();
     return session;
   }
 
-  #getContext(rights: RequestHeader['rights']): DatabaseContext {
+  #getContext(permissions: RequestHeader['rights']): DatabaseContext {
     const [server, contexts] = [this.#server, this.#views];
     // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.
-    if (rights === undefined && server.access.users === undefined) return server;
-    const name = JSON.stringify(rights ?? null);
+    if (permissions === undefined && server.access.users === undefined) return server;
+    const name = JSON.stringify(permissions ?? null);
     const context =
-      contexts.get(name) ?? withAccess(server, server.access.withUsers(rights && new Users([rights])));
+      contexts.get(name) ??
+      withAccess(server, server.access.withUsers(permissions && new Users([permissions])));
     if (contexts.size >= contextsMax) contexts.clear();
     contexts.set(name, context);
     return context;
@@ -133,9 +134,9 @@ export function decodeCalls(
   const args = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
   let end = 0;
   const takeArgs = (count: number): Args => args.slice(end, (end += count));
-  return steps.map(({ words: lengths, watched }) => {
+  return steps.map(({ words: argCounts, watched }) => {
     const keys = takeArgs(watched?.length ?? 0);
-    const calls = lengths.map(takeArgs);
+    const calls = argCounts.map(takeArgs);
     const toCall = (call: Args): Call => ({ command: lookupCommand(call), args: call });
     if (watched === undefined) {
       const [call = []] = calls;

@@ -82,8 +82,8 @@ export function encodeListpack(elements: readonly (BinaryText | number | bigint)
       backLength[offset] = (rest % 0x80) + (offset === 0 ? 0 : 0x80);
     return [...entry, backLength];
   });
-  const head = Buffer.alloc(6);
-  const bytes = Buffer.concat([head, ...parts, Buffer.of(0xff)]);
+  const header = Buffer.alloc(6);
+  const bytes = Buffer.concat([header, ...parts, Buffer.of(0xff)]);
   bytes.writeUInt32LE(bytes.length);
   // The element count. The value 0xffff means that the count does not fit, and that a decoder must count the elements itself.
   bytes.writeUInt16LE(Math.min(elements.length, 0xffff), 4);
@@ -95,9 +95,9 @@ function encodeListpackText(text: BinaryText): Buffer[] {
   const bytes = Buffer.from(text, 'latin1');
   if (length < 0x40) return [Buffer.of(0x80 | length), bytes];
   if (length < 0x1000) return [Buffer.of(0xe0 | (length >>> 8), length & 0xff), bytes];
-  const head = Buffer.alloc(5, 0xf0);
-  head.writeUInt32LE(length, 1);
-  return [head, bytes];
+  const header = Buffer.alloc(5, 0xf0);
+  header.writeUInt32LE(length, 1);
+  return [header, bytes];
 }
 
 function encodeListpackInteger(value: bigint): Buffer[] {

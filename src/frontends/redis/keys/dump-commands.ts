@@ -44,18 +44,18 @@ function restore(cell: KeyCell, args: Args): Reply {
 }
 
 function restoreValue(cell: KeyCell, args: Args): Reply {
-  let [replaces, isAbsolute] = [false, false];
+  let [allowsReplace, isAbsolute] = [false, false];
   for (let index = 4; index < args.length; index++) {
     const option = toKeyword(args[index]);
-    if (option === 'replace') replaces = true;
+    if (option === 'replace') allowsReplace = true;
     else if (option === 'absttl') isAbsolute = true;
     else if ((option === 'idletime' || option === 'freq') && index + 1 < args.length) {
-      checkUsage(option, parseInteger(args[++index]));
+      checkEvictionOption(option, parseInteger(args[++index]));
     } else throw syntaxError();
   }
   const ttl = parseInteger(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
-  if (!replaces && cell.exists) throw new CommandError('BUSYKEY Target key name already exists.');
+  if (!allowsReplace && cell.exists) throw new CommandError('BUSYKEY Target key name already exists.');
   const value = decodeDump(args[3] ?? Buffer.alloc(0), cell.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > cell.valueBytesMax)
     throw valueTooLargeError(value.bytes.length, cell.valueBytesMax);
@@ -68,7 +68,7 @@ function restoreValue(cell: KeyCell, args: Args): Reply {
 }
 
 /** Validates the argument of `IDLETIME` or `FREQ`. The argument is otherwise ignored. */
-function checkUsage(option: 'idletime' | 'freq', value: number): void {
+function checkEvictionOption(option: 'idletime' | 'freq', value: number): void {
   if (option === 'idletime' && value < 0) throw new CommandError('ERR Invalid IDLETIME value, must be >= 0');
   if (option === 'freq' && (value < 0 || value > 255)) {
     throw new CommandError('ERR Invalid FREQ value, must be >= 0 and <= 255');

@@ -36,8 +36,8 @@ const deletedFlag = 1;
 const sameFieldsFlag = 2;
 /** The consumer name that Redis shows for a pending entry that has no consumer. */
 const noConsumer = '';
-const halfBits = 64n;
-const halfMax = (1n << halfBits) - 1n;
+const sequenceBits = 64n;
+const uint64Max = (1n << sequenceBits) - 1n;
 
 export function encodeStream(stream: Stream): Buffer[] {
   const { entries, groups, lastId, maxDeletedId, entriesAdded } = toStreamContent(stream);
@@ -56,16 +56,19 @@ export function encodeStream(stream: Stream): Buffer[] {
 }
 
 function encodeNode(entries: readonly StreamEntry[]): Buffer[] {
-  const first = entries[0]?.id ?? minStreamId;
+  const firstId = entries[0]?.id ?? minStreamId;
   const elements: (BinaryText | number | bigint)[] = [entries.length, 0, 0, 0];
   for (const { id, fields } of entries) {
-    const deltas = [(id >> halfBits) - (first >> halfBits), (id & halfMax) - (first & halfMax)];
+    const deltas = [
+      (id >> sequenceBits) - (firstId >> sequenceBits),
+      (id & uint64Max) - (firstId & uint64Max),
+    ];
     elements.push(0, ...deltas.map((part) => BigInt.asIntN(64, part)), fields.length / 2);
     for (const field of fields) elements.push(field);
     // Each entry ends with its number of listpack elements, which Redis uses to iterate backwards.
     elements.push(fields.length + 4);
   }
-  return [...encodeText(encodeStreamId(first)), ...encodeText(encodeListpack(elements))];
+  return [...encodeText(encodeStreamId(firstId)), ...encodeText(encodeListpack(elements))];
 }
 
 function encodeText(text: BinaryText | Buffer): Buffer[] {
@@ -73,7 +76,7 @@ function encodeText(text: BinaryText | Buffer): Buffer[] {
 }
 
 function encodeId(id: StreamId): Buffer[] {
-  return [encodeLength(id >> halfBits), encodeLength(id & halfMax)];
+  return [encodeLength(id >> sequenceBits), encodeLength(id & uint64Max)];
 }
 
 function encodeTime(ms: number): Buffer {
@@ -87,7 +90,7 @@ function encodeGroup({ name, lastId, entriesRead, pending, consumers }: GroupCon
   return [
     ...encodeText(name),
     ...encodeId(lastId),
-    encodeLength(entriesRead ?? halfMax),
+    encodeLength(entriesRead ?? uint64Max),
     encodeLength(pending.length),
     ...pending.flatMap(({ id, deliveredMs, deliveries }) => [
       encodeRawId(id),
@@ -125,8 +128,8 @@ export function readStream(reader: DumpReader, type: StreamType, limits: DumpLim
 
 /** Reads the entries of one listpack node. */
 export function readStreamNode(reader: DumpReader, limits: DumpLimits): readonly StreamEntry[] {
-  const first = decodeStreamId(readString(reader, limits).toString('latin1'));
-  return [...decodeEntries([...decodeListpack(readString(reader, limits))], first)];
+  const firstId = decodeStreamId(readString(reader, limits).toString('latin1'));
+  return [...decodeEntries([...decodeListpack(readString(reader, limits))], firstId)];
 }
 
 /** Reads the metadata and consumer groups that follow a stream's listpack nodes. `entries` is the number of entries in those nodes. */
@@ -168,7 +171,7 @@ function readCount(reader: DumpReader): number {
   return Math.min(readLength(reader), Number.MAX_SAFE_INTEGER);
 }
 
-function* decodeEntries(elements: readonly BinaryText[], first: StreamId): Generator<StreamEntry> {
+function* decodeEntries(elements: readonly BinaryText[], firstId: StreamId): Generator<StreamEntry> {
   let index = 0;
   const next = (): BinaryText => {
     const element = elements[index++];
@@ -187,7 +190,7 @@ function* decodeEntries(elements: readonly BinaryText[], first: StreamId): Gener
   next();
   for (let remaining = count; remaining > 0; remaining--) {
     const flags = Number(next());
-    const [ms, sequence] = [(first >> halfBits) + readDelta(), (first & halfMax) + readDelta()];
+    const [ms, sequence] = [(firstId >> sequenceBits) + readDelta(), (firstId & uint64Max) + readDelta()];
     const id = createStreamId(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
     const fieldCount = (flags & sameFieldsFlag) === 0 ? Number(next()) : undefined;
     const fields =
@@ -202,7 +205,7 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
   const readRawId = (): StreamId => decodeStreamId(reader.text(idBytes));
   const name = readText();
   const lastId = createStreamId(readLength64(reader), readLength64(reader));
-  const rawEntriesRead = type === 15 ? halfMax : readLength64(reader);
+  const rawEntriesRead = type === 15 ? uint64Max : readLength64(reader);
   const deliveries = new Map<StreamId, { readonly deliveredMs: number; readonly deliveries: number }>();
   for (let remaining = readLength(reader); remaining > 0; remaining--)
     deliveries.set(readRawId(), { deliveredMs: readTime(reader), deliveries: readCount(reader) });

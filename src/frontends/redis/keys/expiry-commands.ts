@@ -109,13 +109,13 @@ function setExpiry(
   const conditions = parseConditions(args);
   const expiresAtMs = parseExpiryMs(command.option, args[2], { time: cell.time, command: command.name });
   // A key without an expiry is treated as having an infinite TTL.
-  const current = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
-  const isMet =
-    (!conditions.has('nx') || current === Infinity) &&
-    (!conditions.has('xx') || current !== Infinity) &&
-    (!conditions.has('gt') || expiresAtMs > current) &&
-    (!conditions.has('lt') || expiresAtMs < current);
-  if (cell.value === undefined || !isMet) return integerReply(0);
+  const currentExpiryMs = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
+  const isConditionMet =
+    (!conditions.has('nx') || currentExpiryMs === Infinity) &&
+    (!conditions.has('xx') || currentExpiryMs !== Infinity) &&
+    (!conditions.has('gt') || expiresAtMs > currentExpiryMs) &&
+    (!conditions.has('lt') || expiresAtMs < currentExpiryMs);
+  if (cell.value === undefined || !isConditionMet) return integerReply(0);
   if (expiresAtMs <= 0) cell.delete();
   else cell.expireAt(expiresAtMs);
   return integerReply(1);
@@ -123,9 +123,9 @@ function setExpiry(
 
 function parseConditions(args: Args): ReadonlySet<string> {
   const conditions = new Set(args.slice(3).map(toKeyword));
-  const unknown = args.slice(3).find((arg) => !/^(?:nx|xx|gt|lt)$/.test(toKeyword(arg)));
-  if (unknown !== undefined) {
-    throw new CommandError(`ERR Unsupported option ${formatForError(unknown, 128)}`, 'latin1');
+  const unknownOption = args.slice(3).find((arg) => !/^(?:nx|xx|gt|lt)$/.test(toKeyword(arg)));
+  if (unknownOption !== undefined) {
+    throw new CommandError(`ERR Unsupported option ${formatForError(unknownOption, 128)}`, 'latin1');
   }
   if (conditions.has('nx') && conditions.size > 1) {
     throw new CommandError('ERR NX and XX, GT or LT options at the same time are not compatible');

@@ -50,35 +50,35 @@ async function flush(session: Session, args: readonly Buffer[], name: string): P
     );
   }
   const { access, database } = session.server;
-  const isAll = name === 'FLUSHALL';
+  const isFlushAll = name === 'FLUSHALL';
   const user = access.users && session.resolveUser(access.users)?.name;
   access.audit({
     user,
     address: session.host,
-    action: `${name}, which deletes all keys${isAll ? '' : ` of database ${database.index}`}`,
+    action: `${name}, which deletes all keys${isFlushAll ? '' : ` of database ${database.index}`}`,
   });
-  let deleted = 0;
-  const server = isAll ? getDefaultContext(session.server) : session.server;
+  let deletedCount = 0;
+  const server = isFlushAll ? getDefaultContext(session.server) : session.server;
   const deleteKey = async ({ key, fingerprint }: KeyEntry): Promise<void> => {
     const request = { keys: [Buffer.from(key)], options: { context: fingerprint.dot }, work: deleteCell };
     const reply = await runOperation(server, [session], { mode: 'plain write', ...request });
     if (reply.kind === 'error') throw new CommandError(reply.text);
-    deleted++;
+    deletedCount++;
   };
   try {
-    for await (const entries of scanKeyPages(session, { scope: isAll ? 'all' : 'database' })) {
+    for await (const entries of scanKeyPages(session, { scope: isFlushAll ? 'all' : 'database' })) {
       const nowMs = session.server.wallNow();
       const liveEntries = entries.filter(
         ({ key, fingerprint }) =>
           !readsAsDeleted(fingerprint, nowMs) &&
-          !(isAll && Buffer.from(key.subarray(0, internalPrefix.length)).equals(internalPrefix)),
+          !(isFlushAll && Buffer.from(key.subarray(0, internalPrefix.length)).equals(internalPrefix)),
       );
       // Limit the concurrent deletes to the maximum depth of a client pipeline, so that other clients are still served.
       await mapInBatches(liveEntries, deleteKey, () => clientLimits.clientPipelineMax);
     }
   } catch (error) {
     const { text } = errorToReply(error);
-    throw new CommandError(`${text} (${deleted} keys were deleted; send ${name} again to continue)`);
+    throw new CommandError(`${text} (${deletedCount} keys were deleted; send ${name} again to continue)`);
   }
   return okReply;
 }

@@ -35,8 +35,11 @@ export class KeyCounts {
  * Returns the counter for the database that a stored key belongs to, creating it in `counts` if needed. Returns undefined for an internal
  * key.
  */
-export function getDatabaseCounts(counts: Map<number, KeyCounts>, stored: Uint8Array): KeyCounts | undefined {
-  const database = findDatabase(stored);
+export function getDatabaseCounts(
+  counts: Map<number, KeyCounts>,
+  storedKey: Uint8Array,
+): KeyCounts | undefined {
+  const database = findDatabase(storedKey);
   if (database === undefined) return undefined;
   const databaseCounts = counts.get(database.index) ?? new KeyCounts();
   counts.set(database.index, databaseCounts);

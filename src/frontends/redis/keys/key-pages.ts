@@ -47,10 +47,10 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
 
 /** The prefix shared by all stored keys that match a pattern; undefined if the pattern has no literal prefix. */
 export function getPatternPrefix({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
-  const start = pattern && literalPrefix(pattern.subarray(0, patternBytesMax));
+  const literal = pattern && literalPrefix(pattern.subarray(0, patternBytesMax));
   // If the pattern was truncated, its last byte may be a backslash that escapes the next byte. Drop that byte from the prefix.
   const fixedPrefix =
-    pattern !== undefined && pattern.length > patternBytesMax ? start?.subarray(0, -1) : start;
+    pattern !== undefined && pattern.length > patternBytesMax ? literal?.subarray(0, -1) : literal;
   return fixedPrefix === undefined || fixedPrefix.length === 0
     ? undefined
     : toStoredKey(server.database, fixedPrefix);
@@ -58,9 +58,11 @@ export function getPatternPrefix({ server }: Session, pattern: Buffer | undefine
 
 /** Filters entries down to the client's database. For a cluster-mode client, also drops entries outside this node's hash slots. */
 export function filterVisible(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
-  const inDatabase = filterByDatabase(session, entries);
+  const scopedEntries = filterByDatabase(session, entries);
   const slotFilter = session.server.clusterClients.getSlotFilter(session);
-  return slotFilter === undefined ? inDatabase : inDatabase.filter(({ key }) => slotFilter(slotOf(key)));
+  return slotFilter === undefined
+    ? scopedEntries
+    : scopedEntries.filter(({ key }) => slotFilter(slotOf(key)));
 }
 
 /** Filters entries down to the client's database, and converts their stored keys to the names that the client uses. */
@@ -98,13 +100,13 @@ export async function* scanKeyPages(
         ...(startInGroup === undefined ? {} : { startInGroup }),
       }),
     );
-    const inDatabase =
+    const scopedEntries =
       scope === 'all'
         ? page.entries
         : (scope === 'share' ? filterVisible : filterByDatabase)(session, page.entries);
     const mayRead = (key: Uint8Array): boolean =>
       scope === 'all' ? session.isPermitted((user) => user.mayRead(key)) : session.mayRead(key);
-    yield session.mayReadAll ? inDatabase : inDatabase.filter(({ key }) => mayRead(key));
+    yield session.mayReadAll ? scopedEntries : scopedEntries.filter(({ key }) => mayRead(key));
     from = page.next;
     if (from !== undefined) await nextSlice();
   }

@@ -64,13 +64,13 @@ const scriptKeysCommand = defineCommand(
   {
     keys: noKeys,
     onKey: (cell, [, pattern]) => {
-      const { keys: found } = listOperationKeys(cell, {
+      const { keys: matchingKeys } = listOperationKeys(cell, {
         cursor: '0',
         pattern,
         count: clientLimits.redisKeysListedMax + 1,
       });
-      if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
-      return keysReply(found);
+      if (matchingKeys.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
+      return keysReply(matchingKeys);
     },
   },
 );
@@ -125,9 +125,9 @@ async function scan(session: Session, args: Args): Promise<Reply> {
     : unwrapPage(
         await scanReadable(session.node, createReadableScan(session, { from, limit: count, prefix })),
       );
-  const found = filterLiveKeys(session, filterVisible(session, entries), pattern);
-  const filtered = type === undefined ? found : await filterByType(session, found, type);
-  return arrayReply([textReply(scanCursors.encode(next)), keysReply(filtered)]);
+  const matchingKeys = filterLiveKeys(session, filterVisible(session, entries), pattern);
+  const resultKeys = type === undefined ? matchingKeys : await filterByType(session, matchingKeys, type);
+  return arrayReply([textReply(scanCursors.encode(next)), keysReply(resultKeys)]);
 }
 
 function scanInScript(cell: KeyCell, args: Args): Reply {
@@ -158,12 +158,12 @@ function listGroupKeys(
 ): KeyListing {
   const { from, splitsGroups } = server.scanCursors.decode(cursor);
   const { keys, last } = keysAfter(from.afterKey, splitsGroups ? count : Infinity);
-  const found = keys.flatMap((stored) => {
-    const key = toKeyName(server.database, stored);
+  const matchingKeys = keys.flatMap((storedKey) => {
+    const key = toKeyName(server.database, storedKey);
     return key === undefined || (pattern !== undefined && !matchesGlob(pattern, key)) ? [] : [key];
   });
   const next = last && { ...server.node.partitioner.tokenOf(name), afterKey: last };
-  return { keys: found, cursor: server.scanCursors.encode(next) };
+  return { keys: matchingKeys, cursor: server.scanCursors.encode(next) };
 }
 
 function createReadableScan(
@@ -175,8 +175,8 @@ function createReadableScan(
     ...page,
     client: session,
     isVisible: (entry) => {
-      const [visible] = readsAsDeleted(entry.fingerprint, nowMs) ? [] : filterVisible(session, [entry]);
-      return visible !== undefined && session.mayRead(visible.key);
+      const [visibleEntry] = readsAsDeleted(entry.fingerprint, nowMs) ? [] : filterVisible(session, [entry]);
+      return visibleEntry !== undefined && session.mayRead(visibleEntry.key);
     },
   };
 }
@@ -195,11 +195,11 @@ async function scanLivePage(
   let next: ScanPosition | undefined = from;
   let liveCount = 0;
   for (
-    let pages = 1, limit = count;
+    let pageCount = 1, limit = count;
     next !== undefined;
-    pages++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
+    pageCount++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
   ) {
-    if (pages > 1) await nextTurn();
+    if (pageCount > 1) await nextTurn();
     const page = unwrapPage(
       await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
     );
@@ -213,7 +213,7 @@ async function scanLivePage(
       // maximum.
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
-      pages >= clientLimits.redisScanPagesMax;
+      pageCount >= clientLimits.redisScanPagesMax;
     if (isPageFull && next !== undefined && (next.afterKey !== undefined || isAfter(next, from))) break;
   }
   if (next?.afterKey !== undefined || next === undefined) return { entries, next };
@@ -250,13 +250,13 @@ function parseScanOptions(args: Args): ScanOptions {
 }
 
 async function keys(session: Session, args: Args): Promise<Reply> {
-  const found: Uint8Array[] = [];
+  const matchingKeys: Uint8Array[] = [];
   await session.server.nextSlice?.();
   for await (const entries of scanKeyPages(session, { prefix: getPatternPrefix(session, args[1]) })) {
-    found.push(...filterLiveKeys(session, entries, args[1]));
-    if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
+    matchingKeys.push(...filterLiveKeys(session, entries, args[1]));
+    if (matchingKeys.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
   }
-  return keysReply(found);
+  return keysReply(matchingKeys);
 }
 
 function tooManyKeysError(): CommandError {
@@ -272,7 +272,7 @@ function tooManyKeysError(): CommandError {
  */
 async function randomKey(session: Session): Promise<Reply> {
   const { random } = session.server;
-  const startInGroup = (keys: number): number => random.below(keys);
+  const startInGroup = (keyCount: number): number => random.below(keyCount);
   const randomStart = { from: { high: random.below(2 ** 32), low: 0 }, startInGroup };
   for (const start of [randomStart, { startInGroup }, {}]) {
     for await (const entries of scanKeyPages(session, start)) {
@@ -293,8 +293,8 @@ async function countLiveKeys(session: Session): Promise<KeyCounts> {
     if (session.mayReadAll && session.server.database.index === 0) {
       const isClusterMode = session.server.clusterClients.getSlotFilter(session) !== undefined;
       // A cluster-mode client adds up the counts of all nodes, and each key is stored on N nodes, so divide by N.
-      const copies = isClusterMode ? session.node.ring().quorum.n : 1;
-      return new KeyCounts(Math.round(localCount / copies));
+      const replicationFactor = isClusterMode ? session.node.ring().quorum.n : 1;
+      return new KeyCounts(Math.round(localCount / replicationFactor));
     }
     throw new CommandError(
       'ERR there are too many keys to count them per user or per database; page through them with SCAN',
@@ -336,14 +336,14 @@ async function filterByType(
 ): Promise<readonly Uint8Array[]> {
   const types = await mapInBatches(keys, async (key) => {
     const work = (cell: KeyCell) => ({ type: cell.value?.kind });
-    const found = await runOperation(session.server, [session], {
+    const result = await runOperation(session.server, [session], {
       mode: 'dry run',
       keys: [Buffer.from(key)],
       work,
     });
-    if (!('kind' in found)) return found.type;
-    if (found.text.startsWith('SIBLINGS ')) return 'string';
-    throw new CommandError(found.text);
+    if (!('kind' in result)) return result.type;
+    if (result.text.startsWith('SIBLINGS ')) return 'string';
+    throw new CommandError(result.text);
   });
   return keys.filter((_, index) => types[index] === type);
 }

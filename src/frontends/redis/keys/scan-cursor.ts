@@ -59,8 +59,9 @@ export class ScanCursors {
     const isInGroup = /^\d{1,16}$/.test(text) && slot >= 1 && slot <= savedPositionsMax;
     if (!isInGroup) return { from: decodeCursor(text), splitsGroups: true };
     const position = offset + slot * positionCount;
-    const saved = this.#positions.get(slot);
-    if (saved !== undefined && toPosition(saved) === position) return { from: saved, splitsGroups: true };
+    const savedPosition = this.#positions.get(slot);
+    if (savedPosition !== undefined && toPosition(savedPosition) === position)
+      return { from: savedPosition, splitsGroups: true };
     return { from: toToken(position), splitsGroups: false };
   }
 }

@@ -28,7 +28,7 @@ export function getProcessArgumentBudget(): ReplyBudget {
 /** The argument memory of one connection. */
 export class ArgumentMemory implements ReplyOrder {
   readonly #account: ReplyAccount;
-  readonly #queue: { readonly running: number };
+  readonly #queue: { readonly runningCount: number };
   readonly #onWaitEnd: (refusal?: string) => void;
   /** The reservation of the request that is being parsed. */
   #reservation: Reservation | undefined;
@@ -37,7 +37,7 @@ export class ArgumentMemory implements ReplyOrder {
   /** `onWaitEnd` is called when `tryAdmit` is worth calling again, or with the error for a request that has waited too long. */
   constructor(
     budget: ReplyBudget,
-    queue: { readonly running: number },
+    queue: { readonly runningCount: number },
     onWaitEnd: (refusal?: string) => void,
   ) {
     this.#account = new ReplyAccount(budget);
@@ -47,7 +47,7 @@ export class ArgumentMemory implements ReplyOrder {
 
   /** A request waits for other connections only once the earlier requests of its own connection have finished. */
   get isNext(): boolean {
-    return this.#queue.running === 0;
+    return this.#queue.runningCount === 0;
   }
 
   whenNext(callback: () => void): void {

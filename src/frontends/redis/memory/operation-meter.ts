@@ -39,7 +39,7 @@ export interface MeteredClient {
   /** The request that is being started. If it is undefined, memory is not limited. */
   readonly request: MeteredRequest | undefined;
   /** The operations that have been deferred and have not finished, in order. */
-  readonly deferred: OperationMeter[];
+  readonly deferredMeters: OperationMeter[];
 }
 
 interface MeteredCell {
@@ -59,9 +59,9 @@ export class OperationMeter implements ReadMemoryBudget {
   isDeferred = false;
   readonly #client: MeteredClient;
   readonly #request: MeteredRequest | undefined;
-  readonly #order = meterCount++;
+  readonly #sequence = meterCount++;
   /** The sizes of the large records and the pages that were read. */
-  #loaded: Map<number | 'pages', number> | undefined;
+  #loadedSizes: Map<number | 'pages', number> | undefined;
   #loadedBytes = 0;
   /** The replies and the temporary data of the current run. */
   #replyBytes = 0;
@@ -126,7 +126,7 @@ export class OperationMeter implements ReadMemoryBudget {
     this.restart();
     this.#updateUsage();
     try {
-      while (this.#client.deferred[0] !== this) await new Promise<void>((wake) => (this.#wake = wake));
+      while (this.#client.deferredMeters[0] !== this) await new Promise<void>((wake) => (this.#wake = wake));
       const { usedBytes = 0, reservation } = request ?? {};
       const bytesMax = reservation?.account.budget.limits.requestBytesMax ?? 0;
       await reservation?.wait(Math.min(usedBytes + this.#neededBytes, bytesMax), {
@@ -147,11 +147,11 @@ export class OperationMeter implements ReadMemoryBudget {
       this.#scratchBytes = 0;
       this.#updateUsage();
     }
-    const { deferred } = this.#client;
-    const index = deferred.length === 0 ? -1 : deferred.indexOf(this);
+    const { deferredMeters } = this.#client;
+    const index = deferredMeters.length === 0 ? -1 : deferredMeters.indexOf(this);
     if (index < 0) return;
-    deferred.splice(index, 1);
-    const [next] = deferred;
+    deferredMeters.splice(index, 1);
+    const [next] = deferredMeters;
     if (next !== undefined) next.#wake?.();
   }
 
@@ -177,21 +177,21 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   #shouldDefer(): boolean {
-    const first = this.#client.deferred[0];
+    const first = this.#client.deferredMeters[0];
     if (first !== undefined && first.#isBefore(this)) this.#defer(0);
     return this.isDeferred;
   }
 
   #isBefore(other: OperationMeter): boolean {
     const [order, otherOrder] = [this.#request?.order ?? 0, other.#request?.order ?? 0];
-    return order === otherOrder ? this.#order < other.#order : order < otherOrder;
+    return order === otherOrder ? this.#sequence < other.#sequence : order < otherOrder;
   }
 
   admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     const name = subject === 'pages' ? subject : subject.low;
-    const loaded = (this.#loaded ??= new Map());
-    this.#loadedBytes += bytes - (loaded.get(name) ?? 0);
-    loaded.set(name, bytes);
+    const loadedSizes = (this.#loadedSizes ??= new Map());
+    this.#loadedBytes += bytes - (loadedSizes.get(name) ?? 0);
+    loadedSizes.set(name, bytes);
     try {
       // Pages are loaded in several rounds, so ask for more than the next round needs.
       return this.#reserveOrDefer(0, subject === 'pages' && this.#isRetry ? 2 : 1)
@@ -209,7 +209,7 @@ export class OperationMeter implements ReadMemoryBudget {
 
   /** Drops the charge for the records and pages that were read. */
   releaseReads(): void {
-    this.#loaded = undefined;
+    this.#loadedSizes = undefined;
     this.#loadedBytes = 0;
   }
 
@@ -231,17 +231,17 @@ export class OperationMeter implements ReadMemoryBudget {
     this.#require(0, this.#isRetry ? 2 : 1);
   }
 
-  #require(expectedBytes: number, growth: number): void {
+  #require(expectedBytes: number, growthFactor: number): void {
     try {
-      if (this.#reserveOrDefer(expectedBytes, growth)) return;
+      if (this.#reserveOrDefer(expectedBytes, growthFactor)) return;
     } catch (error) {
       throw new OperationAbortedError(new CommandError(`ERR ${errorMessageOf(error)}`));
     }
     throw new OperationAbortedError(new CommandError(deferredReply.text));
   }
 
-  /** Grows the reservation, or defers the operation until `growth` times its current need is free. */
-  #reserveOrDefer(expectedBytes: number, growth: number): boolean {
+  /** Grows the reservation, or defers the operation until `growthFactor` times its current need is free. */
+  #reserveOrDefer(expectedBytes: number, growthFactor: number): boolean {
     const request = this.#request;
     if (request === undefined) return true;
     this.#updateUsage();
@@ -249,7 +249,7 @@ export class OperationMeter implements ReadMemoryBudget {
     const total = request.usedBytes - this.#usedBytes + bytes;
     if (!this.isDeferred && (total <= replyUncountedBytesMax || request.reservation.tryGrow(total)))
       return true;
-    this.#defer(Math.min(growth * bytes, bytes + clientOutputBytesMax));
+    this.#defer(Math.min(growthFactor * bytes, bytes + clientOutputBytesMax));
     return false;
   }
 
@@ -263,8 +263,8 @@ export class OperationMeter implements ReadMemoryBudget {
   #defer(neededBytes: number): void {
     this.isDeferred = true;
     this.#neededBytes = Math.max(this.#neededBytes, neededBytes);
-    const { deferred } = this.#client;
-    if (!deferred.includes(this))
-      deferred.splice(deferred.findLastIndex((other) => other.#isBefore(this)) + 1, 0, this);
+    const { deferredMeters } = this.#client;
+    if (!deferredMeters.includes(this))
+      deferredMeters.splice(deferredMeters.findLastIndex((other) => other.#isBefore(this)) + 1, 0, this);
   }
 }

@@ -121,9 +121,9 @@ function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeSl
       if (count++ > 0 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
       if (isFull) return undefined;
     }
-    const built = builder.finish();
+    const result = builder.finish();
     if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
-    return meter === undefined ? built : chargeReply(built, meter);
+    return meter === undefined ? result : chargeReply(result, meter);
   };
   if (expectedBytes > replyUncountedBytesMax) meter?.expectReply(expectedBytes);
   const isImmediate = expectedBytes <= immediateBytesMax || meter?.isReadOnly !== true;
@@ -146,16 +146,16 @@ function* buildPages(nextPage: () => Reply | undefined): Sliced<Reply> {
 /** Takes the encoder's output. What lies in the encoder's slab is copied; large values are passed on as they are. */
 function takeChunks(): Buffer[] {
   const chunks: Buffer[] = [];
-  let copied: Buffer[] = [];
+  let slabChunks: Buffer[] = [];
   for (const chunk of encoder.take()) {
-    if (chunk.length <= redisOutputSlabBytes) copied.push(chunk);
+    if (chunk.length <= redisOutputSlabBytes) slabChunks.push(chunk);
     else {
-      if (copied.length > 0) chunks.push(Buffer.concat(copied));
+      if (slabChunks.length > 0) chunks.push(Buffer.concat(slabChunks));
       chunks.push(chunk);
-      copied = [];
+      slabChunks = [];
     }
   }
-  if (copied.length > 0) chunks.push(Buffer.concat(copied));
+  if (slabChunks.length > 0) chunks.push(Buffer.concat(slabChunks));
   encoder.rewind();
   return chunks;
 }

@@ -88,10 +88,10 @@ function rename(cell: KeyCell, args: Args): void {
   target.events.push('rename_to');
 }
 
-function moveValue(from: KeyCell, to: KeyCell): void {
-  const { value, expiresAtMs } = from;
-  from.delete();
-  replaceValue(to, value, expiresAtMs);
+function moveValue(source: KeyCell, target: KeyCell): void {
+  const { value, expiresAtMs } = source;
+  source.delete();
+  replaceValue(target, value, expiresAtMs);
 }
 
 /** Replaces the value and expiry of a key. An undefined value deletes the key. */
@@ -104,17 +104,17 @@ export function replaceValue(cell: KeyCell, value: RedisValue | undefined, expir
 
 function copy(cell: KeyCell, args: Args): Reply {
   let database: number | undefined;
-  let replaces = false;
+  let allowsReplace = false;
   for (let index = 3; index < args.length; index++) {
     const option = toKeyword(args[index]);
-    if (option === 'replace') replaces = true;
+    if (option === 'replace') allowsReplace = true;
     else if (option === 'db' && index + 1 < args.length) database = parseInteger(args[++index]);
     else throw syntaxError();
   }
   const target = cell.forKey(args[2] ?? emptyBuffer, database);
   if (target === cell) throw sameKeyError();
   const { value, expiresAtMs } = cell;
-  if (value === undefined || (target.exists && !replaces)) return integerReply(0);
+  if (value === undefined || (target.exists && !allowsReplace)) return integerReply(0);
   replaceValue(target, cloneValue(value, cell.treeThresholdBytes), expiresAtMs);
   target.events.push('copy_to');
   return integerReply(1);
@@ -122,8 +122,8 @@ function copy(cell: KeyCell, args: Args): Reply {
 
 /** Copies a value. Commands modify collections in place, so two keys must not share one object. */
 function cloneValue(value: RedisValue, treeThresholdBytes: number): RedisValue {
-  const stored = toStored(value, treeThresholdBytes);
-  return 'trees' in stored ? openLargeValue(stored) : decodeValue(stored);
+  const encoded = toStored(value, treeThresholdBytes);
+  return 'trees' in encoded ? openLargeValue(encoded) : decodeValue(encoded);
 }
 
 function sameKeyError(): CommandError {
@@ -131,19 +131,19 @@ function sameKeyError(): CommandError {
 }
 
 function moveMember(cell: KeyCell, args: Args): Reply {
-  const from = cell.as('set');
-  if (from === undefined) return integerReply(0);
+  const sourceSet = cell.as('set');
+  if (sourceSet === undefined) return integerReply(0);
   const target = cell.forKey(args[2] ?? emptyBuffer);
-  const [member, to] = [argToText(args[3]), target.as('set')];
-  if (!from.has(member)) return integerReply(0);
+  const [member, targetSet] = [argToText(args[3]), target.as('set')];
+  if (!sourceSet.has(member)) return integerReply(0);
   if (target === cell) return integerReply(1);
   cell.withEvent('srem', () => {
-    from.delete(member);
-    cell.put(from);
+    sourceSet.delete(member);
+    cell.put(sourceSet);
   });
-  if (to?.has(member) === true) return integerReply(1);
+  if (targetSet?.has(member) === true) return integerReply(1);
   target.withEvent('sadd', () => {
-    target.put((to ?? new MemberSet()).add(member));
+    target.put((targetSet ?? new MemberSet()).add(member));
   });
   return integerReply(1);
 }

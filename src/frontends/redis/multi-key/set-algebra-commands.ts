@@ -15,7 +15,7 @@ import { getSet } from '../collections/set-commands.ts';
 /** Computes a union, intersection or difference. It first passes the sets whose members it will hold in memory to `reserve`. */
 type SetOperation = (
   sets: readonly MemberSet[],
-  reserve: (retained: readonly MemberSet[]) => void,
+  reserve: (retainedSets: readonly MemberSet[]) => void,
 ) => Set<BinaryText>;
 
 /** The batch size for member lookups in a large set. The B+tree pages that a batch needs are fetched together. */
@@ -52,7 +52,7 @@ export const setAlgebraCommands: readonly Command[] = [
 
 function combineSets(cell: KeyCell, keys: Args, combine: SetOperation): Set<BinaryText> {
   const sets = keys.map((key) => getSet(cell.forKey(key)));
-  return combine(sets, (retained) => reserveElements(cell, retained));
+  return combine(sets, (retainedSets) => reserveElements(cell, retainedSets));
 }
 
 function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
@@ -79,9 +79,9 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
 function intersect(...[sets, reserve]: Parameters<SetOperation>): Set<BinaryText> {
   const [smallest = new MemberSet(), ...others] = sets.toSorted((first, second) => first.size - second.size);
   reserve([smallest]);
-  let found = [...smallest.keys()];
-  for (const members of others) found = filterMembers(found, members);
-  return new Set(found);
+  let intersection = [...smallest.keys()];
+  for (const members of others) intersection = filterMembers(intersection, members);
+  return new Set(intersection);
 }
 
 function filterMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
@@ -92,8 +92,8 @@ function filterMembers(names: readonly BinaryText[], members: MemberSet): Binary
 }
 
 function filterNonMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
-  const found = new Set(filterMembers(names, members));
-  return names.filter((name) => !found.has(name));
+  const commonNames = new Set(filterMembers(names, members));
+  return names.filter((name) => !commonNames.has(name));
 }
 
 function splitIntoBatches(names: readonly BinaryText[]): (readonly BinaryText[])[] {

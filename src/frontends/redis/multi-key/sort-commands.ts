@@ -62,20 +62,22 @@ export const sortCommands: readonly Command[] = [
 ];
 
 function sort(cell: KeyCell, args: Args): Reply {
-  const parsed = parseSortOptions(args);
+  const parsedOptions = parseSortOptions(args);
   // A set has no defined order, so sort it even if `BY` disables sorting. A script or `STORE` must get the same order on every run.
-  const isUnordered = !shouldSort(parsed.byPattern) && cell.value?.kind === 'set';
-  const options = isUnordered ? { ...parsed, byPattern: undefined, isAlphabetic: true } : parsed;
+  const isUnordered = !shouldSort(parsedOptions.byPattern) && cell.value?.kind === 'set';
+  const options = isUnordered
+    ? { ...parsedOptions, byPattern: undefined, isAlphabetic: true }
+    : parsedOptions;
   const { byPattern, offset, count, getPatterns, destination } = options;
   const start = Math.max(0, offset);
   const sorted = shouldSort(byPattern)
     ? sortElements(cell, readElements(cell, options), options)
     : readElements(cell, options);
-  const limited = sorted.slice(start, count < 0 ? undefined : start + count);
+  const page = sorted.slice(start, count < 0 ? undefined : start + count);
   const results =
     getPatterns.length === 0
-      ? limited
-      : limited.flatMap((element) => getPatterns.map((pattern) => resolvePattern(cell, pattern, element)));
+      ? page
+      : page.flatMap((element) => getPatterns.map((pattern) => resolvePattern(cell, pattern, element)));
   if (destination === undefined) return lazyReply('array', results, elementReply);
   const target = cell.forKey(destination);
   const items = results.map((item) => item ?? '');
@@ -110,18 +112,18 @@ function readElements(cell: KeyCell, { isDescending }: SortOptions): BinaryText[
 
 function sortElements(cell: KeyCell, elements: readonly BinaryText[], options: SortOptions): BinaryText[] {
   const { byPattern, isAlphabetic, isDescending } = options;
-  const weighted = elements.map((element) => {
+  const weightedElements = elements.map((element) => {
     const text = (byPattern === undefined ? element : resolvePattern(cell, byPattern, element)) ?? '';
     return { element, text, number: isAlphabetic ? 0 : parseWeight(text) };
   });
   const sign = isDescending ? -1 : 1;
-  weighted.sort((left, right) => {
-    const byText = left.text < right.text ? -1 : left.text > right.text ? 1 : 0;
-    const order = isAlphabetic ? byText : left.number - right.number;
+  weightedElements.sort((left, right) => {
+    const textOrder = left.text < right.text ? -1 : left.text > right.text ? 1 : 0;
+    const order = isAlphabetic ? textOrder : left.number - right.number;
     // Break ties by comparing the elements themselves, so that the order is deterministic.
     return sign * (order || (left.element < right.element ? -1 : left.element > right.element ? 1 : 0));
   });
-  return weighted.map(({ element }) => element);
+  return weightedElements.map(({ element }) => element);
 }
 
 function parseWeight(text: BinaryText): number {
@@ -157,17 +159,17 @@ function parseSortOptions(args: Args): SortOptions {
   const getPatterns: Buffer[] = [];
   for (let index = 2; index < args.length; index++) {
     const option = toKeyword(args[index]);
-    const next = args[index + 1];
+    const value = args[index + 1];
     if (option === 'asc' || option === 'desc') isDescending = option === 'desc';
     else if (option === 'alpha') isAlphabetic = true;
     else if (option === 'limit' && index + 2 < args.length) {
       offset = parseInteger(args[++index]);
       count = parseInteger(args[++index]);
-    } else if (next !== undefined && /^(?:by|get|store)$/.test(option)) {
+    } else if (value !== undefined && /^(?:by|get|store)$/.test(option)) {
       index++;
-      if (option === 'by') byPattern = next;
-      else if (option === 'get') getPatterns.push(next);
-      else destination = next;
+      if (option === 'by') byPattern = value;
+      else if (option === 'get') getPatterns.push(value);
+      else destination = value;
     } else throw syntaxError();
   }
   return { byPattern, offset, count, getPatterns, isDescending, isAlphabetic, destination };

@@ -55,8 +55,8 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
         (left, right) => left.size - right.size,
       );
       const isCommon = (member: BinaryText): boolean => others.every((scores) => scores.has(member));
-      const found = new Set([...first.keys()].filter(isCommon));
-      return new Map([...computeUnion(sets, aggregate)].filter(([member]) => found.has(member)));
+      const commonMembers = new Set([...first.keys()].filter(isCommon));
+      return new Map([...computeUnion(sets, aggregate)].filter(([member]) => commonMembers.has(member)));
     },
   ),
   ...defineSetOperation(
@@ -84,9 +84,9 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'sorted-set write 6.2.0 denyoom',
     'Like ZRANGE, but stores the result in a key. Returns the number of members.',
     (cell, args) => {
-      const range = [...args.slice(0, 1), ...args.slice(2)];
+      const rangeArgs = [...args.slice(0, 1), ...args.slice(2)];
       const source = cell.forKey(args[2] ?? emptyBuffer);
-      const { members, count, withScores } = selectRange(source, range, {});
+      const { members, count, withScores } = selectRange(source, rangeArgs, {});
       if (withScores) throw syntaxError();
       reservePopMemory(cell, getSortedSet(source), count);
       return store(cell, new Map(members), 'zrangestore');
@@ -107,13 +107,13 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       'sorted-set readonly 6.2.0',
       summary,
       (cell, args): Reply => {
-        const parsed = parseCombineOptions(args, {
+        const combineOptions = parseCombineOptions(args, {
           numKeysIndex: 1,
           isWeighted: name !== 'zdiff',
           hasDestination: false,
         });
-        const members = new SortedSet(combineInputs(cell, parsed));
-        return membersReply(members, { withScores: parsed.withScores, expectedBytes: 0 });
+        const members = new SortedSet(combineInputs(cell, combineOptions));
+        return membersReply(members, { withScores: combineOptions.withScores, expectedBytes: 0 });
       },
     ),
     defineCommand(
@@ -123,12 +123,12 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       {
         keys: storeVariantKeys,
         onKey: (cell, args) => {
-          const parsed = parseCombineOptions(args, {
+          const combineOptions = parseCombineOptions(args, {
             numKeysIndex: 2,
             isWeighted: name !== 'zdiff',
             hasDestination: true,
           });
-          return store(cell, combineInputs(cell, parsed), `${name}store`);
+          return store(cell, combineInputs(cell, combineOptions), `${name}store`);
         },
       },
     ),

@@ -43,9 +43,9 @@ function readQuoted(line: Buffer, start: number, quote: number, bytes: number[])
       bytes.push(byte);
       index++;
     } else if (quote === singleQuote) {
-      const escaped = line[index + 1] === singleQuote;
-      bytes.push(escaped ? singleQuote : backslash);
-      index += escaped ? 2 : 1;
+      const isEscaped = line[index + 1] === singleQuote;
+      bytes.push(isEscaped ? singleQuote : backslash);
+      index += isEscaped ? 2 : 1;
     } else {
       index += readEscape(line, index, bytes);
     }

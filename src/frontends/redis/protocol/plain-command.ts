@@ -15,13 +15,13 @@ const asterisk = 0x2a;
 const dollar = 0x24;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
-const zero = 0x30;
+const digitZero = 0x30;
 /** ORing this bit into a byte converts an upper-case ASCII letter to lower case. It never turns a non-letter into a letter. */
 const lowerCaseBit = 0x20;
 const letters = { g: 0x67, s: 0x73, e: 0x65, t: 0x74 } as const;
-const names = {
-  small: { read: [Buffer.from('get')], write: [Buffer.from('set')] },
-  capital: { read: [Buffer.from('GET')], write: [Buffer.from('SET')] },
+const commandNames = {
+  lowerCase: { read: [Buffer.from('get')], write: [Buffer.from('set')] },
+  upperCase: { read: [Buffer.from('GET')], write: [Buffer.from('SET')] },
 } as const;
 const emptyBuffer: Buffer = Buffer.alloc(0);
 /** The length of the fixed prefix: the array header and the command name. */
@@ -38,7 +38,7 @@ export class PlainCommandReader {
   readonly #limits: RequestLimits;
   access: 'read' | 'write' = 'read';
   /** The command's name, in upper or lower case as it was sent. */
-  name: readonly Buffer[] = names.small.read;
+  name: readonly Buffer[] = commandNames.lowerCase.read;
   /** The received chunk, and the position of the key in it. */
   source = emptyBuffer;
   keyStart = 0;
@@ -58,7 +58,7 @@ export class PlainCommandReader {
   /** Tries to read a complete `GET key` or `SET key value` at `start`, and returns whether it succeeded. */
   read(chunk: Buffer, start: number): boolean {
     if (chunk.length - start < bytesMin) return false;
-    const isWrite = chunk[start + 1] === zero + 3;
+    const isWrite = chunk[start + 1] === digitZero + 3;
     if (!matchesHeader(chunk, start, isWrite)) return false;
     this.end = start + headerBytes;
     this.requestBytes = 'GET'.length + argumentOverheadBytes;
@@ -66,7 +66,8 @@ export class PlainCommandReader {
     if (this.keyLength < 0) return false;
     this.keyStart = this.end - 2 - this.keyLength;
     this.access = isWrite ? 'write' : 'read';
-    this.name = names[((chunk[start + 8] ?? 0) & lowerCaseBit) === 0 ? 'capital' : 'small'][this.access];
+    this.name =
+      commandNames[((chunk[start + 8] ?? 0) & lowerCaseBit) === 0 ? 'upperCase' : 'lowerCase'][this.access];
     this.source = chunk;
     if (!isWrite) return true;
     this.valueLength = this.#readArgument(chunk);
@@ -79,19 +80,19 @@ export class PlainCommandReader {
    */
   #readArgument(chunk: Buffer): number {
     const { argumentBytesMax, requestBytesMax } = this.#limits;
-    const available = chunk.length;
+    const chunkLength = chunk.length;
     let index = this.end;
-    if (index >= available || chunk[index] !== dollar) return -1;
+    if (index >= chunkLength || chunk[index] !== dollar) return -1;
     const firstDigit = ++index;
     let length = 0;
-    for (; index < available && index - firstDigit < digitsMax; index++) {
-      const digit = (chunk[index] ?? 0) - zero;
+    for (; index < chunkLength && index - firstDigit < digitsMax; index++) {
+      const digit = (chunk[index] ?? 0) - digitZero;
       if (digit < 0 || digit > 9) break;
       length = length * 10 + digit;
     }
-    const isPadded = index - firstDigit > 1 && chunk[firstDigit] === zero;
+    const isPadded = index - firstDigit > 1 && chunk[firstDigit] === digitZero;
     const end = index + 2 + length;
-    if (index === firstDigit || isPadded || end + 2 > available) return -1;
+    if (index === firstDigit || isPadded || end + 2 > chunkLength) return -1;
     if (!isLineEnd(chunk, index) || !isLineEnd(chunk, end)) return -1;
     this.requestBytes += length + argumentOverheadBytes;
     if (length > argumentBytesMax || this.requestBytes > requestBytesMax) return -1;
@@ -107,10 +108,10 @@ function matchesHeader(chunk: Buffer, start: number, isWrite: boolean): boolean 
     ((chunk[start + 9] ?? 0) | lowerCaseBit) === letters.e &&
     ((chunk[start + 10] ?? 0) | lowerCaseBit) === letters.t &&
     chunk[start] === asterisk &&
-    (isWrite || chunk[start + 1] === zero + 2) &&
+    (isWrite || chunk[start + 1] === digitZero + 2) &&
     isLineEnd(chunk, start + 2) &&
     chunk[start + 4] === dollar &&
-    chunk[start + 5] === zero + 3 &&
+    chunk[start + 5] === digitZero + 3 &&
     isLineEnd(chunk, start + 6) &&
     isLineEnd(chunk, start + 11)
   );

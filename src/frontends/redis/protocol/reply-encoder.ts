@@ -20,8 +20,8 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const lineEnd = Buffer.from('\r\n', 'latin1');
 /** `+OK` is the most frequent reply, so it is encoded in advance. */
-const ok = Buffer.from('+OK\r\n', 'latin1');
-const okChunks: readonly Buffer[] = [ok];
+const okBytes = Buffer.from('+OK\r\n', 'latin1');
+const okChunks: readonly Buffer[] = [okBytes];
 const resp2Null = Buffer.from('$-1\r\n', 'latin1');
 const resp2NullArray = Buffer.from('*-1\r\n', 'latin1');
 const resp3Null = Buffer.from('_\r\n', 'latin1');
@@ -52,57 +52,61 @@ export class ReplyEncoder {
   encode(reply: Reply, protocol: ProtocolVersion): void {
     switch (reply.kind) {
       case 'bulk':
-        return this.#bulk(reply.value);
+        return this.#writeBulk(reply.value);
       case 'encoded':
-        return this.#bytes(reply.value);
+        return this.#writeBytes(reply.value);
       case 'chunks':
-        for (const chunk of reply.chunks) this.#bytes(chunk);
+        for (const chunk of reply.chunks) this.#writeBytes(chunk);
         return;
       case 'lazy':
         return this.encode(materializeReply(reply), protocol);
       case 'found':
-        return reply.record === undefined ? this.#bulk(reply.version.value) : this.#recordValue(reply.record);
+        return reply.record === undefined
+          ? this.#writeBulk(reply.version.value)
+          : this.#writeRecordValue(reply.record);
       case 'simple':
-        return reply.text === 'OK' ? this.#constant(ok) : this.#line('+', reply.text);
+        return reply.text === 'OK' ? this.#writeConstant(okBytes) : this.#writeLine('+', reply.text);
       case 'error':
-        return this.#line('-', reply.text, reply.encoding);
+        return this.#writeLine('-', reply.text, reply.encoding);
       case 'integer':
-        if (typeof reply.value === 'bigint') return this.#line(':', String(reply.value));
-        return this.#header(0x3a, reply.value);
+        if (typeof reply.value === 'bigint') return this.#writeLine(':', String(reply.value));
+        return this.#writeHeader(0x3a, reply.value);
       case 'double':
-        if (protocol === 3) return this.#line(',', reply.text ?? formatDouble(reply.value));
-        return this.#bulk(Buffer.from(reply.text ?? formatDouble(reply.value), 'latin1'));
+        if (protocol === 3) return this.#writeLine(',', reply.text ?? formatDouble(reply.value));
+        return this.#writeBulk(Buffer.from(reply.text ?? formatDouble(reply.value), 'latin1'));
       case 'boolean':
         return protocol === 3
-          ? this.#line('#', reply.value ? 't' : 'f')
-          : this.#header(0x3a, Number(reply.value));
+          ? this.#writeLine('#', reply.value ? 't' : 'f')
+          : this.#writeHeader(0x3a, Number(reply.value));
       case 'big-number':
-        return protocol === 3 ? this.#line('(', reply.text) : this.#bulk(Buffer.from(reply.text, 'latin1'));
+        return protocol === 3
+          ? this.#writeLine('(', reply.text)
+          : this.#writeBulk(Buffer.from(reply.text, 'latin1'));
       case 'null':
-        return this.#constant(protocol === 3 ? resp3Null : resp2Null);
+        return this.#writeConstant(protocol === 3 ? resp3Null : resp2Null);
       case 'null-array':
-        return this.#constant(protocol === 3 ? resp3Null : resp2NullArray);
+        return this.#writeConstant(protocol === 3 ? resp3Null : resp2NullArray);
       case 'text':
-        if (reply.encoding === 'latin1') return this.#latin1(reply.text);
-        return this.#bulk(Buffer.from(reply.text, 'utf8'));
+        if (reply.encoding === 'latin1') return this.#writeLatin1(reply.text);
+        return this.#writeBulk(Buffer.from(reply.text, 'utf8'));
       case 'verbatim':
-        return this.#verbatim(Buffer.from(reply.text, 'utf8'), protocol);
+        return this.#writeVerbatim(Buffer.from(reply.text, 'utf8'), protocol);
       case 'array':
       case 'set':
         this.encodeHeader(reply.kind, reply.items.length, protocol);
         for (const item of reply.items) this.encode(item, protocol);
         return;
       case 'push':
-        this.#header(protocol === 3 ? 0x3e : 0x2a, reply.items.length);
+        this.#writeHeader(protocol === 3 ? 0x3e : 0x2a, reply.items.length);
         for (const item of reply.items) this.encode(item, protocol);
         return;
       case 'sequence':
         for (const item of reply.replies) this.encode(item, protocol);
         return;
       case 'nested-map':
-        this.#header(protocol === 3 ? 0x25 : 0x2a, reply.entries.length);
+        this.#writeHeader(protocol === 3 ? 0x25 : 0x2a, reply.entries.length);
         for (const [name, value] of reply.entries) {
-          if (protocol === 2) this.#header(0x2a, 2);
+          if (protocol === 2) this.#writeHeader(0x2a, 2);
           this.encode(name, protocol);
           this.encode(value, protocol);
         }
@@ -118,15 +122,15 @@ export class ReplyEncoder {
   }
 
   /** Appends the header of an aggregate. Each name and each value of a map or of pairs counts as one item. */
-  encodeHeader(shape: ReplyShape, items: number, protocol: ProtocolVersion): void {
-    if (protocol === 2 || shape === 'array') this.#header(0x2a, items);
-    else if (shape === 'set') this.#header(0x7e, items);
-    else this.#header(shape === 'map' ? 0x25 : 0x2a, items / 2);
+  encodeHeader(shape: ReplyShape, itemCount: number, protocol: ProtocolVersion): void {
+    if (protocol === 2 || shape === 'array') this.#writeHeader(0x2a, itemCount);
+    else if (shape === 'set') this.#writeHeader(0x7e, itemCount);
+    else this.#writeHeader(shape === 'map' ? 0x25 : 0x2a, itemCount / 2);
   }
 
   /** Appends the item at position `index` of an aggregate. */
   encodeItem(shape: ReplyShape, index: number, item: Reply, protocol: ProtocolVersion): void {
-    if (shape === 'pairs' && protocol === 3 && index % 2 === 0) this.#header(0x2a, 2);
+    if (shape === 'pairs' && protocol === 3 && index % 2 === 0) this.#writeHeader(0x2a, 2);
     this.encode(item, protocol);
   }
 
@@ -155,24 +159,24 @@ export class ReplyEncoder {
 
   /** Whether the only pending reply is `+OK`. In that case `take` returns a constant buffer. */
   #isOnlyOk(): boolean {
-    if (this.#chunks.length > 0 || this.#end - this.#start !== ok.length) return false;
-    for (let index = 0; index < ok.length; index++) {
-      if (this.#slab[this.#start + index] !== ok[index]) return false;
+    if (this.#chunks.length > 0 || this.#end - this.#start !== okBytes.length) return false;
+    for (let index = 0; index < okBytes.length; index++) {
+      if (this.#slab[this.#start + index] !== okBytes[index]) return false;
     }
     return true;
   }
 
-  #recordValue(record: StoredRecord): void {
+  #writeRecordValue(record: StoredRecord): void {
     const length = valueByteLength(record);
     const { source, end: to } = record;
-    if (length > directCopyBytesMax) return this.#bulk(source.subarray(to - length, to));
+    if (length > directCopyBytesMax) return this.#writeBulk(source.subarray(to - length, to));
     this.#reserve(headerBytesMax + length + 2);
     const start = writeHeader(this.#slab, this.#end, 0x24, length);
     this.#copier.copy(source, to - length, this.#slab, start, length);
     this.#endLine(start + length);
   }
 
-  #bulk(value: Uint8Array): void {
+  #writeBulk(value: Uint8Array): void {
     if (value.length <= copiedBytesMax) {
       // Reserve space for the header, value and CRLF together, to avoid three separate bounds checks.
       this.#reserve(headerBytesMax + value.length + 2);
@@ -180,14 +184,14 @@ export class ReplyEncoder {
       this.#slab.set(value, start);
       return this.#endLine(start + value.length);
     }
-    this.#header(0x24, value.length);
-    this.#bytes(value);
-    this.#bytes(lineEnd);
+    this.#writeHeader(0x24, value.length);
+    this.#writeBytes(value);
+    this.#writeBytes(lineEnd);
   }
 
   /** Writes a latin1 string as a bulk string. A short string needs no intermediate buffer. */
-  #latin1(text: string): void {
-    if (text.length > copiedBytesMax) return this.#bulk(Buffer.from(text, 'latin1'));
+  #writeLatin1(text: string): void {
+    if (text.length > copiedBytesMax) return this.#writeBulk(Buffer.from(text, 'latin1'));
     this.#reserve(headerBytesMax + text.length + 2);
     const start = writeHeader(this.#slab, this.#end, 0x24, text.length);
     this.#endLine(start + this.#slab.write(text, start, 'latin1'));
@@ -199,15 +203,15 @@ export class ReplyEncoder {
     this.#end = end + 2;
   }
 
-  #verbatim(text: Buffer, protocol: ProtocolVersion): void {
-    if (protocol === 2) return this.#bulk(text);
-    this.#header(0x3d, text.length + 4);
-    this.#bytes(Buffer.from('txt:', 'latin1'));
-    this.#bytes(text);
-    this.#bytes(lineEnd);
+  #writeVerbatim(text: Buffer, protocol: ProtocolVersion): void {
+    if (protocol === 2) return this.#writeBulk(text);
+    this.#writeHeader(0x3d, text.length + 4);
+    this.#writeBytes(Buffer.from('txt:', 'latin1'));
+    this.#writeBytes(text);
+    this.#writeBytes(lineEnd);
   }
 
-  #bytes(value: Uint8Array): void {
+  #writeBytes(value: Uint8Array): void {
     if (value.length > copiedBytesMax) {
       this.#finishChunk();
       this.#chunks.push(Buffer.from(value.buffer, value.byteOffset, value.length));
@@ -219,19 +223,19 @@ export class ReplyEncoder {
     this.#end += value.length;
   }
 
-  /** Like `#bytes`, but for very short constants, where a loop is faster than calling `set`. */
-  #constant(text: Uint8Array): void {
+  /** Like `#writeBytes`, but for very short constants, where a loop is faster than calling `set`. */
+  #writeConstant(text: Uint8Array): void {
     this.#reserve(text.length);
     for (const byte of text) this.#slab[this.#end++] = byte;
   }
 
   /** Appends a single-line reply. Line breaks in the text are replaced by spaces, since they could be used to inject another reply. */
-  #line(type: string, text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
+  #writeLine(type: string, text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
     const line = Buffer.from(`${type}${text.replaceAll(/[\r\n]/g, ' ')}\r\n`, encoding);
-    this.#bytes(line);
+    this.#writeBytes(line);
   }
 
-  #header(type: number, value: number): void {
+  #writeHeader(type: number, value: number): void {
     this.#reserve(headerBytesMax);
     this.#end = writeHeader(this.#slab, this.#end, type, value);
   }

@@ -162,8 +162,8 @@ export function materializeReply({ shape, elements, toItems }: LazyReply): Reply
   const items: Reply[] = [];
   let bytes = 0;
   for (const element of elements) {
-    const [isFirst, produced] = [items.length === 0, toItems(element)];
-    for (const item of 'kind' in produced ? [produced] : produced) {
+    const [isFirst, elementItems] = [items.length === 0, toItems(element)];
+    for (const item of 'kind' in elementItems ? [elementItems] : elementItems) {
       items.push(item);
       bytes += measureReply(item) + itemBytesMin;
     }

@@ -29,7 +29,7 @@ const unmeteredArgumentsMax = 64;
 
 export class RequestParser {
   readonly #limits: RequestLimits;
-  readonly #plain: PlainCommandReader;
+  readonly #plainReader: PlainCommandReader;
   #chunk = emptyBuffer;
   #offset = 0;
   /** The position at which the search for a line ending resumes. It prevents rescanning a line that arrives in many chunks. */
@@ -38,7 +38,7 @@ export class RequestParser {
   /** The number of arguments of the current request that are still to be read; 0 between requests. */
   #remainingArguments = 0;
   /** Length of the current argument; -1 while it is unknown. */
-  #length = -1;
+  #argumentLength = -1;
   /** The pieces of the current argument that have arrived so far. */
   #fragments: Buffer[] = [];
   #fragmentBytes = 0;
@@ -64,7 +64,7 @@ export class RequestParser {
   constructor(limits: RequestLimits, tryAdmit: (count: number) => boolean = () => true) {
     this.#tryAdmit = tryAdmit;
     this.#limits = limits;
-    this.#plain = new PlainCommandReader(limits);
+    this.#plainReader = new PlainCommandReader(limits);
   }
 
   /** The number of bytes buffered for requests that have not been returned yet. */
@@ -95,11 +95,11 @@ export class RequestParser {
    */
   nextPlain(): PlainCommandReader | undefined {
     if (this.#remainingArguments > 0 || this.#offset >= this.#chunk.length) return undefined;
-    if (!this.#plain.read(this.#chunk, this.#offset)) return undefined;
-    this.#offset = this.#plain.end;
+    if (!this.#plainReader.read(this.#chunk, this.#offset)) return undefined;
+    this.#offset = this.#plainReader.end;
     this.#searchFrom = this.#offset;
-    this.lastRequestBytes = this.#plain.requestBytes;
-    return this.#plain;
+    this.lastRequestBytes = this.#plainReader.requestBytes;
+    return this.#plainReader;
   }
 
   /**
@@ -111,7 +111,7 @@ export class RequestParser {
     this.lastRefusal = undefined;
     for (;;) {
       if (this.#remainingArguments === 0) {
-        if (this.#offset >= this.#chunk.length) return this.#waitForMore();
+        if (this.#offset >= this.#chunk.length) return this.#releaseChunk();
         if (this.#chunk[this.#offset] !== asterisk) {
           const line = this.#readLine('too big inline request');
           if (line === undefined) return undefined;
@@ -150,7 +150,7 @@ export class RequestParser {
   /** Reads arguments until the request is complete. Returns false if more bytes are needed. */
   #readArguments(): boolean {
     while (this.#remainingArguments > 0) {
-      if (this.#length < 0 && !this.#readLength()) return false;
+      if (this.#argumentLength < 0 && !this.#readLength()) return false;
       if (this.#refusal !== undefined) {
         if (!this.#skipArgument()) return false;
         continue;
@@ -158,7 +158,7 @@ export class RequestParser {
       const argument = this.#readArgument();
       if (argument === undefined) return false;
       this.#arguments.push(argument);
-      this.#length = -1;
+      this.#argumentLength = -1;
       this.#remainingArguments--;
     }
     return true;
@@ -167,7 +167,7 @@ export class RequestParser {
   #readLength(): boolean {
     const first = this.#chunk[this.#offset];
     if (first === undefined) {
-      this.#waitForMore();
+      this.#releaseChunk();
       return false;
     }
     if (first !== dollar) {
@@ -177,7 +177,7 @@ export class RequestParser {
     if (length === undefined) return false;
     if (length < 0 || length > clientLimits.redisSkippedBytesMax)
       throw new ProtocolError('invalid bulk length');
-    this.#length = length;
+    this.#argumentLength = length;
     if (this.#refusal !== undefined) return true;
     const { argumentBytesMax, requestBytesMax } = this.#limits;
     // Check the declared length against the limit now, but add it to `#requestBytes` only once the bytes have arrived.
@@ -197,27 +197,30 @@ export class RequestParser {
    * have been skipped.
    */
   #skipArgument(): boolean {
-    const missing = this.#length + 2 - this.#fragmentBytes;
-    const skipped = Math.min(missing, this.#chunk.length - this.#offset);
-    this.#offset += skipped;
+    const missingBytes = this.#argumentLength + 2 - this.#fragmentBytes;
+    const skippedBytes = Math.min(missingBytes, this.#chunk.length - this.#offset);
+    this.#offset += skippedBytes;
     this.#searchFrom = this.#offset;
-    this.#fragmentBytes += skipped;
-    if (skipped < missing) return false;
+    this.#fragmentBytes += skippedBytes;
+    if (skippedBytes < missingBytes) return false;
     this.#fragmentBytes = 0;
-    this.#length = -1;
+    this.#argumentLength = -1;
     this.#remainingArguments--;
     return true;
   }
 
   /** Returns the current argument, or undefined until both the argument and its CRLF have arrived. */
   #readArgument(): Buffer | undefined {
-    const neededBytes = this.#length - this.#fragmentBytes;
-    const available = this.#chunk.length - this.#offset;
-    if (available < neededBytes + 2) {
+    const neededBytes = this.#argumentLength - this.#fragmentBytes;
+    const availableBytes = this.#chunk.length - this.#offset;
+    if (availableBytes < neededBytes + 2) {
       // A small partial argument is left in place, and `push` joins it to the next chunk. A large argument is collected in pieces instead,
       // so that no byte is copied twice.
-      if (this.#length > this.#limits.lineBytesMax && available > 0) {
-        const fragment = this.#chunk.subarray(this.#offset, this.#offset + Math.min(available, neededBytes));
+      if (this.#argumentLength > this.#limits.lineBytesMax && availableBytes > 0) {
+        const fragment = this.#chunk.subarray(
+          this.#offset,
+          this.#offset + Math.min(availableBytes, neededBytes),
+        );
         this.#fragments.push(fragment);
         this.#fragmentBytes += fragment.length;
         this.#offset += fragment.length;
@@ -228,12 +231,12 @@ export class RequestParser {
     if (this.#chunk[end] !== carriageReturn || this.#chunk[end + 1] !== lineFeed) {
       throw new ProtocolError('expected CRLF after an argument');
     }
-    const last = this.#chunk.subarray(this.#offset, end);
+    const lastFragment = this.#chunk.subarray(this.#offset, end);
     this.#offset = end + 2;
     this.#searchFrom = this.#offset;
-    this.#requestBytes += this.#length;
-    if (this.#fragments.length === 0) return last;
-    const argument = Buffer.concat([...this.#fragments, last]);
+    this.#requestBytes += this.#argumentLength;
+    if (this.#fragments.length === 0) return lastFragment;
+    const argument = Buffer.concat([...this.#fragments, lastFragment]);
     this.#fragments = [];
     this.#fragmentBytes = 0;
     return argument;
@@ -294,7 +297,7 @@ export class RequestParser {
   }
 
   /** Releases the fully consumed chunk. */
-  #waitForMore(): undefined {
+  #releaseChunk(): undefined {
     this.#chunk = emptyBuffer;
     this.#offset = 0;
     this.#searchFrom = 0;

@@ -72,29 +72,29 @@ export class EventPartitioner {
     if (!prefix.startsWith(keyspacePrefix) && !(kind === 'patterns' && keyspacePrefix.startsWith(prefix)))
       return;
     const sessionSubscriptions = this.#subscriptions.get(session) ?? new Map<string, Subscription>();
-    const text = toSubscriptionName(kind, name);
-    if (sessionSubscriptions.has(text)) return;
+    const subscriptionName = toSubscriptionName(kind, name);
+    if (sessionSubscriptions.has(subscriptionName)) return;
     const { applicationId: client } = session;
     this.#subscriptions.set(
       session,
-      sessionSubscriptions.set(text, {
+      sessionSubscriptions.set(subscriptionName, {
         client,
-        name: text,
+        name: subscriptionName,
         atMs: this.#server.wallNow(),
         otherNodes: new Map(),
       }),
     );
-    this.#announce({ client, name: text });
+    this.#announce({ client, name: subscriptionName });
   }
 
   remove(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
     const sessionSubscriptions = this.#subscriptions.get(session);
-    const removed = sessionSubscriptions?.get(toSubscriptionName(kind, name));
-    if (sessionSubscriptions === undefined || removed === undefined) return;
-    sessionSubscriptions.delete(removed.name);
+    const subscription = sessionSubscriptions?.get(toSubscriptionName(kind, name));
+    if (sessionSubscriptions === undefined || subscription === undefined) return;
+    sessionSubscriptions.delete(subscription.name);
     if (sessionSubscriptions.size === 0) this.#subscriptions.delete(session);
-    if (this.#findMatching(removed).length === 0)
-      this.#announce({ client: removed.client, name: removed.name, isOver: true });
+    if (this.#findMatching(subscription).length === 0)
+      this.#announce({ client: subscription.client, name: subscription.name, isOver: true });
   }
 
   /**
@@ -109,12 +109,14 @@ export class EventPartitioner {
     const key = parseNotifiedKey(message);
     if (key === undefined) return true;
     const { node, members } = this.#server;
-    const up = node
+    const liveNodeIds = node
       .peers()
       .filter((peer) => peer.up && peer.incarnation === (subscription.otherNodes.get(peer.id) ?? NaN))
       .map(({ id }): string => id);
     const slot = slotOf(key);
-    const ranges = slotRanges(members, ({ ids }) => ids.some((id) => id === node.id || up.includes(id)));
+    const ranges = slotRanges(members, ({ ids }) =>
+      ids.some((id) => id === node.id || liveNodeIds.includes(id)),
+    );
     const range = ranges.find(({ from, to }) => from <= slot && slot <= to);
     return range === undefined || range.node.ids.includes(node.id);
   }
@@ -132,7 +134,14 @@ export class EventPartitioner {
     void messages.publish({ channel, content, isSharded: false, isInternal: true });
   }
 
-  #onAnnouncement({ client, name, node, incarnation, isOver = false, to }: Announcement): void {
+  #onAnnouncement({
+    client,
+    name,
+    node,
+    incarnation,
+    isOver: isUnsubscribed = false,
+    to,
+  }: Announcement): void {
     const { id } = this.#server.node;
     if (node === id || (to !== undefined && to !== id)) return;
     let isShared = false;
@@ -140,12 +149,12 @@ export class EventPartitioner {
       const isRecent = this.#server.wallNow() - atMs < sameClientWindowMs;
       // Whether the client is resubscribing on the announcing node, after that node restarted or the connection closed.
       const isResubscribing = otherNodes.has(node) && otherNodes.get(node) !== incarnation;
-      if (isOver ? !otherNodes.has(node) : !isRecent && !isResubscribing) continue;
+      if (isUnsubscribed ? !otherNodes.has(node) : !isRecent && !isResubscribing) continue;
       isShared = true;
-      otherNodes.set(node, isOver ? undefined : incarnation);
+      otherNodes.set(node, isUnsubscribed ? undefined : incarnation);
     }
     // Reply, because the other node may have ignored this node's announcement. That happens if the client had not yet subscribed there.
-    if (isShared && !isOver && to === undefined) this.#announce({ client, name, to: node });
+    if (isShared && !isUnsubscribed && to === undefined) this.#announce({ client, name, to: node });
   }
 }
 

@@ -10,7 +10,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 
 export function createEvictionListener(
   node: NodeApi,
-  { isWanted, emit }: { readonly isWanted: () => boolean; readonly emit: (key: Uint8Array) => void },
+  { isEnabled, emit }: { readonly isEnabled: () => boolean; readonly emit: (key: Uint8Array) => void },
 ): EvictionListener {
   const confirmAndEmit = async (key: Uint8Array): Promise<void> => {
     const { kind } = await node.get({ key });
@@ -18,14 +18,14 @@ export function createEvictionListener(
   };
   return {
     get isActive() {
-      return isWanted();
+      return isEnabled();
     },
     onGone: (key) => {
-      const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
-      const first = node
+      const livePeerIds = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
+      const firstLiveReplicaId = node
         .placementOf(key)
-        .owners.find((replicaId) => replicaId === node.id || up.has(replicaId));
-      if (first === node.id) void confirmAndEmit(key);
+        .owners.find((replicaId) => replicaId === node.id || livePeerIds.has(replicaId));
+      if (firstLiveReplicaId === node.id) void confirmAndEmit(key);
     },
   };
 }

@@ -50,7 +50,7 @@ export class ExpiryTracker implements KeyChangeListener {
   /** The keys that have not expired yet. */
   readonly #deadlines: KeyDeadlines;
   /** The expiry time of each key that is due, until its expiry has been confirmed and announced. */
-  readonly #due = new Map<string, number>();
+  readonly #dueKeys = new Map<string, number>();
   #isTracking = false;
   #isScanning = false;
   /** The next scan must cover all keys written at or after this timestamp. Undefined if no scan is pending. */
@@ -63,14 +63,14 @@ export class ExpiryTracker implements KeyChangeListener {
       wallNow: () => server.wallNow(),
       after: (delayMs, callback) => server.after(delayMs, callback),
       onDue: (name, atMs) => {
-        this.#due.set(name, atMs);
+        this.#dueKeys.set(name, atMs);
         void this.#confirmExpiry(name, atMs);
       },
     });
     server.node.messages.subscribe('nodes', channel, {
       receive: ({ content }) => {
         const [key, atMs] = JSON.parse(Buffer.from(content).toString()) as [string, number];
-        if ((this.#due.get(key) ?? this.#deadlines.get(key)) === atMs) this.#untrack(key);
+        if ((this.#dueKeys.get(key) ?? this.#deadlines.get(key)) === atMs) this.#untrack(key);
       },
     });
   }
@@ -81,7 +81,7 @@ export class ExpiryTracker implements KeyChangeListener {
     this.#isTracking = shouldTrack;
     if (!shouldTrack) {
       this.#deadlines.clear();
-      this.#due.clear();
+      this.#dueKeys.clear();
       return this.#server.node.messages.keyNotifications.end(this);
     }
     void this.#server.node.messages.keyNotifications.listen(this);
@@ -101,54 +101,54 @@ export class ExpiryTracker implements KeyChangeListener {
   /** Tracks a key, and schedules a check at its expiry time. */
   #track(key: Uint8Array, expiresAtMs: number): void {
     const name = keyToString(keyBytes(key));
-    if (!this.#isTracking || this.#due.get(name) === expiresAtMs) return;
-    this.#due.delete(name);
+    if (!this.#isTracking || this.#dueKeys.get(name) === expiresAtMs) return;
+    this.#dueKeys.delete(name);
     if (!this.#isFull || this.#deadlines.get(name) !== undefined) this.#deadlines.set(name, expiresAtMs);
   }
 
   #untrack(name: string): void {
     this.#deadlines.delete(name);
-    this.#due.delete(name);
+    this.#dueKeys.delete(name);
   }
 
   get #isFull(): boolean {
-    return this.#deadlines.size + this.#due.size >= keysMax;
+    return this.#deadlines.size + this.#dueKeys.size >= keysMax;
   }
 
   /** Confirms with a quorum read that a key has expired, since a write through another node may have changed its value or expiry. */
   async #confirmExpiry(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });
-    if (this.#due.get(name) !== atMs) return;
+    if (this.#dueKeys.get(name) !== atMs) return;
     if (read.kind === 'unavailable') {
       this.#server.after(retryMs, () => void this.#confirmExpiry(name, atMs));
       return;
     }
     const isExpired = read.kind === 'missing' && read.fingerprint?.tombstone !== true;
     if (!isExpired) {
-      this.#due.delete(name);
+      this.#dueKeys.delete(name);
       if (read.kind === 'found' && read.version.expiresAtMs !== 0) this.#track(key, read.version.expiresAtMs);
       return;
     }
     const { onExpired, isEventEnabled } = this.#options;
     onExpired(key);
     if (isEventEnabled()) this.#announceByRank(name, atMs);
-    else this.#due.delete(name);
+    else this.#dueKeys.delete(name);
   }
 
   #announceByRank(name: string, atMs: number): void {
     const { node, after, wallNow } = this.#server;
     const key = Buffer.from(name, 'latin1');
-    const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
+    const livePeerIds = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const replicaIds = node
       .placementOf(key)
-      .owners.filter((replicaId) => replicaId === node.id || up.has(replicaId));
+      .owners.filter((replicaId) => replicaId === node.id || livePeerIds.has(replicaId));
     const rank = replicaIds.includes(node.id) ? replicaIds.indexOf(node.id) : replicaIds.length;
     // If this node has stalled, another node may already have raised the event. Wait longer, so that the other node's announcement can
     // arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const emit = (): void => {
-      if (this.#due.get(name) !== atMs) return;
+      if (this.#dueKeys.get(name) !== atMs) return;
       const content = Buffer.from(JSON.stringify([name, atMs]));
       void node.messages.publish({ channel, content, isSharded: false, isInternal: true });
       this.#options.emit(key);

@@ -98,14 +98,14 @@ export class KeyDeadlines {
   #fire(): void {
     const { wallNow, onDue } = this.#options;
     const nowMs = wallNow();
-    const due: Deadline[] = [];
+    const dueDeadlines: Deadline[] = [];
     for (let [first] = this.#heap; first !== undefined && first.atMs <= nowMs; [first] = this.#heap) {
       this.#remove(first);
-      if (due.push(first) === keysPerTickMax) break;
+      if (dueDeadlines.push(first) === keysPerTickMax) break;
     }
     this.#timer = undefined;
     this.#schedule();
-    for (const { key, atMs } of due) onDue(key, atMs);
+    for (const { key, atMs } of dueDeadlines) onDue(key, atMs);
   }
 
   /** Moves a deadline up or down the heap until it is in order. */

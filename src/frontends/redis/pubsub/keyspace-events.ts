@@ -12,8 +12,8 @@ import { newestVersionOf, type WriteOutcome } from '../../../replica/requests/ap
 import { internalPrefix } from '../databases/database.ts';
 
 /** The flags of the event classes, in the order in which Redis' `CONFIG GET` lists them. */
-const classes = 'g $ l s h z x e t d'.split(' ');
-const allFlags = [...classes, 'n', 'K', 'E', 'm'];
+const classFlags = 'g $ l s h z x e t d'.split(' ');
+const allFlags = [...classFlags, 'n', 'K', 'E', 'm'];
 
 const genericEvents = /^(?:del|expire|persist|restore|rename_from|rename_to|move_from|move_to|copy_to)$/;
 const stringEvents = /^(?:set|append|incrby|incrbyfloat|setrange|setbit|pfadd)$/;
@@ -97,8 +97,8 @@ export class KeyspaceEvents {
 
   /** The flags as `CONFIG GET` shows them. */
   get flags(): string {
-    const isAll = classes.every((flag) => this.#flags.includes(flag));
-    return isAll ? this.#flags.replace(/[^KEm]+/, 'A') : this.#flags;
+    const hasAllClasses = classFlags.every((flag) => this.#flags.includes(flag));
+    return hasAllClasses ? this.#flags.replace(/[^KEm]+/, 'A') : this.#flags;
   }
 
   /** Whether the string contains only flags that Redis accepts. */
@@ -107,7 +107,7 @@ export class KeyspaceEvents {
   }
 
   set flags(flags: string) {
-    const expanded = flags.replace('A', () => classes.join(''));
+    const expanded = flags.replace('A', () => classFlags.join(''));
     this.#flags = allFlags.filter((flag) => expanded.includes(flag)).join('');
     this.isEnabled = this.#flags !== '';
     this.#onFlags();

@@ -34,16 +34,16 @@ export const bitOperations: Readonly<Record<string, HostFunction>> = {
   },
 };
 
-/** Builds a host function from a bit operation. `count` is its number of arguments: 1, 2, or Infinity to fold over all arguments. */
+/** Builds a host function from a bit operation. `arity` is its number of arguments: 1, 2, or Infinity to fold over all arguments. */
 function defineBitOperation(
   name: string,
-  count: number,
+  arity: number,
   operate: (left: number, right: number) => number,
 ): HostFunction {
   return (stack) => {
-    const last = count === 2 ? 2 : Math.min(count, stack.top);
+    const last = arity === 2 ? 2 : Math.min(arity, stack.top);
     let result = readBits(stack, 1, name);
-    if (count === 1) result = operate(result, 0);
+    if (arity === 1) result = operate(result, 0);
     for (let index = 2; index <= last; index++) result = operate(result, readBits(stack, index, name));
     stack.push(result | 0);
     return 1;

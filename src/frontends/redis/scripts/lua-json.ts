@@ -133,17 +133,17 @@ function readIntegerSetting(
   throw new LuaError(`bad argument #${index} to '${name}' (expected integer between ${min} and ${max})`);
 }
 
-function readBooleanSetting<Other extends string>(
+function readBooleanSetting<ExtraOption extends string>(
   stack: LuaStack,
   name: string,
-  current: boolean | Other,
-  other?: Other,
-): boolean | Other {
+  current: boolean | ExtraOption,
+  extraOption?: ExtraOption,
+): boolean | ExtraOption {
   if (stack.top === 0 || stack.typeAt(1) === 'nil') return current;
   if (stack.typeAt(1) === 'boolean') return stack.booleanAt(1);
   const text = stack.textAt(1);
   if (text === 'on' || text === 'off') return text === 'on';
-  if (other !== undefined && text === other) return other;
+  if (extraOption !== undefined && text === extraOption) return extraOption;
   throw new LuaError(`bad argument #1 to '${name}' (invalid option '${text}')`);
 }
 

@@ -88,7 +88,7 @@ const instructionsUntilNextTry = 1_000;
 const longJump = new Error('Lua longjmp');
 
 /** The Lua WebAssembly module, compiled once and shared by all VMs in the process. */
-let compiled: LuaModule | undefined;
+let compiledModule: LuaModule | undefined;
 
 export class LuaMachine {
   readonly #lua: LuaExports;
@@ -122,7 +122,7 @@ export class LuaMachine {
    */
   constructor(functions: Readonly<Record<string, HostFunction>>, prelude: string) {
     const module = compileLua();
-    this.#lua = new WebAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
+    this.#lua = new WebAssembly.Instance(module, this.#createImports(module)).exports as LuaExports;
     const { __wasm_call_ctors: initialize, __indirect_function_table: table } = this.#lua;
     this.#table = table;
     initialize();
@@ -263,7 +263,7 @@ export class LuaMachine {
     this.#lua.lua_yield(state, 0);
   }
 
-  #imports(module: LuaModule): Imports {
+  #createImports(module: LuaModule): Imports {
     const imports: Imports = {};
     // Replace all file, clock and environment imports with stubs that return -1 ("not permitted"). The Lua libraries that need these
     // imports are not loaded.
@@ -309,10 +309,10 @@ export class LuaMachine {
 }
 
 export function compileLua(): LuaModule {
-  if (compiled !== undefined) return compiled;
+  if (compiledModule !== undefined) return compiledModule;
   const file = fileURLToPath(import.meta.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  compiled = new WebAssembly.Module(instrumentModule(readFileSync(file), meterImportName));
-  return compiled;
+  compiledModule = new WebAssembly.Module(instrumentModule(readFileSync(file), meterImportName));
+  return compiledModule;
 }
 
 /** WebAssembly function signatures in binary format: (i32) → i32, and (i32, i32) → no result. */

@@ -112,14 +112,14 @@ function packTable(stack: LuaStack, parts: Uint8Array[], depth: number): void {
 /** Encodes a type and a length. `codes` are the type bytes for length fields of one, two and four bytes. */
 function packLength(
   length: number,
-  kind: {
+  format: {
     readonly fixCode: number;
     readonly fixLengthMax: number;
     readonly codes: readonly (number | undefined)[];
   },
 ): Uint8Array {
-  if (length <= kind.fixLengthMax) return Uint8Array.of(kind.fixCode | length);
-  const [code1, code2 = 0, code4 = 0] = kind.codes;
+  if (length <= format.fixLengthMax) return Uint8Array.of(format.fixCode | length);
+  const [code1, code2 = 0, code4 = 0] = format.codes;
   if (length < 2 ** 8 && code1 !== undefined) return Uint8Array.of(code1, length);
   return length < 2 ** 16
     ? packWithCode(code2, 2, (view) => view.setUint16(1, length))

@@ -163,11 +163,11 @@ function packNumber(value: number, { option, size, isLittleEndian }: Field): Buf
 }
 
 function unpackNumber(bytes: Buffer, { option, size, isLittleEndian }: Field): number {
-  const ordered = isLittleEndian ? bytes : Buffer.from(bytes).reverse();
-  if (option === 'f') return ordered.readFloatLE();
-  if (option === 'd') return ordered.readDoubleLE();
+  const littleEndianBytes = isLittleEndian ? bytes : Buffer.from(bytes).reverse();
+  if (option === 'f') return littleEndianBytes.readFloatLE();
+  if (option === 'd') return littleEndianBytes.readDoubleLE();
   let value = 0n;
-  for (const [index, byte] of ordered.entries()) value |= BigInt(byte) << BigInt(8 * index);
+  for (const [index, byte] of littleEndianBytes.entries()) value |= BigInt(byte) << BigInt(8 * index);
   const isSigned = option === option.toLowerCase();
   return Number(isSigned ? BigInt.asIntN(Math.min(8 * size, 64), value) : BigInt.asUintN(64, value));
 }

@@ -37,10 +37,10 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
   const imports = readImports(openSection(sectionIds.import));
   const importIndex = imports.functions.indexOf(importName);
   if (importIndex < 0) throw new Error(`the WebAssembly module does not import ${importName}`);
-  const counter = imports.globals + openSection(sectionIds.global).readUnsigned();
-  const check = [
-    ...[0x23, ...encodeLeb128(counter), 0x41, 1, 0x6b, 0x24, ...encodeLeb128(counter)], // counter -= 1
-    ...[0x23, ...encodeLeb128(counter), 0x45, 0x04, 0x40], // if (counter == 0)
+  const counterIndex = imports.globals + openSection(sectionIds.global).readUnsigned();
+  const checkCode = [
+    ...[0x23, ...encodeLeb128(counterIndex), 0x41, 1, 0x6b, 0x24, ...encodeLeb128(counterIndex)], // counter -= 1
+    ...[0x23, ...encodeLeb128(counterIndex), 0x45, 0x04, 0x40], // if (counter == 0)
     ...[0x10, ...encodeLeb128(importIndex), 0x1a, 0x0b], // ask()
   ];
 
@@ -56,10 +56,10 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
         name.length,
         ...name,
         externalKinds.global,
-        ...encodeLeb128(counter),
+        ...encodeLeb128(counterIndex),
       ]);
     } else if (id === sectionIds.code) {
-      content = instrumentCode(section, Uint8Array.from(check));
+      content = instrumentCode(section, Uint8Array.from(checkCode));
     }
     parts.push(Uint8Array.from([id, ...encodeLeb128(content.length)]), content);
   }
@@ -99,7 +99,7 @@ function appendEntry(section: Reader, end: number, entry: readonly number[]): Ui
   ]);
 }
 
-function instrumentCode(reader: Reader, check: Uint8Array): Uint8Array {
+function instrumentCode(reader: Reader, checkCode: Uint8Array): Uint8Array {
   const count = reader.readUnsigned();
   const parts: Uint8Array[] = [Uint8Array.from(encodeLeb128(count))];
   for (let remaining = count; remaining > 0; remaining--) {
@@ -113,7 +113,7 @@ function instrumentCode(reader: Reader, check: Uint8Array): Uint8Array {
     }
     const start = reader.offset;
     for (const loopOffset of findLoops(reader.bytes.subarray(start, end))) {
-      body.push(reader.bytes.subarray(copiedEnd, start + loopOffset), check);
+      body.push(reader.bytes.subarray(copiedEnd, start + loopOffset), checkCode);
       copiedEnd = start + loopOffset;
     }
     body.push(reader.bytes.subarray(copiedEnd, end));

@@ -127,8 +127,8 @@ function createScriptSubcommands(
     },
     exists: async (session, argv) => {
       const shas = argv.slice(2).map(toKeyword);
-      const unknown = shas.filter((sha) => !cache.has(sha));
-      if (unknown.length > 0) await fetchScripts(session, cache, unknown);
+      const missingShas = shas.filter((sha) => !cache.has(sha));
+      if (missingShas.length > 0) await fetchScripts(session, cache, missingShas);
       return arrayReply(shas.map((sha) => integerReply(cache.has(sha) ? 1 : 0)));
     },
     flush: ({ server }, argv) => {

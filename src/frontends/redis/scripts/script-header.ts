@@ -9,7 +9,7 @@ export interface ScriptHeader {
 }
 
 /** The accepted flags. Only `no-writes` has an effect: the others permit things that this server always permits. */
-const flags: ReadonlySet<string> = new Set([
+const knownFlags: ReadonlySet<string> = new Set([
   'no-writes',
   'allow-oom',
   'allow-stale',
@@ -31,8 +31,8 @@ export function parseScriptHeader(source: Buffer): ScriptHeader {
     if (!option.startsWith('flags=')) throw scriptError(`Unknown lua shebang option: ${option}`);
     return option === 'flags=' ? [] : option.slice('flags='.length).split(',');
   });
-  const unknown = declaredFlags.find((flag) => !flags.has(flag));
-  if (unknown !== undefined) throw scriptError(`Unexpected flag in script shebang: ${unknown}`);
+  const unknownFlag = declaredFlags.find((flag) => !knownFlags.has(flag));
+  if (unknownFlag !== undefined) throw scriptError(`Unexpected flag in script shebang: ${unknownFlag}`);
   return { isReadOnly: declaredFlags.includes('no-writes') };
 }
 

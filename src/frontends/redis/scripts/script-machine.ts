@@ -34,7 +34,7 @@ export interface ScriptCall {
 /** A script in the form in which a VM loads it. */
 export interface LoadableScript {
   /** The script as bytecode. */
-  readonly compiled: Buffer;
+  readonly bytecode: Buffer;
   /** A memory snapshot with the script loaded but not started. */
   readonly memory?: MemorySnapshot | undefined;
 }
@@ -62,13 +62,13 @@ const unreservedBytesMax = 1024 * 1024;
 export class ScriptMachine {
   readonly #lookupCommand: CommandLookup;
   readonly lua: LuaMachine;
-  #running: { readonly call: ScriptCall; readonly cell: KeyCell } | undefined;
+  #currentRun: { readonly call: ScriptCall; readonly cell: KeyCell } | undefined;
   #protocol: ProtocolVersion = 2;
   readonly #json = new JsonLibrary();
 
   constructor(lookupCommand: CommandLookup) {
     this.#lookupCommand = lookupCommand;
-    this.lua = new LuaMachine(this.#functions(), prelude);
+    this.lua = new LuaMachine(this.#createHostFunctions(), prelude);
   }
 
   /** Throws `CommandError` if the text is not valid Lua. */
@@ -90,18 +90,18 @@ export class ScriptMachine {
   }
 
   /** Takes a memory snapshot with the script loaded but not started. Returns undefined if the snapshot would be too large. */
-  snapshot(compiled: Buffer): MemorySnapshot | undefined {
-    return translateErrors(() => this.lua.snapshotAfter(() => this.#load(compiled)));
+  snapshot(bytecode: Buffer): MemorySnapshot | undefined {
+    return translateErrors(() => this.lua.snapshotAfter(() => this.#load(bytecode)));
   }
 
-  #load(compiled: Buffer): void {
-    if (this.lua.thread.load(compiled, '') !== 0) throw outOfMemoryError();
+  #load(bytecode: Buffer): void {
+    if (this.lua.thread.load(bytecode, '') !== 0) throw outOfMemoryError();
   }
 
   /** Runs a script. Throws `CommandError` if the script was aborted. */
   *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Sliced<Reply> {
     const { meter } = cell.operation;
-    this.#running = { call, cell };
+    this.#currentRun = { call, cell };
     this.#protocol = 2;
     this.#json.settings = { ...jsonDefaults };
     translateErrors(() => this.#begin(call, cell, script));
@@ -114,9 +114,9 @@ export class ScriptMachine {
     }
   }
 
-  #begin({ keys, args }: ScriptCall, { operation }: KeyCell, { compiled, memory }: LoadableScript): void {
+  #begin({ keys, args }: ScriptCall, { operation }: KeyCell, { bytecode, memory }: LoadableScript): void {
     const stack = this.lua.start(memory);
-    if (memory === undefined) this.#load(compiled);
+    if (memory === undefined) this.#load(bytecode);
     stack.pushCopy(randomSeedIndex);
     stack.push(operation.nextSeed?.() ?? 0);
     stack.call({ arguments: 1, results: 0 });
@@ -146,7 +146,7 @@ export class ScriptMachine {
     return toErrorReply(stack, sha);
   }
 
-  #functions(): Readonly<Record<string, HostFunction>> {
+  #createHostFunctions(): Readonly<Record<string, HostFunction>> {
     return {
       'redis.call': (stack) => this.#call(stack, true),
       'redis.pcall': (stack) => this.#call(stack, false),
@@ -168,7 +168,7 @@ export class ScriptMachine {
     };
   }
 
-  #call(stack: LuaStack, raises: boolean): number {
+  #call(stack: LuaStack, shouldRaise: boolean): number {
     let reply: Reply;
     try {
       reply = this.#runCommand(popArgs(stack));
@@ -177,7 +177,7 @@ export class ScriptMachine {
       reply = error.reply;
     }
     pushReply(stack, reply, this.#protocol);
-    return raises && reply.kind === 'error' ? stack.raise() : 1;
+    return shouldRaise && reply.kind === 'error' ? stack.raise() : 1;
   }
 
   /** Looks up a command. Lookup errors are reworded to match Redis' errors for scripts. */
@@ -199,9 +199,9 @@ export class ScriptMachine {
 
   /** Runs a command for the current script. Throws `CommandError` if the command is rejected. */
   #runCommand(args: readonly Buffer[]): Reply {
-    if (this.#running === undefined)
+    if (this.#currentRun === undefined)
       throw new Error('expected a running script when Lua calls a Redis command');
-    const { call, cell } = this.#running;
+    const { call, cell } = this.#currentRun;
     const command = this.#resolveCommand(args);
     // Publishing counts as a write.
     const isWrite = command.flags.includes('write') || command.publishes === true;
@@ -216,8 +216,8 @@ export class ScriptMachine {
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
     const onlyKey = keyIndex === undefined ? undefined : args[keyIndex];
-    const first = onlyKey === undefined ? cell.forKeys(extractKeys(command, args)) : cell.forKey(onlyKey);
-    return first.withEvent(event, onKey, args);
+    const firstCell = onlyKey === undefined ? cell.forKeys(extractKeys(command, args)) : cell.forKey(onlyKey);
+    return firstCell.withEvent(event, onKey, args);
   }
 }
 
@@ -230,10 +230,10 @@ function isIndependent({ name }: KeyCell, command: Command, args: readonly Buffe
   return isDeclaredKey && !(typeof mayWake === 'function' ? mayWake(args) : mayWake);
 }
 
-/** Runs `use`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
-function translateErrors<Result>(use: () => Result): Result {
+/** Runs `action`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
+function translateErrors<Result>(action: () => Result): Result {
   try {
-    return use();
+    return action();
   } catch (error) {
     if (error instanceof LuaError) throw new CommandError(`ERR ${error.message}`);
     // The JavaScript stack has overflowed, because calls or tables are nested too deeply.

@@ -35,13 +35,13 @@ export class ScriptRunner {
   /** VMs that are not in use. */
   readonly idleMachines: ScriptMachine[] = [];
   /** The bytecode of each script that has run. */
-  readonly #compiled = new WeakMap<Script, Buffer>();
+  readonly #bytecodeCache = new WeakMap<Script, Buffer>();
   /** The memory snapshots of scripts, least recently run first. `run` is the sequence number of the script's last run. */
   readonly #snapshots = new Map<Script, { readonly memory: MemorySnapshot; readonly run: number }>();
-  #runs = 0;
-  readonly #running = new Set<RunningScript>();
+  #runCount = 0;
+  readonly #runningScripts = new Set<RunningScript>();
   /** The calls that have been killed. If a consensus retry runs such a call again, the call fails again. */
-  readonly #killed = new WeakSet<ScriptCall>();
+  readonly #killedCalls = new WeakSet<ScriptCall>();
 
   constructor(lookupCommand: CommandLookup) {
     this.#lookupCommand = lookupCommand;
@@ -63,38 +63,38 @@ export class ScriptRunner {
    */
   *run(call: ScriptCall, cell: KeyCell): Sliced<Reply> {
     const machine = this.#acquire();
-    const running = { call, startedAtMs: operationClock.monotonicMs() };
-    this.#running.add(running);
+    const runningScript = { call, startedAtMs: operationClock.monotonicMs() };
+    this.#runningScripts.add(runningScript);
     let script: LoadableScript | undefined;
     try {
       script = this.#getLoadable(call.script, machine);
-      if (this.#killed.has(call)) throw killedError();
+      if (this.#killedCalls.has(call)) throw killedError();
       const work = machine.run(call, cell, script);
       for (;;) {
         const step = work.next();
         if (step.done === true) return step.value;
-        if (this.#killed.has(call)) throw killedError();
+        if (this.#killedCalls.has(call)) throw killedError();
         yield;
       }
     } catch (error) {
       // A compile error does not abort the enclosing transaction, since the script has not changed anything.
       throw error instanceof CommandError && script !== undefined ? new OperationAbortedError(error) : error;
     } finally {
-      this.#running.delete(running);
+      this.#runningScripts.delete(runningScript);
       this.#release(machine);
     }
   }
 
   /** The running scripts or functions, depending on `kind`, oldest first. */
-  running(kind: Script['kind']): readonly RunningScript[] {
-    return [...this.#running].filter(({ call }) => call.script.kind === kind);
+  listRunning(kind: Script['kind']): readonly RunningScript[] {
+    return [...this.#runningScripts].filter(({ call }) => call.script.kind === kind);
   }
 
   /** Kills all running scripts, or all running functions. Throws `CommandError` if there are none. */
   kill(kind: Script['kind']): void {
-    const running = this.running(kind);
-    if (running.length === 0) throw new CommandError('NOTBUSY No scripts in execution right now.');
-    for (const { call } of running) this.#killed.add(call);
+    const runningScripts = this.listRunning(kind);
+    if (runningScripts.length === 0) throw new CommandError('NOTBUSY No scripts in execution right now.');
+    for (const { call } of runningScripts) this.#killedCalls.add(call);
   }
 
   /**
@@ -102,20 +102,20 @@ export class ScriptRunner {
    * times as long as running a short script.
    */
   #getLoadable(script: Script, machine: ScriptMachine): LoadableScript {
-    const run = this.#runs++;
-    const compiled = this.#compiled.get(script);
-    if (compiled === undefined) {
+    const run = this.#runCount++;
+    const bytecode = this.#bytecodeCache.get(script);
+    if (bytecode === undefined) {
       const bytecode = machine.compile(script);
-      this.#compiled.set(script, bytecode);
-      return { compiled: bytecode };
+      this.#bytecodeCache.set(script, bytecode);
+      return { bytecode };
     }
     const cached = this.#snapshots.get(script);
-    if (cached === undefined && !this.#tryEvict(run)) return { compiled };
-    const memory = cached?.memory ?? machine.snapshot(compiled);
-    if (memory === undefined) return { compiled };
+    if (cached === undefined && !this.#tryEvict(run)) return { bytecode };
+    const memory = cached?.memory ?? machine.snapshot(bytecode);
+    if (memory === undefined) return { bytecode };
     this.#snapshots.delete(script);
     this.#snapshots.set(script, { memory, run });
-    return { compiled, memory };
+    return { bytecode, memory };
   }
 
   #tryEvict(run: number): boolean {
@@ -125,10 +125,10 @@ export class ScriptRunner {
     return this.#snapshots.delete(oldest[0]);
   }
 
-  #withMachine<Result>(use: (machine: ScriptMachine) => Result): Result {
+  #withMachine<Result>(action: (machine: ScriptMachine) => Result): Result {
     const machine = this.#acquire();
     try {
-      return use(machine);
+      return action(machine);
     } finally {
       this.#release(machine);
     }

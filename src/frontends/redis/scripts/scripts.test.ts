@@ -80,7 +80,7 @@ function scriptsOn(
     const reply = wholeOf(
       runner.run({ script, keys: [Buffer.from('k')], args: [], isReadOnly: false }, cell),
     );
-    return { reply, change: cell.change };
+    return { reply, change: cell.mutation };
   };
 }
 

@@ -52,12 +52,12 @@ export async function findScripts(
   server: DatabaseContext,
   shas: readonly string[],
 ): Promise<readonly Buffer[] | undefined> {
-  const found = await runOnScriptsKey(server, 'dry run', (cell) => {
+  const reply = await runOnScriptsKey(server, 'dry run', (cell) => {
     const fields = cell.as('hash');
     return arrayReply(shas.map((sha) => elementReply(fields?.get(sha))));
   });
-  if (found.kind !== 'array') return undefined;
-  return found.items.flatMap((text) => (text.kind === 'text' ? [Buffer.from(text.text, 'latin1')] : []));
+  if (reply.kind !== 'array') return undefined;
+  return reply.items.flatMap((item) => (item.kind === 'text' ? [Buffer.from(item.text, 'latin1')] : []));
 }
 
 /** Deletes all stored scripts; resolves to `OK` or an error. */

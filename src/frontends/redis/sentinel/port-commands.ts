@@ -41,7 +41,7 @@ const clientCommand = createDispatcher<SentinelSession, Reply>(
       return okReply;
     },
     setinfo: setLibrary,
-    info: describe,
+    info: clientInfoReply,
   },
 );
 
@@ -79,8 +79,10 @@ export function runPortCommand(session: SentinelSession, args: Args): Reply | Pr
     throw new CommandError('NOAUTH Authentication required.');
   }
   if (command.allowsSubscriber !== true && session.isInSubscriberMode) {
-    const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
-    throw new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
+    const allowedCommands = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
+    throw new CommandError(
+      `ERR Can't execute '${name}': only ${allowedCommands} are allowed in this context`,
+    );
   }
   return command.run(session, args);
 }
@@ -103,7 +105,7 @@ function quit(session: SentinelSession): Reply {
 
 function hello(session: SentinelSession, args: Args): Reply | Promise<Reply> {
   const { protocol = session.protocol, login, name } = parseHello(args);
-  const greet = (): Reply => {
+  const completeHandshake = (): Reply => {
     if (session.mustAuthenticate) throw helloNoAuthError();
     if (name !== undefined) session.name = parseLabel(name, 'Client names');
     session.protocol = protocol;
@@ -117,7 +119,7 @@ function hello(session: SentinelSession, args: Args): Reply | Promise<Reply> {
     });
   };
   const loginResult = login && logIn(session, login);
-  return loginResult instanceof Promise ? loginResult.then(greet) : greet();
+  return loginResult instanceof Promise ? loginResult.then(completeHandshake) : completeHandshake();
 }
 
 function setLibrary(session: SentinelSession, args: Args): Reply {
@@ -134,7 +136,7 @@ function parseLabel(arg: Buffer | undefined, fieldName: string): string {
   throw new CommandError(`ERR ${fieldName} cannot contain spaces, newlines or special characters.`);
 }
 
-function describe(session: SentinelSession): Reply {
+function clientInfoReply(session: SentinelSession): Reply {
   const { subscriptions, server } = session;
   const fields = {
     id: session.id,

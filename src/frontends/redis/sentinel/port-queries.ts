@@ -18,7 +18,7 @@ import {
   masterDownError,
   sentinelFlags,
   type InstanceFields,
-} from './sentinel-entries.ts';
+} from './sentinel-replies.ts';
 import type { SentinelServer, SentinelSession } from './sentinel-session.ts';
 
 export const sentinelCommand = createDispatcher<SentinelSession, Reply>(
@@ -49,9 +49,10 @@ export function role({ server }: SentinelSession): Reply {
 
 export function info(session: SentinelSession, args: Args): Reply {
   const { server } = session;
-  const requested = args.slice(1).map(toKeyword);
-  const isAll =
-    requested.length === 0 || requested.some((name) => ['all', 'default', 'everything'].includes(name));
+  const requestedSections = args.slice(1).map(toKeyword);
+  const includesAll =
+    requestedSections.length === 0 ||
+    requestedSections.some((name) => ['all', 'default', 'everything'].includes(name));
   const sections: Readonly<Record<string, () => InstanceFields>> = {
     Server: () => ({
       redis_version: redisVersion,
@@ -61,17 +62,17 @@ export function info(session: SentinelSession, args: Args): Reply {
       uptime_in_seconds: Math.max(0, Math.floor((server.node.wallNow() - server.startedAtMs) / 1_000)),
     }),
     Clients: () => ({ connected_clients: server.sessions.size }),
-    Sentinel: () => sentinelSection(session),
+    Sentinel: () => buildSentinelSection(session),
   };
-  const texts = Object.entries(sections)
-    .filter(([title]) => isAll || requested.includes(title.toLowerCase()))
+  const sectionTexts = Object.entries(sections)
+    .filter(([title]) => includesAll || requestedSections.includes(title.toLowerCase()))
     .map(([title, fields]) =>
       [`# ${title}`, ...Object.entries(fields()).map((pair) => pair.join(':')), ''].join('\r\n'),
     );
-  return { kind: 'verbatim', text: texts.join('\r\n') };
+  return { kind: 'verbatim', text: sectionTexts.join('\r\n') };
 }
 
-function sentinelSection(session: SentinelSession): InstanceFields {
+function buildSentinelSection(session: SentinelSession): InstanceFields {
   const { server } = session;
   const masterNode = server.sentinel.resolveMaster(session);
   const names = masterNode === undefined ? [] : server.sentinel.masterNames;
@@ -98,16 +99,16 @@ function masters(session: SentinelSession): Reply {
   const { sentinel } = session.server;
   const masterNode = sentinel.resolveMaster(session);
   if (masterNode === undefined) return arrayReply([]);
-  return arrayReply(sentinel.masterNames.map((name) => masterEntry(session, masterNode, textReply(name))));
+  return arrayReply(sentinel.masterNames.map((name) => masterReply(session, masterNode, textReply(name))));
 }
 
 function master(session: SentinelSession, args: Args): Reply {
   const masterNode = resolveMaster(session, args);
   if (masterNode === undefined) throw masterDownError();
-  return masterEntry(session, masterNode, textReply(args[2]?.toString() ?? ''));
+  return masterReply(session, masterNode, textReply(args[2]?.toString() ?? ''));
 }
 
-function masterEntry(session: SentinelSession, masterNode: ClusterMember, name: Reply): Reply {
+function masterReply(session: SentinelSession, masterNode: ClusterMember, name: Reply): Reply {
   const { server } = session;
   return instanceReply(name, {
     ...addressFields(session, masterNode),
@@ -126,7 +127,7 @@ function replicas(session: SentinelSession, args: Args): Reply {
   const { server } = session;
   const masterNode = resolveMaster(session, args);
   if (masterNode === undefined) return arrayReply([]);
-  const primary = withReachableHost(masterNode, session);
+  const masterAddress = withReachableHost(masterNode, session);
   return arrayReply(
     server.sentinel.listReplicas(masterNode).map((member) => {
       const { host, port } = withReachableHost(member, session);
@@ -137,8 +138,8 @@ function replicas(session: SentinelSession, args: Args): Reply {
         'role-reported': 'slave',
         'master-link-down-time': 0,
         'master-link-status': 'ok',
-        'master-host': primary.host,
-        'master-port': primary.port,
+        'master-host': masterAddress.host,
+        'master-port': masterAddress.port,
         'slave-priority': 100,
         'slave-repl-offset': 0,
         'replica-announced': 1,
@@ -165,14 +166,14 @@ function sentinels(session: SentinelSession, args: Args): Reply {
 function checkQuorum(session: SentinelSession, args: Args): Reply {
   const { node, members } = session.server;
   const masterNode = resolveMaster(session, args);
-  const usable = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
+  const usableCount = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
   const problem = node.master.unhealthyReason();
   if (masterNode === undefined || problem !== undefined) {
     throw new CommandError(
-      `NOQUORUM ${usable} usable Sentinels. A failover is not possible: ${problem ?? 'no node is healthy'}`,
+      `NOQUORUM ${usableCount} usable Sentinels. A failover is not possible: ${problem ?? 'no node is healthy'}`,
     );
   }
-  return simpleReply(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
+  return simpleReply(`OK ${usableCount} usable Sentinels. Quorum and failover authorization can be reached`);
 }
 
 function failOver(session: SentinelSession, args: Args): Reply {

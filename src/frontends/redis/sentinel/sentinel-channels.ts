@@ -15,10 +15,10 @@ export const sentinelChannels: readonly string[] = [
   ...['+slave-reconf-done', '+replica-reconf-done', 'switch-master', '[-+]sdown', '[-+]odown'],
 ];
 
-const names = sentinelChannels.map((name) => Buffer.from(name));
+const channelBuffers = sentinelChannels.map((name) => Buffer.from(name));
 
 export function isSentinelChannel(kind: SubscriptionKind, name: Uint8Array): boolean {
-  return kind !== 'shards' && names.some((channel) => channel.equals(name));
+  return kind !== 'shards' && channelBuffers.some((channel) => channel.equals(name));
 }
 
 /**

@@ -17,7 +17,7 @@ import {
   instanceReply,
   masterDownError,
   sentinelFlags,
-} from './sentinel-entries.ts';
+} from './sentinel-replies.ts';
 
 export const sentinelCommands: readonly Command[] = [
   defineSubcommands(
@@ -32,13 +32,13 @@ function masters(session: Session): Reply {
   const { sentinel } = session.server;
   const masterNode = sentinel.resolveMaster(session);
   if (masterNode === undefined) return arrayReply([]);
-  return arrayReply(sentinel.masterNames.map((name) => masterEntry(session, masterNode, textReply(name))));
+  return arrayReply(sentinel.masterNames.map((name) => masterReply(session, masterNode, textReply(name))));
 }
 
 function master(session: Session, args: Args): Reply {
   const masterNode = resolveMaster(session, args);
   if (masterNode === undefined) throw masterDownError();
-  return masterEntry(session, masterNode, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
+  return masterReply(session, masterNode, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
 }
 
 function masterAddress(session: Session, args: Args): Reply {
@@ -48,9 +48,9 @@ function masterAddress(session: Session, args: Args): Reply {
 function sentinels(session: Session, args: Args): Reply {
   const { node, server } = session;
   resolveMaster(session, args);
-  const others = server.members.filter(({ ids }) => !ids.includes(node.id));
+  const otherMembers = server.members.filter(({ ids }) => !ids.includes(node.id));
   return arrayReply(
-    others.map((member) =>
+    otherMembers.map((member) =>
       instanceReply(textReply(memberClusterId(member)), {
         ...addressFields(session, member),
         flags: sentinelFlags(node, member),
@@ -69,7 +69,7 @@ function resolveMaster(session: Session, args: Args): ClusterMember | undefined 
   return session.server.sentinel.resolveMaster(session, args[2]?.toString('latin1'));
 }
 
-function masterEntry(session: Session, masterNode: ClusterMember, name: Reply): Reply {
+function masterReply(session: Session, masterNode: ClusterMember, name: Reply): Reply {
   const { length } = session.server.members;
   return instanceReply(name, {
     ...addressFields(session, masterNode),

@@ -93,11 +93,11 @@ export class SentinelConnection implements ClientSocket {
 
   /** Answers the requests that have arrived, until the input runs out or the connection has to wait. */
   #serve(): void {
-    for (let served = 0; this.#stage === 'reading' && !this.#socket.destroyed; served++) {
+    for (let servedCount = 0; this.#stage === 'reading' && !this.#socket.destroyed; servedCount++) {
       if (this.#session.isClosing) return this.end();
       if (this.#socket.writableNeedDrain)
         return this.#waitFor((resume) => this.#socket.once('drain', resume));
-      if (served === requestsPerTickMax) return this.#waitFor(setImmediate);
+      if (servedCount === requestsPerTickMax) return this.#waitFor(setImmediate);
       const args = this.#takeRequest();
       if (args === undefined) return this.#awaitInput();
       // A malicious web page can make a browser send HTTP to this port.

@@ -95,10 +95,13 @@ class EventSubscriptions {
 
   /** Throws `CommandError` unless all these subscriptions fit within the limits. */
   checkCapacity(kind: SubscriptionKind, names: readonly Buffer[]): void {
-    const added = new Set(
+    const newNames = new Set(
       names.map((name) => name.toString('latin1')).filter((name) => !this.#names[kind].has(name)),
     );
-    if (this.total + added.size <= subscriptionsMax && names.every(({ length }) => length <= channelBytesMax))
+    if (
+      this.total + newNames.size <= subscriptionsMax &&
+      names.every(({ length }) => length <= channelBytesMax)
+    )
       return;
     throw new CommandError(
       `ERR a connection to a sentinel can have ${subscriptionsMax} subscriptions, with names of up to ${channelBytesMax} bytes`,

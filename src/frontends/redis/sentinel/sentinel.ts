@@ -68,9 +68,9 @@ export class Sentinel {
 
   /** The nodes that are presented as replicas of a master: all other healthy nodes. */
   listReplicas(master: ClusterMember): readonly ClusterMember[] {
-    const healthy = new Set<string>(this.#server.node.master.healthyNodes);
+    const healthyIds = new Set<string>(this.#server.node.master.healthyNodes);
     return this.#server.members.filter(
-      (member) => !isSameMember(member, master) && member.ids.some((id) => healthy.has(id)),
+      (member) => !isSameMember(member, master) && member.ids.some((id) => healthyIds.has(id)),
     );
   }
 
@@ -97,15 +97,15 @@ export class Sentinel {
   }
 
   #onMasterChange(id: string | undefined): void {
-    const [last, next] = [this.#lastMaster, this.#findMember(id)];
-    const member = next ?? last?.member;
+    const [previous, next] = [this.#lastMaster, this.#findMember(id)];
+    const member = next ?? previous?.member;
     this.#lastMaster = member && { member, isCurrent: next !== undefined };
-    if (last === undefined) return;
-    this.#forSubscribers((client, name) => {
-      const from = formatAddress(last.member, client);
+    if (previous === undefined) return;
+    this.#forEachSubscriber((client, name) => {
+      const from = formatAddress(previous.member, client);
       const to = next && formatAddress(next, client);
       // `+sdown` and `-sdown` are sent for node-redis, which does not listen to `+switch-master`.
-      if (last.isCurrent) send(client, '+sdown', `master ${name} ${from}`);
+      if (previous.isCurrent) send(client, '+sdown', `master ${name} ${from}`);
       else send(client, '-sdown', `master ${name} ${to}`);
       if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);
     });
@@ -118,10 +118,10 @@ export class Sentinel {
     const [previous, current] = [this.#replicas, this.listReplicas(master)];
     this.#replicas = current;
     const events = [
-      ...without(current, previous).map((member) => ({ channel: '+slave', member })),
-      ...without(previous, [...current, master]).map((member) => ({ channel: '+sdown', member })),
+      ...difference(current, previous).map((member) => ({ channel: '+slave', member })),
+      ...difference(previous, [...current, master]).map((member) => ({ channel: '+sdown', member })),
     ];
-    this.#forSubscribers((client, name) => {
+    this.#forEachSubscriber((client, name) => {
       for (const { channel, member } of events) {
         const { host, port } = withReachableHost(member, client);
         send(
@@ -134,7 +134,7 @@ export class Sentinel {
   }
 
   /** Calls `announce` for each subscriber and each master name in use. */
-  #forSubscribers(announce: (client: SentinelClient, name: string) => void): void {
+  #forEachSubscriber(announce: (client: SentinelClient, name: string) => void): void {
     const names = new Set([...this.masterNames, ...this.#queriedNames]);
     for (const client of this.#server.sessions) {
       if (client.subscriptions.total > 0) for (const name of names) announce(client, name);
@@ -156,7 +156,7 @@ function isSameMember(member: ClusterMember, other: ClusterMember): boolean {
   return member.ids[0] === other.ids[0];
 }
 
-function without(members: readonly ClusterMember[], others: readonly ClusterMember[]): ClusterMember[] {
+function difference(members: readonly ClusterMember[], others: readonly ClusterMember[]): ClusterMember[] {
   return members.filter((member) => !others.some((other) => isSameMember(member, other)));
 }
 
@@ -168,7 +168,7 @@ function formatAddress(member: ClusterMember, client: SentinelClient): string {
 function send(client: SentinelClient, channel: string, text: string): void {
   const name = Buffer.from(channel);
   const event = [textReply(channel), textReply(text)];
-  if (client.subscriptions.listNames('channels').some((subscribed) => subscribed.equals(name))) {
+  if (client.subscriptions.listNames('channels').some((subscribedName) => subscribedName.equals(name))) {
     client.push({ kind: 'push', items: [textReply('message'), ...event] });
   }
   for (const value of client.subscriptions.listNames('patterns')) {

@@ -26,7 +26,7 @@ import {
 } from '../protocol/reply.ts';
 import {
   loadEntries,
-  consumerNames,
+  resolveConsumerNames,
   touchConsumer,
   recordPoll,
   type DeliveredEntry,
@@ -54,9 +54,9 @@ export const claimCommands: readonly Command[] = [
         if (context === undefined) return integerReply(0);
         const ids = args.slice(3).map(parseIdArg);
         context.group.prefetchPending(ids);
-        const acknowledged = ids.filter((id) => context.group.acknowledge(id)).length;
-        if (acknowledged > 0) cell.put(context.stream);
-        return integerReply(acknowledged);
+        const acknowledgedCount = ids.filter((id) => context.group.acknowledge(id)).length;
+        if (acknowledgedCount > 0) cell.put(context.stream);
+        return integerReply(acknowledgedCount);
       },
     },
   ),
@@ -100,11 +100,11 @@ export function noSuchGroupError(
 
 function xpendingReply(cell: KeyCell, args: Args): Reply {
   if (args.length !== 3 && (args.length < 6 || args.length > 9)) throw syntaxError();
-  const isIdle = args.length > 3 && toKeyword(args[3]) === 'idle';
-  const minIdleMs = isIdle ? parseInteger(args[4]) : 0;
-  if (isIdle && args.length < 8) throw syntaxError();
-  const [first, last, size, name] = args.slice(isIdle ? 5 : 3);
-  const count = args.length === 3 ? 0 : Math.max(0, parseInteger(size));
+  const hasIdleOption = args.length > 3 && toKeyword(args[3]) === 'idle';
+  const minIdleMs = hasIdleOption ? parseInteger(args[4]) : 0;
+  if (hasIdleOption && args.length < 8) throw syntaxError();
+  const [first, last, countArg, name] = args.slice(hasIdleOption ? 5 : 3);
+  const count = args.length === 3 ? 0 : Math.max(0, parseInteger(countArg));
   const [start, end] = args.length === 3 ? [minStreamId, maxStreamId] : parseIdRange(first, last);
   const context = findGroup(cell, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
@@ -113,16 +113,16 @@ function xpendingReply(cell: KeyCell, args: Args): Reply {
   const consumer = name && group.consumer(argToText(name));
   if (name !== undefined && consumer === undefined) return arrayReply([]);
 
-  const found: PendingEntry[] = [];
+  const entries: PendingEntry[] = [];
   const range = group.findPendingRange(start, end, consumer?.number);
-  for (let from = range.start; from < range.end && found.length < count; from += pendingBatchSize) {
-    const requested = minIdleMs > 0 ? pendingBatchSize : Math.min(pendingBatchSize, count - found.length);
-    const batch = group.pending({ start: from, end: Math.min(from + requested, range.end) });
-    const idle = batch.filter(({ deliveredMs }) => cell.nowMs - deliveredMs >= minIdleMs);
-    found.push(...(minIdleMs > 0 ? idle : batch).slice(0, count - found.length));
+  for (let from = range.start; from < range.end && entries.length < count; from += pendingBatchSize) {
+    const batchSize = minIdleMs > 0 ? pendingBatchSize : Math.min(pendingBatchSize, count - entries.length);
+    const batch = group.pending({ start: from, end: Math.min(from + batchSize, range.end) });
+    const idleEntries = batch.filter(({ deliveredMs }) => cell.nowMs - deliveredMs >= minIdleMs);
+    entries.push(...(minIdleMs > 0 ? idleEntries : batch).slice(0, count - entries.length));
   }
-  const names = consumerNames(group, found);
-  return toArrayReply(found, ({ id, consumer: number, deliveredMs, deliveries }) =>
+  const names = resolveConsumerNames(group, entries);
+  return toArrayReply(entries, ({ id, consumer: number, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
       elementReply(names.get(number) ?? ''),
@@ -168,38 +168,38 @@ function claim(cell: KeyCell, args: Args): Reply {
   const options = parseClaimOptions(args.slice(5 + ids.length), cell.nowMs);
   const { stream, group } = context;
   const { position } = group;
-  const isAhead = options.lastId > position.lastId;
-  if (isAhead) group.moveTo({ ...position, lastId: options.lastId });
+  const advancesLastId = options.lastId > position.lastId;
+  if (advancesLastId) group.moveTo({ ...position, lastId: options.lastId });
 
   const isIdle = ({ deliveredMs }: Delivery): boolean =>
     minIdleMs <= 0 || cell.nowMs - deliveredMs >= minIdleMs;
   group.prefetchPending(ids);
   const claimer = new Claimer(context, argToText(args[3]), options);
-  const claimed: Reply[] = [];
-  for (const entry of loadClaimed(stream, ids, options)) {
+  const replies: Reply[] = [];
+  for (const entry of loadClaimedEntries(stream, ids, options)) {
     const { id, fields } = entry;
     const delivery = group.findDelivery(id);
     if (fields === undefined) {
       if (delivery !== undefined) claimer.drop(id);
     } else if (delivery === undefined ? options.isForced : isIdle(delivery)) {
-      claimer.take(id, delivery?.deliveries ?? 1);
-      claimed.push(options.isJustId ? idReply(id) : entryReply(entry));
+      claimer.claim(id, delivery?.deliveries ?? 1);
+      replies.push(options.isJustId ? idReply(id) : entryReply(entry));
     }
   }
-  if (isAhead) cell.put(stream);
+  if (advancesLastId) cell.put(stream);
   claimer.finish();
-  return arrayReply(claimed);
+  return arrayReply(replies);
 }
 
 /** The entries to return from `XCLAIM` or `XAUTOCLAIM`, truncated to the maximum reply size. */
-function loadClaimed(
+function loadClaimedEntries(
   stream: Stream,
   ids: readonly StreamId[],
   { isJustId }: Pick<ClaimOptions, 'isJustId'>,
 ): DeliveredEntry[] {
   if (!isJustId) return loadEntries(stream, ids, clientLimits.streamReadBytesMax);
-  const existing = new Set(stream.filterExisting(ids));
-  return ids.map((id) => (existing.has(id) ? { id, fields: [] } : { id }));
+  const existingIds = new Set(stream.filterExisting(ids));
+  return ids.map((id) => (existingIds.has(id) ? { id, fields: [] } : { id }));
 }
 
 function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
@@ -254,7 +254,7 @@ class Claimer {
     this.#options = options;
   }
 
-  take(id: StreamId, previousDeliveries: number): void {
+  claim(id: StreamId, previousDeliveries: number): void {
     this.#consumerNumber ??= touchConsumer(this.#context, this.#name, 'active').number;
     const { deliveredMs, deliveries, isJustId } = this.#options;
     const deliveryCount = deliveries ?? previousDeliveries + (isJustId ? 0 : 1);
@@ -286,11 +286,11 @@ function autoClaim(cell: KeyCell, args: Args): Reply {
   for (let index = 6; index < args.length; index++) {
     const option = toKeyword(args[index]);
     if (option === 'count' && index + 1 < args.length) {
-      const requested = tryParseInt64(args[++index]);
-      if (requested === undefined || requested < 1 || requested > countMax) {
+      const parsedCount = tryParseInt64(args[++index]);
+      if (parsedCount === undefined || parsedCount < 1 || parsedCount > countMax) {
         throw new CommandError('ERR COUNT must be > 0');
       }
-      count = Number(requested);
+      count = Number(parsedCount);
     } else if (option === 'justid') isJustId = true;
     else throw syntaxError();
   }
@@ -300,25 +300,25 @@ function autoClaim(cell: KeyCell, args: Args): Reply {
 
   const options = { deliveredMs: cell.nowMs, deliveries: undefined, isJustId };
   const claimer = new Claimer(context, argToText(args[3]), options);
-  const [idle, deletedIds]: [PendingEntry[], StreamId[]] = [[], []];
-  let [next, attemptsLeft] = [minStreamId, count * attemptsPerClaim];
+  const [idleEntries, deletedIds]: [PendingEntry[], StreamId[]] = [[], []];
+  let [nextCursor, attemptsLeft] = [minStreamId, count * attemptsPerClaim];
   for (const { exists, ...pending } of iteratePending(context, start)) {
-    if (attemptsLeft-- === 0 || idle.length + deletedIds.length === count) {
-      next = pending.id;
+    if (attemptsLeft-- === 0 || idleEntries.length + deletedIds.length === count) {
+      nextCursor = pending.id;
       break;
     }
     if (!exists) {
       claimer.drop(pending.id);
       deletedIds.push(pending.id);
-    } else if (minIdleMs <= 0 || cell.nowMs - pending.deliveredMs >= minIdleMs) idle.push(pending);
+    } else if (minIdleMs <= 0 || cell.nowMs - pending.deliveredMs >= minIdleMs) idleEntries.push(pending);
   }
-  const ids = idle.map(({ id }) => id);
-  const claimed = loadClaimed(stream, ids, options);
-  for (const { id, deliveries } of idle.slice(0, claimed.length)) claimer.take(id, deliveries);
+  const ids = idleEntries.map(({ id }) => id);
+  const claimedEntries = loadClaimedEntries(stream, ids, options);
+  for (const { id, deliveries } of idleEntries.slice(0, claimedEntries.length)) claimer.claim(id, deliveries);
   claimer.finish();
   return arrayReply([
-    idReply(ids[claimed.length] ?? next),
-    arrayReply(claimed.map((entry) => (isJustId ? idReply(entry.id) : entryReply(entry)))),
+    idReply(ids[claimedEntries.length] ?? nextCursor),
+    arrayReply(claimedEntries.map((entry) => (isJustId ? idReply(entry.id) : entryReply(entry)))),
     arrayReply(deletedIds.map(idReply)),
   ]);
 }
@@ -334,8 +334,8 @@ function* iteratePending(
       start: range.start,
       end: Math.min(range.end, range.start + defaultClaimCount + 1),
     });
-    const existing = new Set(stream.filterExisting(batch.map(({ id }) => id)));
-    for (const pending of batch) yield { ...pending, exists: existing.has(pending.id) };
+    const existingIds = new Set(stream.filterExisting(batch.map(({ id }) => id)));
+    for (const pending of batch) yield { ...pending, exists: existingIds.has(pending.id) };
     const last = batch.at(-1);
     next = last && nextStreamId(last.id);
   }

@@ -130,7 +130,7 @@ export function loadEntries(stream: Stream, ids: readonly StreamId[], bytesMax: 
 }
 
 /** Maps consumer numbers to names, for the consumers that own these pending entries. */
-export function consumerNames(
+export function resolveConsumerNames(
   group: ConsumerGroup,
   pending: readonly PendingEntry[],
 ): ReadonlyMap<number, BinaryText> {

@@ -20,9 +20,9 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import { defineSubcommandsOnKey, subcommandArityError } from '../command/subcommands.ts';
-import { consumerNames } from './deliveries.ts';
+import { resolveConsumerNames } from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
-import { parseIdArg, parseIdOrExtreme } from './id-args.ts';
+import { parseIdArg, parseIdOrMinMax } from './id-args.ts';
 
 export const groupCommands: readonly Command[] = [
   defineSubcommandsOnKey(
@@ -76,7 +76,7 @@ function runXgroup(cell: KeyCell, args: Args): Reply {
   }
   if (group === undefined) throw unknownGroupError(args);
   if (subcommand === 'setid') {
-    group.moveTo(parsePosition(parseIdOrExtreme));
+    group.moveTo(parsePosition(parseIdOrMinMax));
     return commit(okReply);
   }
   const consumer = group.consumer(argToText(args[4]));
@@ -86,9 +86,9 @@ function runXgroup(cell: KeyCell, args: Args): Reply {
     return commit(integerReply(1));
   }
   if (consumer === undefined) return integerReply(0);
-  const pending = group.pendingCount(consumer.number);
+  const pendingCount = group.pendingCount(consumer.number);
   group.removeConsumer(consumer);
-  return commit(integerReply(pending));
+  return commit(integerReply(pendingCount));
 }
 
 function parseGroupOptions(
@@ -126,7 +126,7 @@ function runXinfo(cell: KeyCell, args: Args): Reply {
         consumers: integerReply(group.consumerCount),
         pending: integerReply(group.pendingCount()),
         'last-delivered-id': idReply(group.position.lastId),
-        ...readCounterFields(group, counter),
+        ...lagFields(group, counter),
       }),
     );
   }
@@ -142,13 +142,13 @@ function runXinfo(cell: KeyCell, args: Args): Reply {
   );
 }
 
-function readCounterFields(
+function lagFields(
   group: ConsumerGroup,
   counter: ReadCounter,
 ): Readonly<Record<'entries-read' | 'lag', Reply>> {
-  const [read, lag] = [group.position.entriesRead, counter.computeLag(group)];
+  const [entriesRead, lag] = [group.position.entriesRead, counter.computeLag(group)];
   return {
-    'entries-read': read === undefined ? nullReply : integerReply(read),
+    'entries-read': entriesRead === undefined ? nullReply : integerReply(entriesRead),
     lag: lag === undefined ? nullReply : integerReply(lag),
   };
 }
@@ -160,12 +160,12 @@ function streamInfoReply(stream: Stream, args: Args): Reply {
   if (isFull && (!isValidSyntax || ![4, 6].includes(args.length))) throw subcommandArityError(args);
   const count = args.length === 6 ? parseInteger(args[5]) : defaultFullCount;
   const { lastId, maxDeletedId, entriesAdded } = stream.metadata;
-  const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
+  const pageCount = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
   const summary = {
     length: integerReply(stream.size),
     // Redis tools display these fields. This store has no radix tree, so it reports the stream's B+tree page count instead.
-    'radix-tree-keys': integerReply(pages),
-    'radix-tree-nodes': integerReply(pages),
+    'radix-tree-keys': integerReply(pageCount),
+    'radix-tree-nodes': integerReply(pageCount),
     'last-generated-id': idReply(lastId),
     'max-deleted-entry-id': idReply(maxDeletedId),
     'entries-added': integerReply(entriesAdded),
@@ -194,7 +194,7 @@ function fullReply(stream: Stream, summary: Readonly<Record<string, Reply>>, cou
     return mapReply({
       name: elementReply(group.name),
       'last-delivered-id': idReply(group.position.lastId),
-      ...readCounterFields(group, counter),
+      ...lagFields(group, counter),
       'pel-count': integerReply(group.pendingCount()),
       pending: pending(),
       consumers: toArrayReply(group.consumers, ({ name, number, seenMs, activeMs = -1 }) =>
@@ -219,7 +219,7 @@ function pendingReply(group: ConsumerGroup, count: number, consumer?: number): R
   const { start, end } = group.findPendingRange(minStreamId, undefined, consumer);
   const pending = group.pending({ start, end: Math.min(end, start + count) });
   const names: ReadonlyMap<number, BinaryText> =
-    consumer === undefined ? consumerNames(group, pending) : new Map();
+    consumer === undefined ? resolveConsumerNames(group, pending) : new Map();
   return toArrayReply(pending, ({ id, consumer: number, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),

@@ -17,7 +17,7 @@ export function parseIdArg(arg: Buffer | undefined): StreamId {
 }
 
 /** Parses an id. Also accepts `-` and `+` for the minimum and maximum id. */
-export function parseIdOrExtreme(arg: Buffer | undefined): StreamId {
+export function parseIdOrMinMax(arg: Buffer | undefined): StreamId {
   const { id, isExclusive } = parseRangeBound(arg, 'min');
   if (isExclusive) throw invalidIdError();
   return id;

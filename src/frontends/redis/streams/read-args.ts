@@ -60,11 +60,11 @@ export function parseXread(args: Args): ReadOptions {
 }
 
 export function parseXreadgroup(args: Args): GroupReadOptions {
-  const { group, consumer, ...others } = parseReadArgs(args, 'xreadgroup');
+  const { group, consumer, ...options } = parseReadArgs(args, 'xreadgroup');
   if (group === undefined || consumer === undefined) {
     throw new CommandError('ERR Missing GROUP option for XREADGROUP');
   }
-  return { group, consumer, ...others };
+  return { group, consumer, ...options };
 }
 
 function parseReadArgs(
@@ -73,34 +73,34 @@ function parseReadArgs(
 ): Omit<GroupReadOptions, 'group' | 'consumer'> & Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> {
   let [count, needsAck]: [number, boolean] = [0, true];
   let timeoutMs: number | undefined;
-  let names: Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> = {};
+  let groupNames: Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> = {};
   for (let index = 1; index < args.length; index++) {
     const option = toKeyword(args[index]);
-    const [next, afterNext] = args.slice(index + 1);
-    if (option === 'block' && next !== undefined) {
-      timeoutMs = parseTimeoutMs(next);
+    const [value, secondValue] = args.slice(index + 1);
+    if (option === 'block' && value !== undefined) {
+      timeoutMs = parseTimeoutMs(value);
       index++;
-    } else if (option === 'count' && next !== undefined) {
-      count = parseInteger(next);
+    } else if (option === 'count' && value !== undefined) {
+      count = parseInteger(value);
       index++;
-    } else if (option === 'group' && next !== undefined && afterNext !== undefined) {
+    } else if (option === 'group' && value !== undefined && secondValue !== undefined) {
       if (command === 'xread') throw groupOnlyError('GROUP');
-      names = { group: next, consumer: afterNext };
+      groupNames = { group: value, consumer: secondValue };
       index += 2;
     } else if (option === 'noack') {
       if (command === 'xread') throw groupOnlyError('NOACK');
       needsAck = false;
-    } else if (option === 'streams' && next !== undefined) {
+    } else if (option === 'streams' && value !== undefined) {
       const streams = splitKeysAndIds(args.slice(index + 1));
       const bytesMax = Math.floor(streamReadBytesMax / streams.keys.length);
-      return { ...streams, count: clampCount(count), bytesMax, timeoutMs, needsAck, ...names };
+      return { ...streams, count: clampCount(count), bytesMax, timeoutMs, needsAck, ...groupNames };
     } else throw syntaxError();
   }
   throw syntaxError();
 }
 
-function clampCount(requested: number): number {
-  return requested > 0 ? Math.min(requested, streamEntriesMax) : streamEntriesDefault;
+function clampCount(count: number): number {
+  return count > 0 ? Math.min(count, streamEntriesMax) : streamEntriesDefault;
 }
 
 function splitKeysAndIds(args: Args): Pick<ReadOptions, 'keys' | 'ids'> {
@@ -109,8 +109,8 @@ function splitKeysAndIds(args: Args): Pick<ReadOptions, 'keys' | 'ids'> {
       "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
     );
   }
-  const half = args.length / 2;
-  return { keys: args.slice(0, half), ids: args.slice(half) };
+  const keyCount = args.length / 2;
+  return { keys: args.slice(0, keyCount), ids: args.slice(keyCount) };
 }
 
 function groupOnlyError(option: string): CommandError {

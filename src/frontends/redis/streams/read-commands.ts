@@ -54,10 +54,10 @@ function merge(replies: readonly Reply[]): Reply {
 function createReadRequest(args: Args): TakeRequest {
   const { keys, ids, count, bytesMax, timeoutMs } = parseXread(args);
   /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
-  const starts: (StreamId | undefined)[] = [];
+  const startIds: (StreamId | undefined)[] = [];
   const take: TakeRequest['take'] = (cell, keyIndex) => {
     const first = nextStreamId(
-      (starts[keyIndex] ??= unblockOnError(() => resolveStartId(cell, ids[keyIndex]))),
+      (startIds[keyIndex] ??= unblockOnError(() => resolveStartId(cell, ids[keyIndex]))),
     );
     const stream = cell.as('stream');
     if (stream === undefined || first === undefined) return undefined;
@@ -68,7 +68,7 @@ function createReadRequest(args: Args): TakeRequest {
     };
   };
   const cacheKey: TakeRequest['cacheKey'] = (keyIndex) =>
-    starts[keyIndex] === undefined ? undefined : `xread ${starts[keyIndex]} ${count}`;
+    startIds[keyIndex] === undefined ? undefined : `xread ${startIds[keyIndex]} ${count}`;
   return { keys, take, merge, cacheKey, isReadOnly: true, timeoutMs };
 }
 
@@ -142,9 +142,9 @@ function deliver(
   if (context.after !== maxStreamId)
     return { reply: streamReply(cell, redeliver(context, consumer, context.after, options)) };
   const deliveries = deliverNew(context, consumer, options);
-  const putBack = (currentCell: KeyCell): void => {
+  const restore = (currentCell: KeyCell): void => {
     const currentContext = findGroup(currentCell, options.group);
     if (currentContext !== undefined) undoDelivery(currentContext, deliveries);
   };
-  return { reply: streamReply(cell, deliveries.entries), putBack };
+  return { reply: streamReply(cell, deliveries.entries), restore };
 }

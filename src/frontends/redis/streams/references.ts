@@ -17,9 +17,9 @@ export function isReferencePolicy(option: string): option is ReferencePolicy {
 
 /** Filters `ids` to the entries that every consumer group has read and acknowledged. */
 export function filterUnreferenced({ groups }: Stream, ids: readonly StreamId[]): readonly StreamId[] {
-  const read = ids.filter((id) => groups.every(({ position }) => id <= position.lastId));
-  for (const group of groups) group.prefetchPending(read);
-  return read.filter((id) => groups.every((group) => group.findDelivery(id) === undefined));
+  const deliveredIds = ids.filter((id) => groups.every(({ position }) => id <= position.lastId));
+  for (const group of groups) group.prefetchPending(deliveredIds);
+  return deliveredIds.filter((id) => groups.every((group) => group.findDelivery(id) === undefined));
 }
 
 /** Removes entries from the pending lists of all consumer groups. Returns whether any entry was pending. */

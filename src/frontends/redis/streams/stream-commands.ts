@@ -5,7 +5,7 @@ import {
   parseStreamId,
   createStreamId,
   minStreamId,
-  millisecondsOf,
+  getTimestampMs,
   generateStreamId,
   type StreamId,
 } from '../../values/streams/stream-id.ts';
@@ -42,13 +42,13 @@ export const streamCommands: readonly Command[] = [
     'xrange key start end [COUNT count]',
     'stream readonly 5.0.0',
     'Returns the entries between two ids. `-` and `+` are the minimum and maximum id, and `(` makes a bound exclusive.',
-    (cell, args) => range(cell, args, 'forward'),
+    (cell, args) => readRange(cell, args, 'forward'),
   ),
   defineCommand(
     'xrevrange key end start [COUNT count]',
     'stream readonly 5.0.0',
     'Like XRANGE, in reverse order.',
-    (cell, args) => range(cell, args, 'backward'),
+    (cell, args) => readRange(cell, args, 'backward'),
   ),
   defineCommand(
     'xdel key id [id ...]',
@@ -57,9 +57,9 @@ export const streamCommands: readonly Command[] = [
     (cell, args) => {
       const stream = cell.as('stream');
       if (stream === undefined) return integerReply(0);
-      const removed = stream.remove(args.slice(2).map(parseIdArg));
-      if (removed > 0) cell.put(stream);
-      return integerReply(removed);
+      const removedCount = stream.remove(args.slice(2).map(parseIdArg));
+      if (removedCount > 0) cell.put(stream);
+      return integerReply(removedCount);
     },
   ),
   defineCommand(
@@ -70,9 +70,9 @@ export const streamCommands: readonly Command[] = [
       event: 'xdel',
       onKey: (cell, args) => {
         const stream = cell.as('stream');
-        const { ids, references } = parseDeleteArgs(args, 2);
+        const { ids, referencePolicy } = parseDeleteArgs(args, 2);
         return toArrayReply(ids, (id) =>
-          integerReply(stream === undefined ? -1 : deleteEntry(cell, stream, id, references)),
+          integerReply(stream === undefined ? -1 : deleteEntry(cell, stream, id, referencePolicy)),
         );
       },
     },
@@ -90,9 +90,9 @@ export const streamCommands: readonly Command[] = [
     (cell, args) => {
       const { trim } = parseTrim(args, 'xtrim');
       const stream = cell.as('stream');
-      const removed = stream === undefined || trim === undefined ? 0 : trimStream(stream, trim);
-      if (stream !== undefined && removed > 0) cell.put(stream);
-      return integerReply(removed);
+      const removedCount = stream === undefined || trim === undefined ? 0 : trimStream(stream, trim);
+      if (stream !== undefined && removedCount > 0) cell.put(stream);
+      return integerReply(removedCount);
     },
   ),
   defineCommand(
@@ -139,11 +139,11 @@ function parseNewId(arg: Buffer | undefined, nowMs: number): (last: StreamId) =>
   // With an id such as `1526919030474-*`, only the sequence number is generated.
   const start = /^\+?\d+-\*$/.test(text) ? parseStreamId(text.slice(0, -2)) : undefined;
   if (start !== undefined) {
-    const ms = millisecondsOf(start);
+    const ms = getTimestampMs(start);
     return (last) => {
-      if (ms !== millisecondsOf(last)) return createStreamId(ms, 0n);
+      if (ms !== getTimestampMs(last)) return createStreamId(ms, 0n);
       const nextId = nextStreamId(last);
-      return nextId !== undefined && millisecondsOf(nextId) === ms ? nextId : undefined;
+      return nextId !== undefined && getTimestampMs(nextId) === ms ? nextId : undefined;
     };
   }
   const id = parseIdArg(arg);
@@ -154,12 +154,12 @@ function parseNewId(arg: Buffer | undefined, nowMs: number): (last: StreamId) =>
 function parseDeleteArgs(
   args: Args,
   first: number,
-): { readonly ids: readonly StreamId[]; readonly references: ReferencePolicy } {
-  let references: ReferencePolicy | undefined;
+): { readonly ids: readonly StreamId[]; readonly referencePolicy: ReferencePolicy } {
+  let referencePolicy: ReferencePolicy | undefined;
   let ids: Args | undefined;
   for (let index = first; index < args.length; index++) {
     const option = toKeyword(args[index]);
-    if (isReferencePolicy(option) && references === undefined) references = option;
+    if (isReferencePolicy(option) && referencePolicy === undefined) referencePolicy = option;
     else if (option === 'ids' && index + 1 < args.length) {
       const count = Number(tryParseInt64(args[++index]) ?? 0);
       if (count < 1) throw new CommandError('ERR Number of IDs must be a positive integer');
@@ -169,16 +169,16 @@ function parseDeleteArgs(
     } else throw syntaxError();
   }
   if (ids === undefined) throw new CommandError('ERR IDS option is required');
-  return { ids: ids.map(parseIdArg), references: references ?? 'keepref' };
+  return { ids: ids.map(parseIdArg), referencePolicy: referencePolicy ?? 'keepref' };
 }
 
 /**
  * Deletes an entry. Returns 1 if it was deleted, and -1 if it does not exist. With `ACKED`, keeps the entry and returns 2 if a consumer
  * group has not acknowledged it.
  */
-function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: ReferencePolicy): number {
-  if (references === 'acked' && filterUnreferenced(stream, [id]).length === 0) return 2;
-  const wasPending = references === 'delref' && removeReferences(stream, [id]);
+function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, referencePolicy: ReferencePolicy): number {
+  if (referencePolicy === 'acked' && filterUnreferenced(stream, [id]).length === 0) return 2;
+  const wasPending = referencePolicy === 'delref' && removeReferences(stream, [id]);
   const isDeleted = stream.remove([id]) > 0;
   if (wasPending || isDeleted) cell.put(stream);
   return isDeleted ? 1 : -1;
@@ -186,17 +186,17 @@ function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: Re
 
 function acknowledgeAndDelete(cell: KeyCell, args: Args): Reply {
   const stream = cell.as('stream');
-  const { ids, references } = parseDeleteArgs(args, 3);
+  const { ids, referencePolicy } = parseDeleteArgs(args, 3);
   const group = stream?.group(argToText(args[2]));
   group?.prefetchPending(ids);
   return toArrayReply(ids, (id) => {
     if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
     cell.put(stream);
-    return integerReply(Math.abs(deleteEntry(cell, stream, id, references)));
+    return integerReply(Math.abs(deleteEntry(cell, stream, id, referencePolicy)));
   });
 }
 
-function range(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Reply {
+function readRange(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Reply {
   const [first, last] = direction === 'forward' ? [args[2], args[3]] : [args[3], args[2]];
   const [start, end] = parseIdRange(first, last);
   let count = Infinity;
@@ -207,16 +207,16 @@ function range(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Re
   const stream = cell.as('stream');
   if (stream === undefined) return arrayReply([]);
   if (count === 0) return { kind: 'null-array' };
-  const matching = stream.findRange(start, end);
-  const selected =
+  const matchingRange = stream.findRange(start, end);
+  const selectedRange =
     direction === 'forward'
-      ? { start: matching.start, end: Math.min(matching.end, matching.start + count) }
-      : { start: Math.max(matching.start, matching.end - count), end: matching.end };
+      ? { start: matchingRange.start, end: Math.min(matchingRange.end, matchingRange.start + count) }
+      : { start: Math.max(matchingRange.start, matchingRange.end - count), end: matchingRange.end };
   return lazyReply(
     'array',
-    stream.walk(selected, direction),
+    stream.walk(selectedRange, direction),
     entryReply,
-    estimateReplyBytes(stream, selected.end - selected.start),
+    estimateReplyBytes(stream, selectedRange.end - selectedRange.start),
   );
 }
 

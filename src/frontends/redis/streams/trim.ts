@@ -24,7 +24,7 @@ export interface TrimOptions {
   /** The maximum number of entries to remove; 0 for no limit. */
   readonly limit: number;
   readonly isExact: boolean;
-  readonly references: ReferencePolicy;
+  readonly referencePolicy: ReferencePolicy;
 }
 
 /** The batch size of an approximate trim: 100 entries, or as many as fill 8 B+tree pages of 1 KiB, whichever is fewer. */
@@ -47,7 +47,7 @@ export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): P
     number | undefined,
     boolean,
   ] = [undefined, true, undefined, false];
-  let references: ReferencePolicy | undefined;
+  let referencePolicy: ReferencePolicy | undefined;
   let index = 2;
   for (; index < args.length; index++) {
     const option = toKeyword(args[index]);
@@ -66,7 +66,7 @@ export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): P
         option === 'minid' ? { from: parseIdArg(arg) } : { length: parseNonNegative(arg, 'MAXLEN') };
     } else if (option === 'limit' && hasMore) {
       limit = parseNonNegative(args[++index], 'LIMIT');
-    } else if (isReferencePolicy(option) && references === undefined) references = option;
+    } else if (isReferencePolicy(option) && referencePolicy === undefined) referencePolicy = option;
     else if (option === 'nomkstream' && command === 'xadd') requiresStream = true;
     else if (command === 'xadd') break;
     else throw syntaxError();
@@ -84,28 +84,34 @@ export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): P
     retention,
     isExact,
     limit: limit ?? (isExact ? 0 : defaultLimit),
-    references: references ?? 'keepref',
+    referencePolicy: referencePolicy ?? 'keepref',
   };
   return { trim, requiresStream, nextIndex: index };
 }
 
 /** Removes the oldest entries. Returns the number removed. */
-export function trimStream(stream: Stream, { retention, isExact, limit, references }: TrimOptions): number {
+export function trimStream(
+  stream: Stream,
+  { retention, isExact, limit, referencePolicy }: TrimOptions,
+): number {
   const { size } = stream;
   const excess =
     'from' in retention ? stream.findRange(retention.from).start : Math.max(0, size - retention.length);
   if (excess === 0) return 0;
-  const allowed = limit === 0 ? excess : Math.min(excess, limit);
-  if (references === 'acked')
-    return trimAcknowledged(stream, { count: allowed, candidateCount: 'from' in retention ? excess : size });
+  const removableCount = limit === 0 ? excess : Math.min(excess, limit);
+  if (referencePolicy === 'acked')
+    return trimAcknowledged(stream, {
+      count: removableCount,
+      candidateCount: 'from' in retention ? excess : size,
+    });
   const entriesPerPageBatch = Math.floor((trimBatch.pages * size) / (stream.pages + 1));
   const batchSize =
-    isExact || allowed === size ? 1 : Math.max(1, Math.min(entriesPerPageBatch, trimBatch.entries));
+    isExact || removableCount === size ? 1 : Math.max(1, Math.min(entriesPerPageBatch, trimBatch.entries));
   // Batches of 100 entries are aligned to the first entry ever added, not to the oldest remaining entry.
-  const removedBefore = batchSize === trimBatch.entries ? stream.metadata.entriesAdded - size : 0;
-  const count = Math.max(0, allowed - ((removedBefore + allowed) % batchSize));
+  const trimmedCount = batchSize === trimBatch.entries ? stream.metadata.entriesAdded - size : 0;
+  const count = Math.max(0, removableCount - ((trimmedCount + removableCount) % batchSize));
   if (count === 0) return 0;
-  if (references === 'delref') removeReferences(stream, listIds(stream, { start: 0, end: count }));
+  if (referencePolicy === 'delref') removeReferences(stream, listIds(stream, { start: 0, end: count }));
   stream.trim(count);
   return count;
 }
@@ -130,9 +136,9 @@ function trimAcknowledged(
   }
   // A trim must not change `max-deleted-entry-id`.
   const { maxDeletedId } = stream.metadata;
-  const removed = stream.remove(ids.slice(0, count));
-  if (removed > 0) stream.updateMetadata({ maxDeletedId });
-  return removed;
+  const removedCount = stream.remove(ids.slice(0, count));
+  if (removedCount > 0) stream.updateMetadata({ maxDeletedId });
+  return removedCount;
 }
 
 function listIds(stream: Stream, range: TreeRange): readonly StreamId[] {

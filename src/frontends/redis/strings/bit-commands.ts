@@ -66,10 +66,10 @@ function countBits(cell: KeyCell, args: Args): Reply {
   if (unit !== 'bit') return integerReply(countOnes(bytes.subarray(...toHalfOpenRange(range, bytes.length))));
   const [from, to] = toHalfOpenRange(range, bytes.length * 8);
   if (from === to) return integerReply(0);
-  const touched = bytes.subarray(from >>> 3, (to + 7) >>> 3);
-  const onesBefore = countOnes(touched.subarray(0, 1).map((byte) => byte >>> (8 - (from & 7))));
-  const onesAfter = countOnes(touched.subarray(-1).map((byte) => byte & (0xff >>> (((to - 1) & 7) + 1))));
-  return integerReply(countOnes(touched) - onesBefore - onesAfter);
+  const rangeBytes = bytes.subarray(from >>> 3, (to + 7) >>> 3);
+  const onesBefore = countOnes(rangeBytes.subarray(0, 1).map((byte) => byte >>> (8 - (from & 7))));
+  const onesAfter = countOnes(rangeBytes.subarray(-1).map((byte) => byte & (0xff >>> (((to - 1) & 7) + 1))));
+  return integerReply(countOnes(rangeBytes) - onesBefore - onesAfter);
 }
 
 function findBit(cell: KeyCell, args: Args): Reply {
@@ -85,10 +85,10 @@ function findBit(cell: KeyCell, args: Args): Reply {
   // Unlike `BITCOUNT`, `BITPOS` clamps both positions before it checks their order.
   const range = { start: Math.max(start ?? 0, -length), end: Math.max(end ?? -1, -length) };
   const [from, to] = toHalfOpenRange(range, length).map((position) => position * width);
-  const found = findFirstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
+  const bitOffset = findFirstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
   // If no end is given, the value is treated as padded with zeros on the right.
   const isUnbounded = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
-  return integerReply(found ?? (isUnbounded ? bytes.length * 8 : -1));
+  return integerReply(bitOffset ?? (isUnbounded ? bytes.length * 8 : -1));
 }
 
 function findFirstBit(

@@ -79,9 +79,9 @@ function parseField(type: Buffer | undefined, offset: Buffer | undefined): Field
     );
   }
   const isFieldIndex = offset?.[0] === 0x23;
-  const first = parseBitOffset(isFieldIndex ? offset.subarray(1) : offset) * (isFieldIndex ? bits : 1);
-  if (first + bits > 2 ** 32) throw invalidBitOffsetError();
-  return { isSigned: sign === 'i', bits, offset: first };
+  const bitOffset = parseBitOffset(isFieldIndex ? offset.subarray(1) : offset) * (isFieldIndex ? bits : 1);
+  if (bitOffset + bits > 2 ** 32) throw invalidBitOffsetError();
+  return { isSigned: sign === 'i', bits, offset: bitOffset };
 }
 
 function applyOperations(cell: KeyCell, operations: readonly Operation[]): Reply {
@@ -94,13 +94,14 @@ function applyOperations(cell: KeyCell, operations: readonly Operation[]): Reply
   const bytes = new Uint8Array(length);
   bytes.set(current);
   const replies = operations.map(({ name, field, value, overflow }) => {
-    const before = readNumber(bytes, field);
-    if (name === 'get') return integerReply(before);
-    const unclamped = name === 'incrby' ? before + value : field.isSigned ? value : BigInt.asUintN(64, value);
-    const after = applyOverflow(unclamped, field, overflow);
-    if (after === undefined) return nullReply;
-    writeNumber(bytes, field, after);
-    return integerReply(name === 'incrby' ? after : before);
+    const oldValue = readNumber(bytes, field);
+    if (name === 'get') return integerReply(oldValue);
+    const unclamped =
+      name === 'incrby' ? oldValue + value : field.isSigned ? value : BigInt.asUintN(64, value);
+    const newValue = applyOverflow(unclamped, field, overflow);
+    if (newValue === undefined) return nullReply;
+    writeNumber(bytes, field, newValue);
+    return integerReply(name === 'incrby' ? newValue : oldValue);
   });
   if (operations.some(({ name }) => name !== 'get')) cell.putBytes(bytes);
   return arrayReply(replies);

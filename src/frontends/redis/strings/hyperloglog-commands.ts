@@ -11,7 +11,7 @@ import {
   estimateCardinality,
   decodeRegisters,
   type Registers,
-} from './hyper-log-log.ts';
+} from './hyperloglog.ts';
 
 export const hyperLogLogCommands: readonly Command[] = [
   defineCommand(
@@ -53,7 +53,7 @@ export const hyperLogLogCommands: readonly Command[] = [
 /** The union of the HyperLogLogs at the command's keys. Each register of the union is the maximum of that register across all keys. */
 function mergeRegisters(cell: KeyCell, args: Args): Registers {
   const registerSets = args.slice(1).map((key) => decodeRegisters(cell.forKey(key).as('string')?.bytes));
-  return registerSets.reduce((sum, registers) =>
-    sum.map((run, index) => Math.max(run, registers[index] ?? 0)),
+  return registerSets.reduce((union, registers) =>
+    union.map((run, index) => Math.max(run, registers[index] ?? 0)),
   );
 }

@@ -25,7 +25,7 @@ interface SetOptions {
   /** The `NX`, `XX`, `IFEQ` or `IFNE` option. `value` is the operand of `IFEQ` or `IFNE`. */
   condition?: { readonly name: string; readonly value: Buffer };
   expiry?: { readonly option: ExpiryOption; readonly amount: Buffer };
-  returnsOld: boolean;
+  returnsOldValue: boolean;
   keepsExpiry: boolean;
 }
 
@@ -56,8 +56,8 @@ function setMany(cell: KeyCell, args: Args): Reply {
   const count = Number(tryParseInt64(args[1]) ?? 0);
   if (count < 1) throw new CommandError('ERR invalid numkeys value');
   if (2 + 2 * count > args.length) throw new CommandError('ERR wrong number of key-value pairs');
-  const { condition, expiry, keepsExpiry, returnsOld } = parseSetOptions(args, 2 + 2 * count);
-  if (returnsOld || condition?.name.startsWith('if') === true) throw syntaxError();
+  const { condition, expiry, keepsExpiry, returnsOldValue } = parseSetOptions(args, 2 + 2 * count);
+  if (returnsOldValue || condition?.name.startsWith('if') === true) throw syntaxError();
   const expiresAtMs =
     expiry && parsePositiveExpiryMs(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
   // Check the expiry before changing any key. `hasPassed` throws if the clock is too uncertain to decide whether the expiry is in the past.
@@ -77,15 +77,16 @@ function set(cell: KeyCell, args: Args): Reply {
   const { expiry } = options;
   const expiresAtMs =
     expiry && parsePositiveExpiryMs(expiry.option, expiry.amount, { time: cell.time, command: 'set' });
-  const old = options.returnsOld ? stringReply(cell) : undefined;
-  if (options.condition !== undefined && !isConditionMet(options.condition, cell)) return old ?? nullReply;
+  const oldValueReply = options.returnsOldValue ? stringReply(cell) : undefined;
+  if (options.condition !== undefined && !isConditionMet(options.condition, cell))
+    return oldValueReply ?? nullReply;
   setString(cell, args[2], options.keepsExpiry ? cell.expiresAtMs : expiresAtMs);
-  return old ?? okReply;
+  return oldValueReply ?? okReply;
 }
 
 /** Whether the write is independent of the key's old value. */
-function isBlind({ condition, returnsOld, keepsExpiry }: SetOptions): boolean {
-  return condition === undefined && !returnsOld && !keepsExpiry;
+function isBlind({ condition, returnsOldValue, keepsExpiry }: SetOptions): boolean {
+  return condition === undefined && !returnsOldValue && !keepsExpiry;
 }
 
 function isConditionMet({ name, value }: NonNullable<SetOptions['condition']>, cell: KeyCell): boolean {
@@ -101,14 +102,14 @@ export function hasValue(cell: KeyCell, value: Buffer): boolean {
 }
 
 function parseSetOptions(args: Args, first = 3): SetOptions {
-  const options: SetOptions = { returnsOld: false, keepsExpiry: false };
+  const options: SetOptions = { returnsOldValue: false, keepsExpiry: false };
   for (let index = first; index < args.length; index++) {
     const name = toKeyword(args[index]);
     // An option may be repeated, and the last occurrence wins.
     const hasOtherExpiry = options.keepsExpiry || (options.expiry?.option ?? name) !== name;
     const acceptsCondition = (options.condition?.name ?? name) === name;
     if (name === 'get') {
-      options.returnsOld = true;
+      options.returnsOldValue = true;
     } else if (name === 'keepttl' && options.expiry === undefined) {
       options.keepsExpiry = true;
     } else if (/^(?:nx|xx)$/.test(name) && acceptsCondition) {

@@ -52,9 +52,9 @@ export const stringCommands: readonly Command[] = [
       event: 'set',
       isPipelineBarrier: () => true,
       onKey: (cell, args) => {
-        const old = stringReply(cell);
+        const oldValueReply = stringReply(cell);
         setString(cell, args[2]);
-        return old;
+        return oldValueReply;
       },
     },
   ),
@@ -62,9 +62,9 @@ export const stringCommands: readonly Command[] = [
     event: 'del',
     isPipelineBarrier: () => true,
     onKey: (cell) => {
-      const old = stringReply(cell);
-      if (old.kind !== 'null') cell.delete();
-      return old;
+      const oldValueReply = stringReply(cell);
+      if (oldValueReply.kind !== 'null') cell.delete();
+      return oldValueReply;
     },
   }),
   defineCommand(
@@ -82,9 +82,9 @@ export const stringCommands: readonly Command[] = [
   defineCommand('delifeq key value', 'string write fast 9.0.0', 'The Valkey name for DELEX with IFEQ.', {
     event: 'del',
     onKey: (cell, [, , value = emptyBuffer]) => {
-      const isMet = hasValue(cell, value);
-      if (isMet) cell.delete();
-      return integerReply(Number(isMet));
+      const isConditionMet = hasValue(cell, value);
+      if (isConditionMet) cell.delete();
+      return integerReply(Number(isConditionMet));
     },
   }),
   defineCommand(
@@ -145,9 +145,9 @@ function deleteIf(cell: KeyCell, args: Args): Reply {
   const option = toKeyword(args[2]);
   if (args.length > 2 && (args.length !== 4 || !/^if(?:eq|ne)$/.test(option))) throw syntaxError();
   const exists = cell.value !== undefined;
-  const isMet = args[3] === undefined || (exists && hasValue(cell, args[3]) === (option === 'ifeq'));
-  if (isMet) cell.delete();
-  return integerReply(exists && isMet ? 1 : 0);
+  const isConditionMet = args[3] === undefined || (exists && hasValue(cell, args[3]) === (option === 'ifeq'));
+  if (isConditionMet) cell.delete();
+  return integerReply(exists && isConditionMet ? 1 : 0);
 }
 
 function getMany(cell: KeyCell, args: Args): Reply {

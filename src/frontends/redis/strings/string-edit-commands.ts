@@ -77,10 +77,10 @@ function writeAt(cell: KeyCell, offset: number, bytes: Uint8Array): Reply {
   const current = getStringBytes(cell);
   const length = Math.max(current.length, offset + bytes.length);
   checkLength(cell, length);
-  const written = new Uint8Array(length);
-  written.set(current);
-  written.set(bytes, offset);
-  cell.putBytes(written);
+  const result = new Uint8Array(length);
+  result.set(current);
+  result.set(bytes, offset);
+  cell.putBytes(result);
   return integerReply(length);
 }
 

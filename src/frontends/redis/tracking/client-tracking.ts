@@ -51,7 +51,7 @@ interface TrackingState extends TrackingSettings {
   caching: 'yes' | 'no' | undefined;
   isRedirectBroken: boolean;
   /** The commands queued since `MULTI`. */
-  queued: TrackedCall[];
+  queuedCalls: TrackedCall[];
   /** With `NOLOOP`, the keys of the client's writes in flight. */
   readonly writesInFlight: string[];
   /** In `BCAST` mode, the key names to send in the next batched invalidation. */
@@ -132,7 +132,7 @@ export class ClientTracking implements KeyChangeListener {
       ...settings,
       caching: undefined,
       isRedirectBroken: false,
-      queued: [],
+      queuedCalls: [],
       writesInFlight: [],
       pendingNames: [],
     });
@@ -161,7 +161,7 @@ export class ClientTracking implements KeyChangeListener {
 
   /** Records a call that is queued for `EXEC`. */
   recordQueued(client: TrackedClient, call: TrackedCall): void {
-    this.#clients.get(client)?.queued.push(call);
+    this.#clients.get(client)?.queuedCalls.push(call);
   }
 
   /** Runs a client's command, and tracks the keys that it reads. */
@@ -169,46 +169,46 @@ export class ClientTracking implements KeyChangeListener {
     const state = this.#clients.get(client);
     if (state === undefined) return run();
     const { name } = call;
-    const calls = name === 'exec' ? state.queued : [call];
+    const calls = name === 'exec' ? state.queuedCalls : [call];
     const { mode, caching, isNoLoop } = state;
     const shouldTrack =
       mode === 'read' || (mode === 'optin' && caching === 'yes') || (mode === 'optout' && caching !== 'no');
     // `CLIENT CACHING` applies to a whole transaction.
     if (!/^(?:client|multi)$/.test(name)) state.caching = undefined;
-    if (/^(?:multi|exec|discard)$/.test(name)) state.queued = [];
+    if (/^(?:multi|exec|discard)$/.test(name)) state.queuedCalls = [];
     const keysByAccess = (access: TrackedCall['access']): readonly Buffer[] =>
       calls.flatMap((queuedCall) => (queuedCall.access === access ? queuedCall.keys : []));
-    const read = shouldTrack ? keysByAccess('read') : [];
-    const changed = isNoLoop ? keysByAccess('write') : [];
-    if (read.length + changed.length === 0) return run();
-    return this.#runTracked(client, { read, changed }, run);
+    const readKeys = shouldTrack ? keysByAccess('read') : [];
+    const writeKeys = isNoLoop ? keysByAccess('write') : [];
+    if (readKeys.length + writeKeys.length === 0) return run();
+    return this.#runTracked(client, { readKeys, writeKeys }, run);
   }
 
   async #runTracked(
     client: TrackedClient,
-    { read, changed }: { readonly read: readonly Buffer[]; readonly changed: readonly Buffer[] },
+    { readKeys, writeKeys }: { readonly readKeys: readonly Buffer[]; readonly writeKeys: readonly Buffer[] },
     run: () => Reply | Promise<Reply>,
   ): Promise<Reply> {
     const writesInFlight = this.#clients.get(client)?.writesInFlight ?? [];
-    const writtenKeys = changed.map((key) => toMapKey(client.toStoredKey(key)));
-    if (read.length > 0) await this.#subscribe();
-    for (const key of read) this.#trackRead(client, key);
-    for (const key of writtenKeys) this.#readers.get(key)?.delete(client);
-    writesInFlight.push(...writtenKeys);
+    const storedWriteKeys = writeKeys.map((key) => toMapKey(client.toStoredKey(key)));
+    if (readKeys.length > 0) await this.#subscribe();
+    for (const key of readKeys) this.#trackRead(client, key);
+    for (const key of storedWriteKeys) this.#readers.get(key)?.delete(client);
+    writesInFlight.push(...storedWriteKeys);
     const startedAtMs = this.#server.node.wallNow();
     try {
       return await run();
     } finally {
-      for (const key of writtenKeys) writesInFlight.splice(writesInFlight.indexOf(key), 1);
-      for (const key of read) void this.#scheduleExpiry(client.toStoredKey(key), startedAtMs);
+      for (const key of storedWriteKeys) writesInFlight.splice(writesInFlight.indexOf(key), 1);
+      for (const key of readKeys) void this.#scheduleExpiry(client.toStoredKey(key), startedAtMs);
     }
   }
 
   #trackRead(client: TrackedClient, key: Buffer): void {
-    const stored = toMapKey(client.toStoredKey(key));
-    const readers = this.#readers.get(stored) ?? new Map<TrackedClient, string>();
+    const storedKey = toMapKey(client.toStoredKey(key));
+    const readers = this.#readers.get(storedKey) ?? new Map<TrackedClient, string>();
     // The key is a view into the request buffer. It is copied as a string, since a small `Buffer` would keep its whole 8 KiB pool alive.
-    this.#readers.set(stored, readers.set(client, key.toString('latin1')));
+    this.#readers.set(storedKey, readers.set(client, key.toString('latin1')));
     const [oldest = ''] = this.#readers.keys();
     if (this.#readers.size > keysMax) this.#invalidate(oldest);
   }
@@ -222,8 +222,8 @@ export class ClientTracking implements KeyChangeListener {
     const expiresAtMs = version?.expiresAtMs ?? 0;
     if (read.kind === 'unavailable') this.#invalidateAt(toMapKey(key), readAtMs);
     else if (expiresAtMs > readAtMs) this.#invalidateAt(toMapKey(key), expiresAtMs);
-    const fieldMs = await nextFieldExpiryMs(this.#server.node, read, readAtMs);
-    if (fieldMs !== 0) this.#invalidateAt(toMapKey(key), fieldMs);
+    const fieldExpiryMs = await nextFieldExpiryMs(this.#server.node, read, readAtMs);
+    if (fieldExpiryMs !== 0) this.#invalidateAt(toMapKey(key), fieldExpiryMs);
   }
 
   #invalidateAt(key: string, atMs: number): void {
@@ -239,7 +239,9 @@ export class ClientTracking implements KeyChangeListener {
     for (const [client, state] of this.#clients) {
       if (state.mode !== 'bcast' || state.writesInFlight.includes(toMapKey(key))) continue;
       // As in Redis, a broadcast covers all databases.
-      const name = databases.map((database) => toKeyName(database, key)).find((found) => found !== undefined);
+      const name = databases
+        .map((database) => toKeyName(database, key))
+        .find((keyName) => keyName !== undefined);
       const matchesPrefix =
         state.prefixes.length === 0 || state.prefixes.some((prefix) => startsWith(name, prefix));
       if (name === undefined || !matchesPrefix) continue;
@@ -305,8 +307,8 @@ export class ClientTracking implements KeyChangeListener {
       isSharded: false,
       isInternal: true,
     });
-    void delivery.then((clients) => {
-      if (clients > 0) return;
+    void delivery.then((receiverCount) => {
+      if (receiverCount > 0) return;
       state.isRedirectBroken = true;
       const items = [textReply('tracking-redir-broken'), integerReply(redirect)];
       if (client.protocol === 3) client.push({ kind: 'push', items });

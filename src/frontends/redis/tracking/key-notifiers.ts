@@ -32,7 +32,7 @@ export function createKeyNotifiers(server: Server): KeyNotifiers {
   });
   const { node, sessions, access, after } = server;
   node.messages.keyNotifications.goneKeys = createEvictionListener(node, {
-    isWanted: () => keyspaceEvents.isEventEnabled('evicted'),
+    isEnabled: () => keyspaceEvents.isEventEnabled('evicted'),
     emit: (key) => emit(key, 'evicted'),
   });
   const tracking = new ClientTracking({ node, sessions, access, after, expiryTracker });

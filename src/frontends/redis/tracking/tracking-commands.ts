@@ -24,7 +24,7 @@ export function toTrackedCall({ command, args }: Call): TrackedCall {
   return { name: command.name, access, keys: access === undefined ? [] : extractKeys(command, args) };
 }
 
-export async function track(session: Session, args: Args): Promise<Reply> {
+export async function setTracking(session: Session, args: Args): Promise<Reply> {
   const { tracking } = session.server;
   const setting = toKeyword(args[2]);
   const options = parseTrackingOptions(args.slice(3));
@@ -107,9 +107,9 @@ function modeSwitchError(mode: string): CommandError {
 
 /** Rejects overlapping prefixes. A key that matched two prefixes would be invalidated twice. */
 function checkOverlaps(prefixes: Args, existingPrefixes: Args): void {
-  const overlaps = (left: Buffer, other: Buffer): boolean => {
-    const length = Math.min(left.length, other.length);
-    return left.subarray(0, length).equals(other.subarray(0, length));
+  const overlaps = (left: Buffer, right: Buffer): boolean => {
+    const length = Math.min(left.length, right.length);
+    return left.subarray(0, length).equals(right.subarray(0, length));
   };
   const rule = 'Prefixes for a single client must not overlap.';
   for (const [index, prefix] of prefixes.entries()) {
@@ -143,8 +143,8 @@ export function setCaching(session: Session, args: Args): Reply {
   if (caching !== 'yes' && caching !== 'no') throw syntaxError();
   const requiredMode = caching === 'yes' ? 'optin' : 'optout';
   if (mode !== requiredMode) {
-    const names = `${caching.toUpperCase()} is only valid when tracking is enabled in ${requiredMode.toUpperCase()}`;
-    throw trackingError(`CLIENT CACHING ${names} mode.`);
+    const reason = `${caching.toUpperCase()} is only valid when tracking is enabled in ${requiredMode.toUpperCase()}`;
+    throw trackingError(`CLIENT CACHING ${reason} mode.`);
   }
   tracking.setCaching(session, caching);
   return okReply;

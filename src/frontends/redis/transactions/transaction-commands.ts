@@ -87,7 +87,7 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
     session.watched = refusal;
     throw refusal;
   }
-  const added = await mapInBatches(keys.slice(watched.length), async (key) => {
+  const newWatchedKeys = await mapInBatches(keys.slice(watched.length), async (key) => {
     const result = await runOperation(session.server, [session], {
       mode: 'dry run',
       keys: [key],
@@ -96,7 +96,7 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
     if ('kind' in result) throw new CommandError(result.text);
     return result;
   });
-  session.watched = [...watched, ...added];
+  session.watched = [...watched, ...newWatchedKeys];
   return okReply;
 }
 

@@ -94,8 +94,8 @@ class SmallReservation extends Reservation {
 
   /** While an update is deferred, later updates are deferred too (memory/operation-meter.ts). Wait for all, so that none overtakes it. */
   override async wait(): Promise<void> {
-    const { server, deferred } = this.#session;
-    while (!this.#isExhausted && this.unfinished > deferred.length)
+    const { server, deferredMeters } = this.#session;
+    while (!this.#isExhausted && this.unfinished > deferredMeters.length)
       await new Promise<void>((resolve) => server.after(1, resolve));
     this.#isExhausted = true;
     throw needsMemory;

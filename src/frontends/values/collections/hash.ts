@@ -44,11 +44,11 @@ export interface HashExpiry {
 /** The format version of a small hash with field expiries. */
 export const expiringFormat = 2;
 /** Each write to a large hash deletes up to this many expired fields, plus two more for each expiry that it sets. */
-const removedPerWrite = 16;
+const expiredRemovalsPerWrite = 16;
 /** Reading all fields in stored order is several times faster per field than skipping the expired ones. It stops paying at this ratio. */
-const expiredPerVisibleMax = 4;
+const expiredRatioMax = 4;
 /** A scan can sort up to this many visible fields in each call, instead of stepping through the expired fields between them. */
-const sortedPerScanMax = 4_096;
+const sortedScanFieldsMax = 4_096;
 /** The number of fields that an iteration reads at a time, and the least that a scan returns after sorting. */
 const fieldBatchSize = 256;
 
@@ -120,7 +120,7 @@ export class Hash extends MapCollection<BinaryText> {
 
   /** Whether this is a large hash in which the hidden fields far outnumber the visible ones. */
   get isMostlyExpired(): boolean {
-    return this.isLarge && this.#hiddenCount > expiredPerVisibleMax * this.size;
+    return this.isLarge && this.#hiddenCount > expiredRatioMax * this.size;
   }
 
   /** Maps each visible field that has an expiry to its expiry time (wall-clock ms). */
@@ -132,7 +132,7 @@ export class Hash extends MapCollection<BinaryText> {
   }
 
   /** Returns a hash with the same visible fields, for storing under another key. Copying it does not copy a mass of hidden fields. */
-  toCopyable(): Hash {
+  compactForCopy(): Hash {
     return this.isMostlyExpired ? new Hash().append(this.expiringElements(0, this.size)) : this;
   }
 
@@ -162,8 +162,8 @@ export class Hash extends MapCollection<BinaryText> {
    * Deletes a limited number of hidden fields from a large hash before it is written. A small hash needs no cleanup, because its hidden
    * fields are never serialised.
    */
-  removeSomeExpired(): void {
-    if (this.isLarge) this.#removeHidden(removedPerWrite + 2 * this.#newExpiryCount);
+  purgeExpiredBatch(): void {
+    if (this.isLarge) this.#removeHidden(expiredRemovalsPerWrite + 2 * this.#newExpiryCount);
     this.#newExpiryCount = 0;
   }
 
@@ -189,10 +189,13 @@ export class Hash extends MapCollection<BinaryText> {
 
   /**
    * Updates `expiry` from `keyMs`, the expiry that a client set on the key. Returns the expiry to set on the stored record. If this object
-   * holds only part of a hash, pass the whole hash's `lastExpiryMs` as `lastMs`.
+   * holds only part of a hash, pass the whole hash's `lastExpiryMs` as `lastFieldExpiryMs`.
    */
-  updateRecordExpiry(keyMs: number, lastMs = this.lastExpiryMs): number {
-    this.expiry = lastMs !== 0 && (keyMs === 0 || lastMs < keyMs) ? { recordMs: lastMs, keyMs } : undefined;
+  updateRecordExpiry(keyMs: number, lastFieldExpiryMs = this.lastExpiryMs): number {
+    this.expiry =
+      lastFieldExpiryMs !== 0 && (keyMs === 0 || lastFieldExpiryMs < keyMs)
+        ? { recordMs: lastFieldExpiryMs, keyMs }
+        : undefined;
     return this.expiry?.recordMs ?? keyMs;
   }
 
@@ -256,13 +259,13 @@ export class Hash extends MapCollection<BinaryText> {
 
   override [Symbol.iterator](): IterableIterator<Field> {
     if (this.isMostlyExpired) return iterateInBatches(this.#unexpiredFields());
-    const all = super[Symbol.iterator]();
-    return this.#hiddenCount === 0 ? all : this.#filterVisible(all, ([name]) => name);
+    const allFields = super[Symbol.iterator]();
+    return this.#hiddenCount === 0 ? allFields : this.#filterVisible(allFields, ([name]) => name);
   }
 
   *#filterVisible<Item>(items: Iterable<Item>, getName: (item: Item) => BinaryText): Generator<Item> {
-    const hidden = new Set(this.#hiddenNames());
-    for (const item of items) if (!hidden.has(getName(item))) yield item;
+    const hiddenNames = new Set(this.#hiddenNames());
+    for (const item of items) if (!hiddenNames.has(getName(item))) yield item;
   }
 
   /** The visible fields, accessible by index. */
@@ -272,24 +275,24 @@ export class Hash extends MapCollection<BinaryText> {
   }
 
   #unexpiredFields(): UnexpiredFields {
-    const [[fields], [expiring] = []] = [super.trees, this.#expiries?.trees];
+    const [[fields], [expiringFields] = []] = [super.trees, this.#expiries?.trees];
     assert(
-      fields !== undefined && expiring !== undefined,
+      fields !== undefined && expiringFields !== undefined,
       'expected a hash with hidden fields to have expiries',
     );
     const byExpiry = this.#expiries?.elements ?? [];
-    return new UnexpiredFields({ fields, expiring, byExpiry, expired: this.#hiddenCount });
+    return new UnexpiredFields({ fields, expiringFields, byExpiry, expiredCount: this.#hiddenCount });
   }
 
   /** Returns a range of `elements` with their expiries, in the form that `append` accepts. */
-  expiringElements(startIndex: number, expiry: number): readonly Element[] {
-    const fields = this.elements.slice(startIndex, expiry);
+  expiringElements(start: number, end: number): readonly Element[] {
+    const fields = this.elements.slice(start, end);
     this.#expiries?.prefetch(fields.map(([name]) => name));
     return fields.map(([name, value]) => [name, value, this.getFieldExpiry(name)]);
   }
 
   override scan(hash: number, count: number): ScanBatch<Field> {
-    if (this.isMostlyExpired && this.size <= sortedPerScanMax) {
+    if (this.isMostlyExpired && this.size <= sortedScanFieldsMax) {
       const { elements: names, next } = scanNames(this.keys(), hash, Math.max(count, fieldBatchSize));
       super.prefetch(names);
       return { elements: names.map((name) => [name, super.get(name) ?? '']), next };

@@ -79,11 +79,12 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   }
 
   /** Replaces the items in a range of positions. */
-  replace({ start, end }: TreeRange, added: readonly BinaryText[] = []): void {
+  replace({ start, end }: TreeRange, newItems: readonly BinaryText[] = []): void {
     if (this.#content instanceof BTree) {
-      const rest = this.#content.removeRange(start, end);
-      this.#content = added.length === 0 ? rest : rest.insertAt(start, added.map(toEntry));
-    } else this.#content = this.#content.slice(0, start).concat(added, this.#content.slice(end));
+      const remainingTree = this.#content.removeRange(start, end);
+      this.#content =
+        newItems.length === 0 ? remainingTree : remainingTree.insertAt(start, newItems.map(toEntry));
+    } else this.#content = this.#content.slice(0, start).concat(newItems, this.#content.slice(end));
   }
 }
 

@@ -150,10 +150,10 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
     const { tree } = this.#tree;
     const start = tree.rank(encodeHashKey(hash));
     for (let limit = count; ; limit *= 2) {
-      const found = tree.slice(start, start + limit + 1);
-      if (found.length <= limit) return { elements: this.#decodeEntries(found), next: 0 };
-      const nextHash = decodeKeyHash(found.at(-1)?.key ?? encodeHashKey(0));
-      const elements = found.filter(({ key }) => decodeKeyHash(key) < nextHash);
+      const page = tree.slice(start, start + limit + 1);
+      if (page.length <= limit) return { elements: this.#decodeEntries(page), next: 0 };
+      const nextHash = decodeKeyHash(page.at(-1)?.key ?? encodeHashKey(0));
+      const elements = page.filter(({ key }) => decodeKeyHash(key) < nextHash);
       if (elements.length > 0) return { elements: this.#decodeEntries(elements), next: nextHash };
     }
   }
@@ -161,12 +161,15 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
 
 /** Like `MapCollection.scan`, for names that are in no particular order. */
 export function scanNames(names: Iterable<BinaryText>, from: number, count: number): ScanBatch<BinaryText> {
-  const ordered = Array.from(names, (name) => ({ name, hash: decodeKeyHash(encodeNameKey(toBytes(name))) }))
+  const sortedNames = Array.from(names, (name) => ({
+    name,
+    hash: decodeKeyHash(encodeNameKey(toBytes(name))),
+  }))
     .filter(({ hash }) => hash >= from)
     .sort((left, right) => left.hash - right.hash);
   let end = count;
-  while (end < ordered.length && ordered[end]?.hash === ordered[end - 1]?.hash) end++;
-  return { elements: ordered.slice(0, end).map(({ name }) => name), next: ordered[end]?.hash ?? 0 };
+  while (end < sortedNames.length && sortedNames[end]?.hash === sortedNames[end - 1]?.hash) end++;
+  return { elements: sortedNames.slice(0, end).map(({ name }) => name), next: sortedNames[end]?.hash ?? 0 };
 }
 
 function scanMap<Value>(

@@ -32,13 +32,13 @@ const noValue = new Uint8Array(0);
 export class SortedSet extends MapCollection<number> {
   readonly kind = 'zset';
   /** The score index of a large set. Each key is a score followed by a member. */
-  readonly #byScore: TreeEditor;
+  readonly #scoreIndex: TreeEditor;
   /** The cached sort order of a small set. Any change invalidates it. */
-  #sorted: readonly ScoredMember[] | undefined;
+  #sortedMembers: readonly ScoredMember[] | undefined;
 
   constructor(content: Map<BinaryText, number> | readonly BTree[] = new Map()) {
     super(content, { encode: (score) => encodeScoreKey(score), decode: decodeKeyScore });
-    this.#byScore = new TreeEditor(content instanceof Map ? undefined : content[1]);
+    this.#scoreIndex = new TreeEditor(content instanceof Map ? undefined : content[1]);
   }
 
   static read(reader: TextReader, count: number): SortedSet {
@@ -48,7 +48,7 @@ export class SortedSet extends MapCollection<number> {
   }
 
   override get trees(): readonly BTree[] {
-    if (this.isLarge) return [...super.trees, this.#byScore.tree];
+    if (this.isLarge) return [...super.trees, this.#scoreIndex.tree];
     const entries = Array.from(this, ([member, score]) => ({
       key: encodeScoreKey(score, toBytes(member)),
       value: noValue,
@@ -72,16 +72,16 @@ export class SortedSet extends MapCollection<number> {
     if (!this.isLarge) return;
     super.prefetch(members);
     const indexKeys = members.flatMap((member, index) => {
-      const [score, next] = [this.get(member), scores[index]];
+      const [score, newScore] = [this.get(member), scores[index]];
       const currentKeys = score === undefined ? [] : [toIndexKey(member, score)];
-      return next === undefined ? currentKeys : [...currentKeys, toIndexKey(member, next)];
+      return newScore === undefined ? currentKeys : [...currentKeys, toIndexKey(member, newScore)];
     });
-    this.#byScore.prefetch(indexKeys);
+    this.#scoreIndex.prefetch(indexKeys);
   }
 
   override set(member: BinaryText, score: number): this {
     this.#unindex(member);
-    if (this.isLarge) this.#byScore.set(toIndexKey(member, score), noValue);
+    if (this.isLarge) this.#scoreIndex.set(toIndexKey(member, score), noValue);
     return super.set(member, score);
   }
 
@@ -92,15 +92,16 @@ export class SortedSet extends MapCollection<number> {
 
   /** Removes a member from the score index, and invalidates the cached sort order. */
   #unindex(member: BinaryText): void {
-    this.#sorted = undefined;
+    this.#sortedMembers = undefined;
     const score = this.isLarge ? this.get(member) : undefined;
-    if (score !== undefined) this.#byScore.delete(toIndexKey(member, score));
+    if (score !== undefined) this.#scoreIndex.delete(toIndexKey(member, score));
   }
 
   /** The members in score order. */
   override get elements(): Indexable<ScoredMember> {
-    if (!this.isLarge) return (this.#sorted ??= [...super[Symbol.iterator]()].sort(compareScored));
-    const { tree } = this.#byScore;
+    if (!this.isLarge)
+      return (this.#sortedMembers ??= [...super[Symbol.iterator]()].sort(compareScoredMembers));
+    const { tree } = this.#scoreIndex;
     return {
       length: tree.length,
       at: (position) => tree.slice(position, position + 1).map(decodeScoredMember)[0],
@@ -113,13 +114,13 @@ export class SortedSet extends MapCollection<number> {
   }
 
   *#walk(): Generator<ScoredMember> {
-    for (const entries of iterateBatches(this.#byScore.tree)) yield* entries.map(decodeScoredMember);
+    for (const entries of iterateBatches(this.#scoreIndex.tree)) yield* entries.map(decodeScoredMember);
   }
 
   /** The rank of `member`, given its score. */
   rankOf(member: BinaryText, score: number): number {
-    if (this.isLarge) return this.#byScore.tree.rank(encodeScoreKey(score, toBytes(member)));
-    return this.#findFirst((scored) => compareScored(scored, [member, score]) >= 0);
+    if (this.isLarge) return this.#scoreIndex.tree.rank(encodeScoreKey(score, toBytes(member)));
+    return this.#findFirst((scoredMember) => compareScoredMembers(scoredMember, [member, score]) >= 0);
   }
 
   findScoreRange(min: RangeBound<number>, max: RangeBound<number>): TreeRange {
@@ -133,7 +134,7 @@ export class SortedSet extends MapCollection<number> {
    */
   #rankOfScore(score: number, isExclusive: boolean): number {
     if (this.isLarge)
-      return this.#byScore.tree.rank(isExclusive ? keyAfterScore(score) : encodeScoreKey(score));
+      return this.#scoreIndex.tree.rank(isExclusive ? keyAfterScore(score) : encodeScoreKey(score));
     return this.#findFirst(([, other]) => (isExclusive ? other > score : other >= score));
   }
 
@@ -160,7 +161,10 @@ export class SortedSet extends MapCollection<number> {
   }
 }
 
-function compareScored([member, score]: ScoredMember, [otherMember, otherScore]: ScoredMember): number {
+function compareScoredMembers(
+  [member, score]: ScoredMember,
+  [otherMember, otherScore]: ScoredMember,
+): number {
   // Scores are compared, not subtracted, because `Infinity - Infinity` is NaN.
   if (score !== otherScore) return score < otherScore ? -1 : 1;
   if (member === otherMember) return 0;
@@ -178,9 +182,9 @@ function decodeScoredMember({ key }: Entry): ScoredMember {
 /** A key that sorts after all members with this score. */
 function keyAfterScore(score: number): Uint8Array {
   const key = encodeScoreKey(score);
-  for (let at = key.length - 1; at >= 0; at--) {
-    key[at] = ((key[at] ?? 0) + 1) & 0xff;
-    if (key[at] !== 0) break;
+  for (let index = key.length - 1; index >= 0; index--) {
+    key[index] = ((key[index] ?? 0) + 1) & 0xff;
+    if (key[index] !== 0) break;
   }
   return key;
 }

@@ -37,7 +37,7 @@ export class TreeEditor {
   readonly #mapping: KeyMapping;
   readonly #edits = new Map<BinaryText, KeyEdit>();
   /** Whether all buffered edits are appends. */
-  #onlyAppends = true;
+  #isAppendOnly = true;
   /** Cached lookup results by name. They do not reflect the buffered edits. */
   #lookupCache = new Map<BinaryText, KeyEdit>();
 
@@ -54,13 +54,13 @@ export class TreeEditor {
 
   /** Number of entries. Appended entries are counted without editing the tree. */
   get length(): number {
-    return this.#onlyAppends ? this.#base.length + this.#edits.size : this.tree.length;
+    return this.#isAppendOnly ? this.#base.length + this.#edits.size : this.tree.length;
   }
 
   #replace(tree: BTree): void {
     this.#base = tree;
     this.#edits.clear();
-    this.#onlyAppends = true;
+    this.#isAppendOnly = true;
     this.#lookupCache.clear();
   }
 
@@ -82,10 +82,10 @@ export class TreeEditor {
     const cached = this.#edits.get(name) ?? this.#lookupCache.get(name);
     if (cached !== undefined) return cached;
     const key = this.#mapping.toKey(toBytes(name));
-    const found = { key, entry: this.#base.find(key) };
+    const lookup = { key, entry: this.#base.find(key) };
     if (this.#lookupCache.size >= lookupCacheMax) this.#lookupCache.clear();
-    this.#lookupCache.set(name, found);
-    return found;
+    this.#lookupCache.set(name, lookup);
+    return lookup;
   }
 
   /** Looks up several names in one batch and caches the results, so that their pages are fetched together. */
@@ -101,27 +101,27 @@ export class TreeEditor {
   getMany(names: readonly BinaryText[], bytesMax: number): (BinaryText | undefined)[] {
     this.prefetch(names);
     const entries = names.map((name) => this.#find(name).entry);
-    const fitting = entries.slice(0, countFitting(entries, bytesMax));
-    const values = this.#base.readValues(fitting.flatMap((entry) => entry ?? []));
-    return fitting.map((entry) => entry && toBinaryText(values.shift() ?? entry.key));
+    const entriesWithinLimit = entries.slice(0, countWithinLimit(entries, bytesMax));
+    const values = this.#base.readValues(entriesWithinLimit.flatMap((entry) => entry ?? []));
+    return entriesWithinLimit.map((entry) => entry && toBinaryText(values.shift() ?? entry.key));
   }
 
   set(name: BinaryText, value: BinaryText | Uint8Array): void {
     const key = this.#toKey(name);
     const bytes = typeof value === 'string' ? toBytes(value) : value;
-    this.#onlyAppends = false;
+    this.#isAppendOnly = false;
     this.#edits.set(name, { key, entry: { key, value: bytes, expiresAtMs: 0 } });
   }
 
   /** Adds an entry whose name sorts after all other names. */
   append(name: BinaryText, value: BinaryText): void {
-    const onlyAppends = this.#onlyAppends;
+    const wasAppendOnly = this.#isAppendOnly;
     this.set(name, value);
-    this.#onlyAppends = onlyAppends;
+    this.#isAppendOnly = wasAppendOnly;
   }
 
   delete(name: BinaryText): void {
-    this.#onlyAppends = false;
+    this.#isAppendOnly = false;
     this.#edits.set(name, { key: this.#toKey(name) });
   }
 
@@ -129,11 +129,11 @@ export class TreeEditor {
     return this.#lookupCache.get(name)?.key ?? this.#mapping.toKey(toBytes(name));
   }
 
-  /** The position range of the names from `from` (inclusive) to `before` (exclusive). Without `before`, the range extends to the end. */
-  findRange(from: BinaryText, before?: BinaryText): TreeRange {
+  /** The position range of the names from `from` (inclusive) to `to` (exclusive). Without `to`, the range extends to the end. */
+  findRange(from: BinaryText, to?: BinaryText): TreeRange {
     const { tree } = this;
     const start = tree.rank(toBytes(from));
-    return { start, end: before === undefined ? tree.length : Math.max(start, tree.rank(toBytes(before))) };
+    return { start, end: to === undefined ? tree.length : Math.max(start, tree.rank(toBytes(to))) };
   }
 
   /**
@@ -145,7 +145,9 @@ export class TreeEditor {
     { bytesMax = Infinity, readAhead }: { readonly bytesMax?: number; readonly readAhead?: 'ahead' } = {},
   ): (readonly [name: BinaryText, value: BinaryText])[] {
     const entries: readonly Entry[] = this.tree.slice(start, end, readAhead);
-    return this.toPairs(bytesMax === Infinity ? entries : entries.slice(0, countFitting(entries, bytesMax)));
+    return this.toPairs(
+      bytesMax === Infinity ? entries : entries.slice(0, countWithinLimit(entries, bytesMax)),
+    );
   }
 
   /** Converts entries of this tree to name-value pairs. */
@@ -171,7 +173,7 @@ export function* iterateBatches(tree: BTree, start = 0, end = tree.length): Gene
     const to = Math.min(from + batchEntriesMax, end);
     let rest = tree.slice(from, to, to < end ? 'ahead' : undefined);
     while (rest.length > 0) {
-      const count = countFitting(rest, batchBytesMax);
+      const count = countWithinLimit(rest, batchBytesMax);
       yield count === rest.length ? rest : rest.slice(0, count);
       rest = rest.slice(count);
     }
@@ -179,7 +181,7 @@ export function* iterateBatches(tree: BTree, start = 0, end = tree.length): Gene
 }
 
 /** The number of leading entries whose values total at most `bytesMax`. The first entry is always included, whatever its size. */
-function countFitting(entries: readonly (Entry | undefined)[], bytesMax: number): number {
+function countWithinLimit(entries: readonly (Entry | undefined)[], bytesMax: number): number {
   let bytes = 0;
   const end = entries.findIndex((entry, index) => {
     if (entry !== undefined) bytes += valueLength(entry);

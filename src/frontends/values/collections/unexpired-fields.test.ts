@@ -55,7 +55,7 @@ test('every way of reading a large hash yields exactly its unexpired fields', ()
       const expected = visible.map(([name, value]) => `${name} ${value}`).sort();
       const { elements } = open();
       const all = elements.slice(0, elements.length + 5);
-      for (const fields of [all, [...open()], scanned(open), [...open().toCopyable()]])
+      for (const fields of [all, [...open()], scanned(open), [...open().compactForCopy()]])
         assert.deepEqual(fields.map((field) => field.join(' ')).sort(), expected);
       assert.deepEqual(
         [...open().keys()],
@@ -63,7 +63,7 @@ test('every way of reading a large hash yields exactly its unexpired fields', ()
       );
       assert.deepEqual(open().elements.slice(start, start + 150), all.slice(start, start + 150));
       assert.deepEqual(elements.at(start), all[start]);
-      for (const hash of [open(), open().toCopyable()])
+      for (const hash of [open(), open().compactForCopy()])
         assert.deepEqual([...hash.expiries.values()], new Array(sizes.expiring).fill(laterMs));
     }),
     { numRuns: 25 },
@@ -77,7 +77,7 @@ test('no read visits the pages of expired fields', () => {
     iterate: (hash) => [...hash],
     names: (hash) => [...hash.keys()],
     expiries: (hash) => hash.expiries,
-    copy: (hash) => hash.toCopyable().trees.map((tree) => tree.within(undefined)),
+    copy: (hash) => hash.compactForCopy().trees.map((tree) => tree.within(undefined)),
     scan: () => scanned(open),
   };
   const stored = open().trees.reduce((sum, tree) => sum + tree.pages, 0);

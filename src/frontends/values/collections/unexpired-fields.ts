@@ -21,16 +21,16 @@ export interface HashTrees {
   /** All stored fields. */
   readonly fields: BTree;
   /** The fields that have an expiry, under the same keys as in `fields`. */
-  readonly expiring: BTree;
-  /** The same fields in the order of their expiry times. The first `expired` of them have expired. */
+  readonly expiringFields: BTree;
+  /** The same fields in the order of their expiry times. The first `expiredCount` of them have expired. */
   readonly byExpiry: Indexable<ScoredMember>;
-  readonly expired: number;
+  readonly expiredCount: number;
 }
 
 /** A position in the tree of all fields, and the number of persistent fields before it. */
 interface Bound {
   readonly position: number;
-  readonly persistent: number;
+  readonly persistentCount: number;
 }
 
 /** A range of the binary search. It keeps what it has read, for callers that pick many positions. */
@@ -38,7 +38,7 @@ interface Span {
   readonly from: Bound;
   readonly to: Bound;
   halves?: readonly [Span, Span];
-  persistent?: readonly Entry[];
+  persistentEntries?: readonly Entry[];
 }
 
 /** A span of at most this many fields is read whole. That is a few pages, which costs about as much as dividing the span further. */
@@ -50,11 +50,11 @@ export class UnexpiredFields implements Indexable<Field> {
   readonly #rootSpan: Span;
 
   constructor(trees: HashTrees) {
-    const { fields, expiring, expired } = trees;
+    const { fields, expiringFields, expiredCount } = trees;
     this.#trees = trees;
-    this.length = fields.length - expired;
-    const to = { position: fields.length, persistent: fields.length - expiring.length };
-    this.#rootSpan = { from: { position: 0, persistent: 0 }, to };
+    this.length = fields.length - expiredCount;
+    const to = { position: fields.length, persistentCount: fields.length - expiringFields.length };
+    this.#rootSpan = { from: { position: 0, persistentCount: 0 }, to };
   }
 
   at(position: number): Field | undefined {
@@ -76,13 +76,13 @@ export class UnexpiredFields implements Indexable<Field> {
   }
 
   #entries(start: number, end: number): readonly Entry[] {
-    const { fields, byExpiry, expired } = this.#trees;
-    const { persistent } = this.#rootSpan.to;
+    const { fields, byExpiry, expiredCount } = this.#trees;
+    const { persistentCount } = this.#rootSpan.to;
     const entries: Entry[] = [];
     this.#collectPersistent(this.#rootSpan, { start, end }, entries);
-    if (end <= persistent) return entries;
-    const first = expired - persistent;
-    const expiring = byExpiry.slice(first + Math.max(start, persistent), first + end);
+    if (end <= persistentCount) return entries;
+    const offset = expiredCount - persistentCount;
+    const expiring = byExpiry.slice(offset + Math.max(start, persistentCount), offset + end);
     for (const entry of fields.findMany(expiring.map(([name]) => encodeNameKey(toBytes(name))))) {
       if (entry === undefined)
         throw new StoreError('RECORD_INVALID', 'invalid hash: it has an expiry for a missing field');
@@ -94,25 +94,28 @@ export class UnexpiredFields implements Indexable<Field> {
   #collectPersistent(
     span: Span,
     range: { readonly start: number; readonly end: number },
-    found: Entry[],
+    entries: Entry[],
   ): void {
     const { from, to } = span;
-    const [start, end] = [Math.max(range.start, from.persistent), Math.min(range.end, to.persistent)];
+    const [start, end] = [
+      Math.max(range.start, from.persistentCount),
+      Math.min(range.end, to.persistentCount),
+    ];
     if (start >= end) return;
     if (to.position - from.position > leafSpanMax) {
-      for (const half of (span.halves ??= this.#split(span))) this.#collectPersistent(half, range, found);
+      for (const half of (span.halves ??= this.#split(span))) this.#collectPersistent(half, range, entries);
       return;
     }
-    span.persistent ??= this.#readPersistent(span);
-    found.push(...span.persistent.slice(start - from.persistent, end - from.persistent));
+    span.persistentEntries ??= this.#readPersistent(span);
+    entries.push(...span.persistentEntries.slice(start - from.persistentCount, end - from.persistentCount));
   }
 
   #split({ from, to }: Span): readonly [Span, Span] {
-    const { fields, expiring } = this.#trees;
+    const { fields, expiringFields } = this.#trees;
     const position = Math.floor((from.position + to.position) / 2);
     const entry = fields.at(position);
     assert(entry !== undefined, 'expected a span to lie within the tree');
-    const middle = { position, persistent: position - expiring.rank(entry.key) };
+    const middle = { position, persistentCount: position - expiringFields.rank(entry.key) };
     return [
       { from, to: middle },
       { from: middle, to },
@@ -120,14 +123,17 @@ export class UnexpiredFields implements Indexable<Field> {
   }
 
   #readPersistent({ from, to }: Span): readonly Entry[] {
-    const { fields, expiring } = this.#trees;
-    const expiringEntries = expiring.slice(from.position - from.persistent, to.position - to.persistent);
-    let next = 0;
+    const { fields, expiringFields } = this.#trees;
+    const expiringEntries = expiringFields.slice(
+      from.position - from.persistentCount,
+      to.position - to.persistentCount,
+    );
+    let expiringIndex = 0;
     return fields.slice(from.position, to.position).filter(({ key }) => {
-      const candidate = expiringEntries[next];
-      const expires = candidate !== undefined && equalBytes(candidate.key, key);
-      if (expires) next++;
-      return !expires;
+      const candidate = expiringEntries[expiringIndex];
+      const hasExpiry = candidate !== undefined && equalBytes(candidate.key, key);
+      if (hasExpiry) expiringIndex++;
+      return !hasExpiry;
     });
   }
 }

@@ -66,13 +66,13 @@ const idBytes = 16;
 const allConsumers = 0;
 
 export class ConsumerGroup {
-  readonly #metadata: TreeEditor;
-  readonly #pending: TreeEditor;
+  readonly #metadataTree: TreeEditor;
+  readonly #pendingTree: TreeEditor;
   #state: GroupState;
 
   constructor({ metadata, pending }: GroupTrees, state: GroupState) {
-    this.#metadata = metadata;
-    this.#pending = pending;
+    this.#metadataTree = metadata;
+    this.#pendingTree = pending;
     this.#state = state;
   }
 
@@ -100,7 +100,7 @@ export class ConsumerGroup {
     this.#state = state;
     const { name, number, consumersAdded, entriesRead, lastId } = state;
     const numbers = [number, consumersAdded, entriesRead === undefined ? 0 : entriesRead + 1];
-    this.#metadata.set(`g${name}`, numbers.map(encodeVarint).join('') + encodeStreamId(lastId));
+    this.#metadataTree.set(`g${name}`, numbers.map(encodeVarint).join('') + encodeStreamId(lastId));
   }
 
   /** Deletes the group with its consumers and pending entries. */
@@ -108,10 +108,10 @@ export class ConsumerGroup {
     const { name, number } = this.#state;
     const [groupKey, nextGroupKey] = [encodeNumber(number), encodeNumber(number + 1)];
     for (const kind of ['c', 'n']) {
-      this.#metadata.removeRange(this.#metadata.findRange(kind + groupKey, kind + nextGroupKey));
+      this.#metadataTree.removeRange(this.#metadataTree.findRange(kind + groupKey, kind + nextGroupKey));
     }
-    this.#metadata.delete(`g${name}`);
-    this.#pending.removeRange(this.#pending.findRange(groupKey, nextGroupKey));
+    this.#metadataTree.delete(`g${name}`);
+    this.#pendingTree.removeRange(this.#pendingTree.findRange(groupKey, nextGroupKey));
   }
 
   get consumerCount(): number {
@@ -121,23 +121,23 @@ export class ConsumerGroup {
 
   /** All consumers, sorted by name. */
   get consumers(): readonly Consumer[] {
-    const entries = this.#metadata.slice(this.#consumerRange);
+    const entries = this.#metadataTree.slice(this.#consumerRange);
     return entries.map(([key, value]) => decodeConsumer(key.slice(1 + numberBytes), value));
   }
 
   get #consumerRange(): TreeRange {
     const { number } = this.#state;
-    return this.#metadata.findRange(`c${encodeNumber(number)}`, `c${encodeNumber(number + 1)}`);
+    return this.#metadataTree.findRange(`c${encodeNumber(number)}`, `c${encodeNumber(number + 1)}`);
   }
 
   consumer(name: BinaryText): Consumer | undefined {
-    const value = this.#metadata.get(this.#consumerKey(name));
+    const value = this.#metadataTree.get(this.#consumerKey(name));
     return value === undefined ? undefined : decodeConsumer(name, value);
   }
 
   /** Resolves a consumer number, as stored in a `Delivery`, to the consumer's name. */
   getConsumerName(number: number): BinaryText {
-    return this.#metadata.get(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`) ?? '';
+    return this.#metadataTree.get(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`) ?? '';
   }
 
   /** Updates a consumer's last-seen time, and its last-active time unless it is `idle`. Creates the consumer if it is new. */
@@ -146,7 +146,7 @@ export class ConsumerGroup {
     const number = existing?.number ?? this.#state.consumersAdded + 1;
     if (existing === undefined) {
       this.#save({ ...this.#state, consumersAdded: number });
-      this.#metadata.set(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`, name);
+      this.#metadataTree.set(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`, name);
     }
     const consumer = {
       name,
@@ -154,17 +154,17 @@ export class ConsumerGroup {
       seenMs: nowMs,
       activeMs: activity === 'active' ? nowMs : existing?.activeMs,
     };
-    this.#metadata.set(this.#consumerKey(name), encodeConsumer(consumer));
+    this.#metadataTree.set(this.#consumerKey(name), encodeConsumer(consumer));
     return consumer;
   }
 
   /** Removes a consumer with its pending entries. */
   removeConsumer({ name, number }: Consumer): void {
     for (const id of this.pendingIds(this.findPendingRange(minStreamId, maxStreamId, number)))
-      this.#pending.delete(this.#pendingKey(allConsumers, id));
-    this.#pending.removeRange(this.findPendingRange(minStreamId, maxStreamId, number));
-    this.#metadata.delete(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`);
-    this.#metadata.delete(this.#consumerKey(name));
+      this.#pendingTree.delete(this.#pendingKey(allConsumers, id));
+    this.#pendingTree.removeRange(this.findPendingRange(minStreamId, maxStreamId, number));
+    this.#metadataTree.delete(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`);
+    this.#metadataTree.delete(this.#consumerKey(name));
   }
 
   #consumerKey(consumer: BinaryText): BinaryText {
@@ -178,7 +178,7 @@ export class ConsumerGroup {
       nextId === undefined
         ? encodeNumber(this.#state.number) + encodeNumber(consumer + 1)
         : this.#pendingKey(consumer, nextId);
-    return this.#pending.findRange(this.#pendingKey(consumer, first), end);
+    return this.#pendingTree.findRange(this.#pendingKey(consumer, first), end);
   }
 
   pendingCount(consumer = allConsumers): number {
@@ -188,7 +188,7 @@ export class ConsumerGroup {
 
   /** The ids in a position range returned by `findPendingRange`. */
   pendingIds(range: TreeRange): StreamId[] {
-    return this.#pending.slice(range).map(([key]) => decodeStreamId(key));
+    return this.#pendingTree.slice(range).map(([key]) => decodeStreamId(key));
   }
 
   /** The pending entries in a position range returned by `findPendingRange`, each with its consumer, delivery time and delivery count. */
@@ -203,12 +203,12 @@ export class ConsumerGroup {
 
   /** Prefetches the B+tree pages of several pending entries in one batch. */
   prefetchPending(ids: readonly StreamId[]): void {
-    this.#pending.prefetch(ids.map((id) => this.#pendingKey(allConsumers, id)));
+    this.#pendingTree.prefetch(ids.map((id) => this.#pendingKey(allConsumers, id)));
   }
 
   /** The delivery state of a pending entry; undefined if the entry is not pending. */
   findDelivery(id: StreamId): Delivery | undefined {
-    const value = this.#pending.get(this.#pendingKey(allConsumers, id));
+    const value = this.#pendingTree.get(this.#pendingKey(allConsumers, id));
     return value === undefined ? undefined : decodeDelivery(value);
   }
 
@@ -216,20 +216,20 @@ export class ConsumerGroup {
   deliver(id: StreamId, { consumer, deliveredMs, deliveries }: Delivery): void {
     const delivery = this.findDelivery(id);
     if (delivery !== undefined && delivery.consumer !== consumer)
-      this.#pending.delete(this.#pendingKey(delivery.consumer, id));
-    this.#pending.set(
+      this.#pendingTree.delete(this.#pendingKey(delivery.consumer, id));
+    this.#pendingTree.set(
       this.#pendingKey(allConsumers, id),
       [consumer, deliveredMs, deliveries].map(encodeVarint).join(''),
     );
-    if (delivery?.consumer !== consumer) this.#pending.set(this.#pendingKey(consumer, id), '');
+    if (delivery?.consumer !== consumer) this.#pendingTree.set(this.#pendingKey(consumer, id), '');
   }
 
   /** Removes an entry from the pending entries. Returns false if it was not pending. */
   acknowledge(id: StreamId): boolean {
     const delivery = this.findDelivery(id);
     if (delivery === undefined) return false;
-    this.#pending.delete(this.#pendingKey(allConsumers, id));
-    this.#pending.delete(this.#pendingKey(delivery.consumer, id));
+    this.#pendingTree.delete(this.#pendingKey(allConsumers, id));
+    this.#pendingTree.delete(this.#pendingKey(delivery.consumer, id));
     return true;
   }
 

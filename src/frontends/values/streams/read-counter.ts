@@ -33,9 +33,9 @@ export class ReadCounter {
     const { entriesAdded, maxDeletedId } = this.#metadata;
     if (entriesAdded === 0 || this.#size === 0) return 0;
     if (lastId < this.#firstId && maxDeletedId < this.#firstId) return this.#size;
-    const read =
+    const readCount =
       entriesRead !== undefined && !this.#hasGapsFrom(lastId) ? entriesRead : this.countUpTo(lastId);
-    return read === undefined ? undefined : entriesAdded - read;
+    return readCount === undefined ? undefined : entriesAdded - readCount;
   }
 
   /** The number of entries ever added with ids up to and including `id`; undefined if unknown. */

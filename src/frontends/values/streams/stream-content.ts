@@ -53,12 +53,12 @@ function copyPosition({ lastId, entriesRead }: GroupPosition): GroupPosition {
 /** Builds a stream from plain data. Returns undefined if the data is invalid. */
 export function buildStream({ entries, groups, ...metadata }: StreamContent): Stream | undefined {
   const stream = new Stream();
-  let last: StreamId = minStreamId;
+  let lastId: StreamId = minStreamId;
   for (const entry of entries) {
-    if (entry.id <= last || entry.fields.length % 2 !== 0 || entry.fields.length === 0) return undefined;
-    last = entry.id;
+    if (entry.id <= lastId || entry.fields.length % 2 !== 0 || entry.fields.length === 0) return undefined;
+    lastId = entry.id;
   }
-  if (metadata.lastId < last) return undefined;
+  if (metadata.lastId < lastId) return undefined;
   for (const entry of entries) stream.add(entry);
   stream.updateMetadata(metadata);
   return addGroups(stream, groups) ? stream : undefined;
@@ -83,17 +83,18 @@ function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
   for (const { name, consumers, pending, ...position } of groups) {
     if (stream.group(name) !== undefined) return false;
     const group = stream.addGroup(name, position);
-    const numbers = new Map(
+    const consumerNumbers = new Map(
       consumers.map(({ name: consumerName, seenMs }) => [
         consumerName,
         group.touchConsumer(consumerName, seenMs).number,
       ]),
     );
     const isValid =
-      numbers.size === consumers.length && new Set(pending.map(({ id }) => id)).size === pending.length;
+      consumerNumbers.size === consumers.length &&
+      new Set(pending.map(({ id }) => id)).size === pending.length;
     if (!isValid) return false;
     for (const { id, consumer, ...delivery } of pending) {
-      const number = numbers.get(consumer);
+      const number = consumerNumbers.get(consumer);
       if (number === undefined) return false;
       group.deliver(id, { consumer: number, ...delivery });
     }

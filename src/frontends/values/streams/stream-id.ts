@@ -7,24 +7,24 @@ import type { BinaryText } from '../text-codec.ts';
 
 export type StreamId = bigint;
 
-const halfBits = 64n;
-const halfMax = (1n << halfBits) - 1n;
+const sequenceBits = 64n;
+const uint64Max = (1n << sequenceBits) - 1n;
 /** The maximum length of an id string that Redis accepts. */
 const textLengthMax = 127;
 
 export const minStreamId: StreamId = 0n;
-export const maxStreamId: StreamId = (1n << (2n * halfBits)) - 1n;
+export const maxStreamId: StreamId = (1n << (2n * sequenceBits)) - 1n;
 
 export function createStreamId(ms: bigint, sequence: bigint): StreamId {
-  return (ms << halfBits) | sequence;
+  return (ms << sequenceBits) | sequence;
 }
 
-export function millisecondsOf(id: StreamId): bigint {
-  return id >> halfBits;
+export function getTimestampMs(id: StreamId): bigint {
+  return id >> sequenceBits;
 }
 
 export function formatStreamId(id: StreamId): string {
-  return `${id >> halfBits}-${id & halfMax}`;
+  return `${id >> sequenceBits}-${id & uint64Max}`;
 }
 
 /** Parses an id. Returns undefined if the text is invalid. `defaultSequence` selects the sequence number if the text omits it. */
@@ -33,19 +33,19 @@ export function parseStreamId(text: string, defaultSequence: 'min' | 'max' = 'mi
   if (ms === undefined || text.length > textLengthMax) return undefined;
   const numbers = [
     BigInt(ms),
-    sequence === undefined ? (defaultSequence === 'min' ? 0n : halfMax) : BigInt(sequence),
+    sequence === undefined ? (defaultSequence === 'min' ? 0n : uint64Max) : BigInt(sequence),
   ];
-  const [first = 0n, second = 0n] = numbers;
-  return numbers.some((number) => number > halfMax) ? undefined : createStreamId(first, second);
+  const [parsedMs = 0n, parsedSequence = 0n] = numbers;
+  return numbers.some((number) => number > uint64Max) ? undefined : createStreamId(parsedMs, parsedSequence);
 }
 
 /**
- * Generates the id of a new entry. It is always greater than `last`, even if the clock has gone backwards. Returns undefined if the ids are
+ * Generates the id of a new entry. It is always greater than `lastId`, even if the clock has gone backwards. Returns undefined if the ids are
  * exhausted.
  */
-export function generateStreamId(last: StreamId, nowMs: number): StreamId | undefined {
+export function generateStreamId(lastId: StreamId, nowMs: number): StreamId | undefined {
   const now = createStreamId(BigInt(nowMs), 0n);
-  return now > last ? now : nextStreamId(last);
+  return now > lastId ? now : nextStreamId(lastId);
 }
 
 export function nextStreamId(id: StreamId): StreamId | undefined {
@@ -55,8 +55,8 @@ export function nextStreamId(id: StreamId): StreamId | undefined {
 /** Encodes an id as a 16-byte key. Keys sort in id order. */
 export function encodeStreamId(id: StreamId): BinaryText {
   const bytes = Buffer.allocUnsafe(16);
-  bytes.writeBigUInt64BE(id >> halfBits, 0);
-  bytes.writeBigUInt64BE(id & halfMax, 8);
+  bytes.writeBigUInt64BE(id >> sequenceBits, 0);
+  bytes.writeBigUInt64BE(id & uint64Max, 8);
   return bytes.toString('latin1');
 }
 

@@ -62,7 +62,7 @@ export class Stream implements AnyCollection {
   readonly isLarge: boolean;
   readonly #entries: TreeEditor;
   readonly #metadataTree: TreeEditor;
-  readonly #pending: TreeEditor;
+  readonly #pendingTree: TreeEditor;
 
   constructor(
     [entries, metadata, pending]: readonly (BTree | undefined)[] = [],
@@ -71,7 +71,7 @@ export class Stream implements AnyCollection {
     this.isLarge = sizeClass === 'large';
     this.#entries = new TreeEditor(entries);
     this.#metadataTree = new TreeEditor(metadata);
-    this.#pending = new TreeEditor(pending);
+    this.#pendingTree = new TreeEditor(pending);
   }
 
   /** Decodes a stream of `size` entries, as serialized by `inline`; undefined for invalid bytes. */
@@ -79,17 +79,17 @@ export class Stream implements AnyCollection {
     const trees: BTree[] = [];
     for (const [index, bytes] of keyBytes.entries()) {
       const entries: Entry[] = [];
-      let last: BinaryText | undefined;
+      let lastKey: BinaryText | undefined;
       for (
         let remaining = index === 0 ? size : reader.count();
         remaining > 0 && reader.isValid;
         remaining--
       ) {
         const [key, value] = [reader.text(), reader.text()];
-        if ((last !== undefined && key <= last) || (bytes !== undefined && key.length !== bytes))
+        if ((lastKey !== undefined && key <= lastKey) || (bytes !== undefined && key.length !== bytes))
           return undefined;
         entries.push({ key: toBytes(key), value: toBytes(value), expiresAtMs: 0 });
-        last = key;
+        lastKey = key;
       }
       trees.push(BTree.of(entries, noPages));
     }
@@ -102,7 +102,7 @@ export class Stream implements AnyCollection {
    * tree needs no count, since its count is the stream's size.
    */
   get inline(): InlineEncoding {
-    const texts = [this.#entries, this.#metadataTree, this.#pending].map((tree, index) => {
+    const texts = [this.#entries, this.#metadataTree, this.#pendingTree].map((tree, index) => {
       const entries = tree.slice({ start: 0, end: tree.tree.length });
       const text = entries.map((entry) => entry.map(encodeWithLength).join('')).join('');
       return index === 0 ? text : encodeVarint(entries.length) + text;
@@ -111,7 +111,7 @@ export class Stream implements AnyCollection {
   }
 
   get trees(): readonly BTree[] {
-    return [this.#entries.tree, this.#metadataTree.tree, this.#pending.tree];
+    return [this.#entries.tree, this.#metadataTree.tree, this.#pendingTree.tree];
   }
 
   get size(): number {
@@ -178,14 +178,14 @@ export class Stream implements AnyCollection {
 
   /** Deletes entries by id. Returns the number deleted. */
   remove(ids: readonly StreamId[]): number {
-    const removed = this.filterExisting([...new Set(ids)]);
+    const removedIds = this.filterExisting([...new Set(ids)]);
     let { maxDeletedId } = this.metadata;
-    for (const id of removed) {
+    for (const id of removedIds) {
       this.#entries.delete(encodeStreamId(id));
       if (id > maxDeletedId) maxDeletedId = id;
     }
-    if (removed.length > 0) this.updateMetadata({ maxDeletedId });
-    return removed.length;
+    if (removedIds.length > 0) this.updateMetadata({ maxDeletedId });
+    return removedIds.length;
   }
 
   /** Removes the first `count` entries. */
@@ -212,7 +212,9 @@ export class Stream implements AnyCollection {
   /** A chunk of the stream: a range of entries, with the stream's metadata. Only the first chunk includes the consumer groups. */
   chunk(range: TreeRange, bytesMax: number): Stream {
     const chunk =
-      range.start === 0 ? new Stream([undefined, this.#metadataTree.tree, this.#pending.tree]) : new Stream();
+      range.start === 0
+        ? new Stream([undefined, this.#metadataTree.tree, this.#pendingTree.tree])
+        : new Stream();
     if (range.start > 0) chunk.updateMetadata({ ...this.metadata, groupsAdded: 0 });
     for (const [key, value] of this.#entries.slice(range, { bytesMax })) chunk.#entries.set(key, value);
     return chunk;
@@ -229,16 +231,16 @@ export class Stream implements AnyCollection {
     if (direction === 'forward') {
       for (let from = start; from < end;) {
         const range = { start: from, end: Math.min(from + batchEntriesMax, end) };
-        const chunk = this.slice(range, { bytesMax: batchBytesMax, readAhead: 'ahead' });
-        yield* chunk;
-        from += chunk.length;
+        const batch = this.slice(range, { bytesMax: batchBytesMax, readAhead: 'ahead' });
+        yield* batch;
+        from += batch.length;
       }
       return;
     }
     for (let to = end, size = 1; to > start; to -= size) {
       size = Math.min(2 * size, batchEntriesMax, to - start);
-      const chunk = this.slice({ start: to - size, end: to }, { bytesMax: batchBytesMax });
-      if (chunk.length === size) yield* chunk.reverse();
+      const batch = this.slice({ start: to - size, end: to }, { bytesMax: batchBytesMax });
+      if (batch.length === size) yield* batch.reverse();
       else {
         // The byte limit cut off the end of the range, but a backward iteration needs the end first. Read only the last entry.
         size = 1;
@@ -277,7 +279,7 @@ export class Stream implements AnyCollection {
   }
 
   get #groupTrees(): { readonly metadata: TreeEditor; readonly pending: TreeEditor } {
-    return { metadata: this.#metadataTree, pending: this.#pending };
+    return { metadata: this.#metadataTree, pending: this.#pendingTree };
   }
 }
 

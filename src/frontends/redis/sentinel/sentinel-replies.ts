@@ -12,8 +12,10 @@ export type InstanceFields = Readonly<Record<string, string | number>>;
 
 /** The description of a master, a replica or a sentinel. */
 export function instanceReply(name: Reply, fields: InstanceFields): Reply {
-  const texts = Object.entries(fields).map(([field, value]) => [field, textReply(String(value))] as const);
-  return mapReply({ name, ...Object.fromEntries(texts) });
+  const fieldReplies = Object.entries(fields).map(
+    ([field, value]) => [field, textReply(String(value))] as const,
+  );
+  return mapReply({ name, ...Object.fromEntries(fieldReplies) });
 }
 
 export function addressFields(client: ClientAddresses, member: ClusterMember): InstanceFields {

@@ -42,7 +42,7 @@ interface LibrarySnapshot {
 
 const emptySnapshot: LibrarySnapshot = { version: undefined, libraries: new Map() };
 
-export class StoredLibraries {
+export class LibraryStore {
   readonly #load: LibraryLoader;
   #cached: LibrarySnapshot = emptySnapshot;
   /**
@@ -75,7 +75,8 @@ export class StoredLibraries {
       const { version, libraries } = await this.#refresh(server);
       const updated = edit(libraries);
       checkSize(updated);
-      const work = (cell: KeyCell): Reply => (readVersion(cell) === version ? put(cell, updated) : nullReply);
+      const work = (cell: KeyCell): Reply =>
+        readVersion(cell) === version ? writeLibraries(cell, updated) : nullReply;
       const reply = await runOperation(getDefaultContext(server), [], {
         mode: 'update',
         keys: [storedLibrariesKey],
@@ -103,13 +104,13 @@ export class StoredLibraries {
       const version = readVersion(cell);
       return { version, fields: version === cached.version ? undefined : new Map(cell.as('hash')) };
     };
-    const found = await runOperation(getDefaultContext(server), [], {
+    const result = await runOperation(getDefaultContext(server), [], {
       mode: 'dry run',
       keys: [storedLibrariesKey],
       work,
     });
-    if ('kind' in found) throw new CommandError(found.text);
-    const { version, fields } = found;
+    if ('kind' in result) throw new CommandError(result.text);
+    const { version, fields } = result;
     if (fields === undefined) return cached;
     const libraries = new Map<string, Library>();
     for (const [name, text] of fields) {
@@ -136,9 +137,9 @@ export class StoredLibraries {
 }
 
 /** Extracts the source code of each library from the libraries hash, or from a subset of its fields. */
-export function extractLibrarySources(existing: Collection | undefined): readonly Buffer[] {
-  if (existing?.kind !== 'hash') return [];
-  return Array.from(existing, ([name, code]) =>
+export function extractLibrarySources(hash: Collection | undefined): readonly Buffer[] {
+  if (hash?.kind !== 'hash') return [];
+  return Array.from(hash, ([name, code]) =>
     name === versionField ? [] : [Buffer.from(code, 'latin1')],
   ).flat();
 }
@@ -147,7 +148,7 @@ function readVersion(cell: KeyCell): string | undefined {
   return cell.as('hash')?.get(versionField);
 }
 
-function put(cell: KeyCell, libraries: Libraries): Reply {
+function writeLibraries(cell: KeyCell, libraries: Libraries): Reply {
   const fields = new Hash().set(versionField, `${cell.nowMs} ${cell.random()}`);
   for (const { name, code } of libraries.values()) fields.set(name, argToText(code));
   if (libraries.size > 0) cell.put(fields);

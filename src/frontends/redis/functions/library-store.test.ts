@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 import type { DatabaseContext } from '../session.ts';
-import { StoredLibraries } from './stored-libraries.ts';
+import { LibraryStore } from './library-store.ts';
 
 const nodes = [1, 2, 3] as const;
 
@@ -13,7 +13,7 @@ const nodes = [1, 2, 3] as const;
 class LibrariesOfNodes {
   readonly #redis: SimulatedRedis;
   readonly #stage: SimHarness;
-  readonly #byServer = new WeakMap<DatabaseContext, StoredLibraries>();
+  readonly #byServer = new WeakMap<DatabaseContext, LibraryStore>();
 
   constructor(stage: SimHarness) {
     this.#stage = stage;
@@ -36,12 +36,12 @@ class LibrariesOfNodes {
   }
 
   /** The server view and the libraries of the node's current incarnation. */
-  #of(node: number): readonly [DatabaseContext, StoredLibraries] {
+  #of(node: number): readonly [DatabaseContext, LibraryStore] {
     const server = this.#redis.connect(this.#stage.machine(node))?.session.server;
     assert.ok(server !== undefined);
     const stored =
       this.#byServer.get(server) ??
-      new StoredLibraries((code) => ({ name: String(code).split(' ')[0] ?? '', code, functions: [] }));
+      new LibraryStore((code) => ({ name: String(code).split(' ')[0] ?? '', code, functions: [] }));
     this.#byServer.set(server, stored);
     return [server, stored];
   }

@@ -158,8 +158,8 @@ function murmurHash64(element: Uint8Array): bigint {
   const alignedBytes = element.length - (element.length & 7);
   let hash = BigInt.asUintN(64, 0xadc83b19n ^ BigInt.asUintN(64, BigInt(element.length) * murmurMultiplier));
   for (let offset = 0; offset < alignedBytes; offset += 8) {
-    const arg = BigInt.asUintN(64, view.getBigUint64(offset, true) * murmurMultiplier);
-    const mixed = BigInt.asUintN(64, (arg ^ (arg >> 47n)) * murmurMultiplier);
+    const block = BigInt.asUintN(64, view.getBigUint64(offset, true) * murmurMultiplier);
+    const mixed = BigInt.asUintN(64, (block ^ (block >> 47n)) * murmurMultiplier);
     hash = BigInt.asUintN(64, (hash ^ mixed) * murmurMultiplier);
   }
   if (alignedBytes < element.length) {
