@@ -231,9 +231,9 @@ export class NodePorts {
         access,
         peerClient: createPeerHttpClient(nodes, dataDirectory),
         tracing: this.#options.tracing,
-        copies: this.#options.copies,
+        backupSnapshots: this.#options.copies,
         joinConfig: buildJoinConfig(settings),
-        memory: history,
+        history,
         redis: redis.gateway,
       },
     });
@@ -404,7 +404,7 @@ function createPeerHttpClient(nodes: () => readonly ClusterNode[], dataDirectory
       const address = addressOf(id);
       return address === undefined ? undefined : formatUrl(address);
     },
-    startCommandFor: (id) => suggestStartCommand(id, { nodes: nodes(), dataDirectory }),
+    startCommand: (id) => suggestStartCommand(id, { nodes: nodes(), dataDirectory }),
     fetchJson,
     getStats: async (id, authorization) =>
       statsSchema.safeParse(await fetchJson(id, '/debug/figures', authorization)).data,

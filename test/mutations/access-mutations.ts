@@ -37,8 +37,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-plain-lane',
     guarantee: 'the quick way of HTTP requests asks for users too',
     file: 'src/frontends/http/http-server.ts',
-    find: 'if (users === undefined) return keys.handle(exchange, target);',
-    replace: 'if (users !== undefined) return keys.handle(exchange, target);',
+    find: 'if (users === undefined) return keyHandler.handle(exchange, target);',
+    replace: 'if (users !== undefined) return keyHandler.handle(exchange, target);',
     tests: [byHttp],
   },
   {

@@ -14,7 +14,7 @@ import {
   hintWarnings,
   loadWarnings,
 } from '../../frontends/http/monitoring/status-summary.ts';
-import { requestWarnings } from '../../frontends/http/monitoring/recent-json.ts';
+import { requestWarnings } from '../../frontends/http/monitoring/recent-requests-json.ts';
 import { statusAdvice, type MemberState } from '../output/status-advice.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';

@@ -19,7 +19,7 @@ import { createRequestHistory, type RequestHistory } from '../recent/request-his
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { corsHeadersFor, preflightHeadersFor } from './access/cors.ts';
+import { buildCorsHeaders, buildPreflightHeaders } from './access/cors.ts';
 import type { BackupSnapshotStore } from './admin/backup-routes.ts';
 import type { PeerHttpClient } from './monitoring/cluster-routes.ts';
 import type { PipelineLimits } from './connection/client-connection.ts';
@@ -35,9 +35,9 @@ import { toErrorReply, refuseNotApplied } from './connection/error-reply.ts';
 import { createHeapBudgets } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
 import type { KeyExchange, FrontendLoad } from './kv/key-exchange.ts';
-import { KeyHandler } from './kv/kv-handler.ts';
+import { KeyHandler } from './kv/key-handler.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
-import { RecordedReplies } from './kv/recorded-replies.ts';
+import { ReplyRecorder } from './kv/reply-recorder.ts';
 import { Router, type RouterOptions } from './router.ts';
 import type { JoinConfig } from './admin/members-routes.ts';
 import { checkCrossOrigin } from './access/cross-origin-guard.ts';
@@ -72,9 +72,9 @@ export interface HttpFrontendConfig {
   /** Collects trace spans for key requests; tracing is off by default. */
   readonly tracing?: Tracing | undefined;
   /** Manages the node's backup copies. Without this option there are no backup routes. */
-  readonly copies?: BackupSnapshotStore;
+  readonly backupSnapshots?: BackupSnapshotStore;
   /** The history of recent requests, shared with the other frontends. */
-  readonly memory?: RequestHistory;
+  readonly history?: RequestHistory;
   /** Runs Redis commands; without this option there are no Redis routes. */
   readonly redis?: RedisGateway;
   /** The settings and requirements reported to nodes that join the cluster through this node; none by default. */
@@ -118,13 +118,13 @@ export function createHttpFrontend(options: {
 }): HttpFrontend {
   const { node, config, observer, wallNow = () => node.wallNow() } = options;
   const settings = withDefaults(options, wallNow);
-  const { valueBytesMax, access, memory, replyBudget } = settings;
+  const { valueBytesMax, access, history, replyBudget } = settings;
   const bodyBytesInFlightMax = config.limits?.bodyBytesInFlightMax ?? clientLimits.bodyBytesInFlightMax;
   const load: FrontendLoad = { requests: 0, outputBytes: 0, bodyBytes: 0, stopping: false };
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = createNodeAccess(node, wallNow);
-  const keys = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
-  answerForwardedRequests(store, keys, replyBudget);
+  const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
+  answerForwardedRequests(store, keyHandler, replyBudget);
   const router = new Router({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(reply: ClientReply): void {
@@ -147,7 +147,7 @@ export function createHttpFrontend(options: {
     const isKeyRequest = isKeyPath(target.path);
     const serveAs = (user?: User): void => {
       reply.user = user;
-      if (isKeyRequest) keys.handle(withPermissionRecheck(reply, target, access), target);
+      if (isKeyRequest) keyHandler.handle(withPermissionRecheck(reply, target, access), target);
       else router.handle(reply, target);
     };
     const { users } = access;
@@ -162,16 +162,16 @@ export function createHttpFrontend(options: {
     const target = parseTargetOrRefuse(exchange, url);
     if (target === undefined) return;
     const { users } = access;
-    if (users === undefined) return keys.handle(exchange, target);
+    if (users === undefined) return keyHandler.handle(exchange, target);
     const permission = permissionForKey(exchange.method);
     const serveKey = (user?: User): void => {
       exchange.user = user;
-      keys.handle(withPermissionRecheck(exchange, target, access), target);
+      keyHandler.handle(withPermissionRecheck(exchange, target, access), target);
     };
     admitRequest(access, users, { exchange, target, permission, serve: serveKey });
   }
 
-  const pipeline: PipelineLimits = {
+  const pipelineLimits: PipelineLimits = {
     ...defaultPipelineLimits,
     replyBytesMax: valueBytesMax,
     ...config.limits,
@@ -179,11 +179,11 @@ export function createHttpFrontend(options: {
   const timeouts = { ...defaultHttpTimeouts, ...config.timeouts };
   const { server, accept, closeIdle, close } = createGuardedServer(
     {
-      limits: pipeline,
+      limits: pipelineLimits,
       load,
       replyBudget,
       observer,
-      recordedReplies: new RecordedReplies(memory, node.partitioner),
+      replyRecorder: new ReplyRecorder(history, node.partitioner),
       isSaturated: () => node.isSaturated,
       serve,
     },
@@ -211,10 +211,10 @@ function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpF
     if (redirect !== undefined) reply.send(302, redirect);
     return redirect === undefined;
   }
-  reply.corsHeaders = corsHeadersFor(headers, config.allowedOrigins);
+  reply.corsHeaders = buildCorsHeaders(headers, config.allowedOrigins);
   if (reply.corsHeaders !== undefined) {
     // Reply before authentication, because a preflight request carries no credentials.
-    const preflight = preflightHeadersFor(method, headers);
+    const preflight = buildPreflightHeaders(method, headers);
     if (preflight !== undefined) reply.send(204, preflight);
     return preflight === undefined;
   }
@@ -232,7 +232,7 @@ function withDefaults(
     peerTls: undefined,
     clientTls: undefined,
     processStats: undefined,
-    copies: undefined,
+    backupSnapshots: undefined,
     redis: undefined,
     heap: createHeapBudgets(config.limits?.heapBytes),
     replyBudget: getProcessReplyBudget(),
@@ -240,7 +240,7 @@ function withDefaults(
     paths: { log: '', snapshot: '', hints: '' },
     peerClient: unreachablePeers,
     access: new Access({ observer }),
-    memory: createRequestHistory(node, wallNow),
+    history: createRequestHistory(node, wallNow),
     joinConfig: { settings: {}, needsCertificate: false, needsNodesFile: false },
     ...config,
   };

@@ -6,7 +6,7 @@ import { jsonLimits, parseJson, scanJson } from './json-body.ts';
 
 async function parsedExactly(text: string): Promise<unknown> {
   const bytes = Buffer.from(text);
-  return parseJson(bytes, (await scanJson(bytes, jsonLimits.valuesMax)).inexact);
+  return parseJson(bytes, (await scanJson(bytes, jsonLimits.valuesMax)).inexactOffsets);
 }
 
 function valuesIn(value: unknown): number {
@@ -22,7 +22,7 @@ test('values are counted whatever the strings hold, and no double is changed', a
     fc.boolean(),
     async (value, isIndented) => {
       const text = JSON.stringify(value, undefined, isIndented ? 1 : 0);
-      assert.equal((await scanJson(Buffer.from(text), Infinity)).values, valuesIn(value));
+      assert.equal((await scanJson(Buffer.from(text), Infinity)).valueCount, valuesIn(value));
       const asText = (_: string, each: unknown): unknown => (typeof each === 'number' ? String(each) : each);
       assert.equal(JSON.stringify(await parsedExactly(text), asText), JSON.stringify(value, asText));
     },

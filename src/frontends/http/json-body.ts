@@ -25,9 +25,9 @@ export const jsonLimits = {
 
 export interface JsonScanResult {
   /** The number of values and field names. An empty array or object counts twice. */
-  readonly values: number;
+  readonly valueCount: number;
   /** The byte offsets of the numbers that would lose precision as doubles, as a flat list: start, end, start, end, … */
-  readonly inexact: readonly number[];
+  readonly inexactOffsets: readonly number[];
 }
 
 /** Scans a JSON body without parsing it. Throws `LIMIT_EXCEEDED` as soon as the number of values or the nesting depth exceeds its limit. */
@@ -36,7 +36,7 @@ export async function scanJson(bytes: Uint8Array, valuesMax: number): Promise<Js
   const slices = new TimeSlices();
   while (!scanner.isDone) {
     scanner.advance(16_384);
-    if (scanner.values > valuesMax)
+    if (scanner.valueCount > valuesMax)
       throw new StoreError(
         'LIMIT_EXCEEDED',
         `the body has more than ${valuesMax} JSON values; split the request`,
@@ -50,7 +50,7 @@ export async function scanJson(bytes: Uint8Array, valuesMax: number): Promise<Js
  * Parses a JSON body; an empty body parses as null. The numbers at the offsets in `quoteOffsets` are returned as strings, exactly as sent. The
  * Content-Type is ignored, since `curl -d` labels JSON as form data. Throws `BAD_REQUEST`.
  */
-export function parseJson(bytes: Uint8Array, quoteOffsets: JsonScanResult['inexact'] = []): unknown {
+export function parseJson(bytes: Uint8Array, quoteOffsets: JsonScanResult['inexactOffsets'] = []): unknown {
   try {
     const text = utf8.decode(quoteOffsets.length === 0 ? bytes : withQuotesAt(bytes, quoteOffsets));
     return text === '' ? null : JSON.parse(text);
@@ -67,8 +67,8 @@ const [openArray, closeArray, openObject, closeObject] = Buffer.from('[]{}');
 const exactDigits = 15;
 
 class JsonScanner implements JsonScanResult {
-  values = 1;
-  readonly inexact: number[] = [];
+  valueCount = 1;
+  readonly inexactOffsets: number[] = [];
   readonly #bytes: Buffer;
   #offset = 0;
   #depth = 0;
@@ -91,7 +91,7 @@ class JsonScanner implements JsonScanResult {
       const byte = bytes[offset++];
       if (byte === quote) this.#isInString = !this.#isInString;
       else if (this.#isInString) offset += byte === backslash ? 1 : 0;
-      else if (byte === comma || byte === colon) this.values++;
+      else if (byte === comma || byte === colon) this.valueCount++;
       else if (byte === openArray || byte === openObject) this.#open();
       else if (byte === closeArray || byte === closeObject) this.#depth--;
       else if (byte === minus || isDigit(byte)) offset = this.#skipNumber(offset - 1);
@@ -100,7 +100,7 @@ class JsonScanner implements JsonScanResult {
   }
 
   #open(): void {
-    this.values++;
+    this.valueCount++;
     if (++this.#depth <= jsonLimits.depthMax) return;
     throw new StoreError('LIMIT_EXCEEDED', `the body is nested more than ${jsonLimits.depthMax} levels deep`);
   }
@@ -116,10 +116,10 @@ class JsonScanner implements JsonScanResult {
       else if (!isDigit(byte) && byte !== minus && byte !== plus && byte !== dot) break;
     }
     const mayLosePrecision = hasExponent || end - start > exactDigits;
-    // Bound the list's size for malformed input. In valid JSON, the count of numbers never exceeds `values`.
-    const hasCapacity = this.inexact.length < 2 * this.values;
+    // Bound the list's size for malformed input. In valid JSON, the count of numbers never exceeds `valueCount`.
+    const hasCapacity = this.inexactOffsets.length < 2 * this.valueCount;
     if (mayLosePrecision && hasCapacity && isInexact(bytes.toString('latin1', start, end)))
-      this.inexact.push(start, end);
+      this.inexactOffsets.push(start, end);
     return end;
   }
 }

@@ -18,7 +18,7 @@ import { encodeBase64, tryDecodeUtf8 } from '../values/json-key.ts';
 import { percentDecode } from './kv/key-path.ts';
 import { json, route, routeWithBytes, type Route } from './route.ts';
 
-const forbidden = new StoreError('PERMISSION_DENIED', 'this user may not use this channel');
+const channelDeniedError = new StoreError('PERMISSION_DENIED', 'this user may not use this channel');
 
 interface PubSubRoutesOptions {
   readonly messages: MessagesApi;
@@ -44,17 +44,17 @@ export function pubsubRoutes(
       if (channel === undefined || others.length > 0 || patterns.length > 0) {
         throw badRequest('specify exactly one channel to publish to, such as ?channel=news');
       }
-      if (user?.mayUseChannel(channel) === false) throw forbidden;
+      if (user?.mayUseChannel(channel) === false) throw channelDeniedError;
       return json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
     }),
     route('GET /messages', 'user', ({ query, reply }) => {
-      const names = parseSubscriptions(query);
-      if (names.channels.length + names.patterns.length === 0) {
+      const subscriptions = parseSubscriptions(query);
+      if (subscriptions.channels.length + subscriptions.patterns.length === 0) {
         throw badRequest(
           'specify a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
         );
       }
-      streams.open(reply, names);
+      streams.open(reply, subscriptions);
       return undefined;
     }),
   ];
@@ -91,7 +91,7 @@ export class PubSubStreams {
     names: Subscriptions,
     { preamble, encodeEvent: encoder }: StreamFormat = jsonFormat,
   ): void {
-    if (!this.#isPermitted(reply, names)) throw forbidden;
+    if (!this.#isPermitted(reply, names)) throw channelDeniedError;
     const { messages, streams } = this.#options;
     const { channels, patterns } = names;
     const subscriber: Subscriber = {

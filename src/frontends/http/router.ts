@@ -67,9 +67,9 @@ export interface RouterOptions {
   readonly componentCounters: () => Readonly<Record<string, number>>;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
   readonly peerClient: PeerHttpClient;
-  readonly copies: BackupSnapshotStore | undefined;
+  readonly backupSnapshots: BackupSnapshotStore | undefined;
   readonly joinConfig: JoinConfig;
-  readonly memory: RequestHistory;
+  readonly history: RequestHistory;
   /** Runs Redis commands; undefined if the node has no Redis frontend. */
   readonly redis: RedisGateway | undefined;
 }
@@ -91,21 +91,21 @@ const listingRoutes: ReadonlySet<Route['name']> = new Set([
 
 export class Router {
   readonly #options: RouterOptions;
-  readonly #recent: RecentLoad;
+  readonly #recentLoad: RecentLoad;
   readonly #streams: EventStreams;
   /** The routes, indexed by path and then by method. */
   readonly #routes = new Map<string, Map<string, Route>>();
 
   constructor(options: RouterOptions) {
     this.#options = options;
-    const { node, observer, copies, valueBytesMax, redis } = options;
-    const recent = (this.#recent = new RecentLoad(node));
+    const { node, observer, backupSnapshots, valueBytesMax, redis } = options;
+    const recentLoad = (this.#recentLoad = new RecentLoad(node));
     const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
     const pubsubOptions = { ...options, streams, messages: node.messages };
     const messageStreams = new PubSubStreams(pubsubOptions);
     const routes = [
       ...statusRoutes(options),
-      ...clusterRoutes({ ...options, recent }),
+      ...clusterRoutes({ ...options, recentLoad }),
       ...membersRoutes(options),
       ...regionsRoutes(node),
       ...consoleRoutes(),
@@ -124,7 +124,7 @@ export class Router {
       ...keyStreamRoutes({ ...options, streams }),
       ...inspectionRoutes({ local: node.local, valueBytesMax }),
       ...maintenanceRoutes(node),
-      ...(copies === undefined ? [] : backupRoutes(node, copies)),
+      ...(backupSnapshots === undefined ? [] : backupRoutes(node, backupSnapshots)),
       ...openApiRoutes(() => this.routes, options.processStats),
     ];
     for (const route of routes) {
@@ -136,7 +136,7 @@ export class Router {
   }
 
   stop(): void {
-    this.#recent.stop();
+    this.#recentLoad.stop();
     this.#streams.closeAll();
   }
 
@@ -170,11 +170,11 @@ export class Router {
     const method = reply.req.method ?? '';
     const route = methods.get(method);
     if (route === undefined) {
-      const allowed = [...methods.keys(), 'OPTIONS'].join(', ');
-      if (method === 'OPTIONS') return reply.send(204, ['Allow', allowed]);
+      const allowHeader = [...methods.keys(), 'OPTIONS'].join(', ');
+      if (method === 'OPTIONS') return reply.send(204, ['Allow', allowHeader]);
       return reply.refuse(
-        { code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowed}` },
-        ['Allow', allowed],
+        { code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowHeader}` },
+        ['Allow', allowHeader],
       );
     }
     const releases: Release[] = [];
@@ -224,11 +224,11 @@ export class Router {
     if (route.body === 'bytes') return bytes;
     const { hasCommands = false } = route;
     const valuesMax = hasCommands ? jsonLimits.commandValuesMax : jsonLimits.valuesMax;
-    const { values, inexact } = await scanJson(bytes, valuesMax);
+    const { valueCount, inexactOffsets } = await scanJson(bytes, valuesMax);
     releases.push(
-      this.#options.heap.json.charge(bytes.length * heapCosts.jsonByte + values * heapCosts.jsonValue),
+      this.#options.heap.json.charge(bytes.length * heapCosts.jsonByte + valueCount * heapCosts.jsonValue),
     );
-    return hasCommands ? parseJson(bytes, inexact) : validateInput(route.body, parseJson(bytes));
+    return hasCommands ? parseJson(bytes, inexactOffsets) : validateInput(route.body, parseJson(bytes));
   }
 
   async #readBody(reply: ClientReply, route: Route, releases: Release[]): Promise<Uint8Array> {

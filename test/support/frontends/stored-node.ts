@@ -63,7 +63,7 @@ export async function startStoredNode(
   const dataDirectory = join(folder, `data of ${id}`);
   const store = await openTestStore(new FileDisk({ root: dataDirectory }), { segmentBytesMax, partitioner });
   const storeCopies = new BackupSnapshots(dataDirectory);
-  const copies = {
+  const backupSnapshots = {
     create: async (copyTo: (path: string) => Promise<void>) => {
       const copy = await storeCopies.create(copyTo);
       return isRemote ? { ...copy, folder: '/elsewhere' } : copy;
@@ -79,6 +79,6 @@ export async function startStoredNode(
     freezeLedgers: () => Promise.resolve(() => true),
     ...options.operator,
   });
-  const { port } = await startHarness(test, { copies, node });
+  const { port } = await startHarness(test, { backupSnapshots, node });
   return { name: id, address: { host: '127.0.0.1', port }, store, dataDirectory };
 }

@@ -20,16 +20,16 @@ export function parseOrigin(text: string): string | undefined {
 }
 
 /** The CORS headers to add to any reply to this request; undefined unless the request comes from an allowed origin. */
-export function corsHeadersFor(
+export function buildCorsHeaders(
   { origin }: IncomingHttpHeaders,
-  allowed: readonly string[] | undefined,
+  allowedOrigins: readonly string[] | undefined,
 ): readonly OutgoingHttpHeader[] | undefined {
-  if (origin === undefined || allowed?.includes(origin) !== true) return undefined;
+  if (origin === undefined || allowedOrigins?.includes(origin) !== true) return undefined;
   return ['Access-Control-Allow-Origin', origin, 'Access-Control-Expose-Headers', '*', 'Vary', 'Origin'];
 }
 
 /** The additional headers of the reply to a preflight request; undefined for any other request. */
-export function preflightHeadersFor(
+export function buildPreflightHeaders(
   method: string,
   headers: IncomingHttpHeaders,
 ): OutgoingHttpHeader[] | undefined {

@@ -32,7 +32,7 @@ async function startWithUsers(
   given: Parameters<typeof createAccess>[0] = permissions,
 ): Promise<Harness & ReturnType<typeof createAccess> & { readonly ask: SendRequest }> {
   const door = createAccess(given);
-  const harness = await startHarness(context, { access: door.access, copies: noCopies });
+  const harness = await startHarness(context, { access: door.access, backupSnapshots: noCopies });
   const ask: SendRequest = (method, target, authorization) =>
     harness.request(method, target, {
       headers: authorization === undefined ? {} : { Authorization: authorization },

@@ -96,11 +96,11 @@ function resolveAuthorization(
   { method, requestHeaders }: KeyExchange,
   target: RequestTarget,
 ): string | undefined {
-  const inQuery = queryAuthorization(target);
+  const queryCredentials = queryAuthorization(target);
   // Prefer the URL's token. Otherwise a forged request with any `_token` would be authenticated by the browser's cached login.
-  if (inQuery !== undefined && !hasBearer(requestHeaders) && mayBeForged(method, requestHeaders))
-    return inQuery;
-  return requestHeaders.authorization ?? inQuery;
+  if (queryCredentials !== undefined && !hasBearer(requestHeaders) && mayBeForged(method, requestHeaders))
+    return queryCredentials;
+  return requestHeaders.authorization ?? queryCredentials;
 }
 
 const deniedMessages: Readonly<Record<Permission, string>> = {

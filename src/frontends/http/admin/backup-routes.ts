@@ -50,11 +50,11 @@ const fileQuery = z.strictObject({
   from: z.string().regex(/^[0-9]{1,15}$/),
 });
 
-export function backupRoutes(node: NodeApi, copies: BackupSnapshotStore): readonly Route[] {
+export function backupRoutes(node: NodeApi, snapshots: BackupSnapshotStore): readonly Route[] {
   const job = new MaintenanceJob<BackupSnapshot>('backup copy');
   const { operator } = node;
   const consistentCut = supportsCoordinatedBackup(operator) ? new ConsistentCut(operator) : undefined;
-  const copyJson = ({ name, folder, files }: BackupSnapshot): Record<string, unknown> => ({
+  const snapshotJson = ({ name, folder, files }: BackupSnapshot): Record<string, unknown> => ({
     copy: name,
     folder,
     files,
@@ -64,27 +64,27 @@ export function backupRoutes(node: NodeApi, copies: BackupSnapshotStore): readon
     record: toCliRecord(node.members.record),
   });
   return [
-    route('GET /debug/backup', 'admin', () => json(jobJson(job, copyJson))),
+    route('GET /debug/backup', 'admin', () => json(jobJson(job, snapshotJson))),
     routeWithBody('POST /debug/backup', 'admin', emptyBody, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
-      job.start(() => copies.create((path) => activeCut?.copyTo(path) ?? operator.backup(path)));
-      return json(jobJson(job, copyJson), 202);
+      job.start(() => snapshots.create((path) => activeCut?.copyTo(path) ?? operator.backup(path)));
+      return json(jobJson(job, snapshotJson), 202);
     }),
     routeWithBody('POST /debug/backup/moment', 'admin', cutBody, async ({ body: { to }, query }) => {
       const { hold_ms: holdMs } = validateInput(cutQuery, parseQuery(query));
       return json({ is: (await consistentCut?.handle(to, holdMs)) === true });
     }),
     routeWithBody('POST /debug/backup/done', 'admin', emptyBody, async () => {
-      await copies.recordBackup(Date.now());
+      await snapshots.recordBackup(Date.now());
       return { status: 204 };
     }),
     route('DELETE /debug/backup', 'admin', async ({ query }) => {
-      await copies.remove(validateInput(copyQuery, parseQuery(query)).copy);
+      await snapshots.remove(validateInput(copyQuery, parseQuery(query)).copy);
       return { status: 204 };
     }),
     route('GET /debug/backup/file', 'admin', async ({ query }) => {
       const { copy, path, from } = validateInput(fileQuery, parseQuery(query));
-      return { type: 'application/octet-stream', body: await copies.read(copy, path, Number(from)) };
+      return { type: 'application/octet-stream', body: await snapshots.read(copy, path, Number(from)) };
     }),
   ];
 }

@@ -9,8 +9,8 @@ import { encodeBase64, toKeyFields } from '../../values/json-key.ts';
 import { summarizeCollection } from '../../values/collection-summary.ts';
 
 /** A version's metadata as JSON, without its value. */
-export function versionMetadataJson(digest: VersionFingerprint): Record<string, unknown> {
-  const { dot, tombstone, expiresAtMs, checksum } = digest;
+export function versionMetadataJson(fingerprint: VersionFingerprint): Record<string, unknown> {
+  const { dot, tombstone, expiresAtMs, checksum } = fingerprint;
   return {
     ts: dot.wallMs,
     counter: dot.counter,

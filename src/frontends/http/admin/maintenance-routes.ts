@@ -53,12 +53,12 @@ export function maintenanceRoutes(node: NodeApi): readonly Route[] {
 }
 
 function resolvePartition(node: NodeApi, fields: RepairFields): number | undefined {
-  const { partition, ...key } = fields;
-  const hasKey = key.key !== undefined || key.key_base64 !== undefined;
+  const { partition, ...keyFields } = fields;
+  const hasKey = keyFields.key !== undefined || keyFields.key_base64 !== undefined;
   if (hasKey && partition !== undefined) {
     throw badRequest('give a partition or a key, not both');
   }
-  if (hasKey) return node.placementOf(parseKeyFields(key)).partition;
+  if (hasKey) return node.placementOf(parseKeyFields(keyFields)).partition;
   const { partitions } = node.ring();
   if (partition !== undefined && partition >= partitions) {
     throw badRequest(`partition must be below ${partitions}`);

@@ -89,8 +89,8 @@ const wish = z
     zone,
   })
   .refine((fields) => Object.keys(fields).length > 1, 'must have a field besides id');
-const plannedChangesBody = z.strictObject({ wishes: z.array(wish).min(1).max(limits.membersMax) });
-type PlannedChangeFields = z.infer<typeof wish>;
+const stagedChangesBody = z.strictObject({ wishes: z.array(wish).min(1).max(limits.membersMax) });
+type StagedChangeFields = z.infer<typeof wish>;
 
 const settingsBody = z
   .strictObject({
@@ -133,13 +133,13 @@ export function membersRoutes({
         };
       }),
     ),
-    routeWithBody('POST /cluster/wishes', 'admin', plannedChangesBody, ({ body: { wishes }, reply }) =>
+    routeWithBody('POST /cluster/wishes', 'admin', stagedChangesBody, ({ body: { wishes }, reply }) =>
       replyToChange(reply, async () => {
         const hasDeparture = wishes.some(
           ({ go, replaced_by: successor }) => go !== undefined || successor !== undefined,
         );
         const status = hasDeparture ? await members.status() : [];
-        return versionJson(await members.wish(expandPlannedChanges(members.record, wishes, status)));
+        return versionJson(await members.wish(expandStagedChanges(members.record, wishes, status)));
       }),
     ),
     routeWithBody('POST /cluster/apply', 'admin', applyBody, ({ body, reply }) => {
@@ -148,9 +148,9 @@ export function membersRoutes({
     }),
     routeWithBody('POST /cluster/give-up', 'admin', forceRemoveBody, ({ body, reply }) =>
       replyToChange(reply, async () => {
-        const lost = body.members.flatMap((name) => findWorkers(members.record, name));
-        if (body.accept_loss !== true) checkNoDataLoss(members.record, lost, node.ring().quorum);
-        return versionJson(await members.forceRemove(lost));
+        const lostIds = body.members.flatMap((name) => findWorkers(members.record, name));
+        if (body.accept_loss !== true) checkNoDataLoss(members.record, lostIds, node.ring().quorum);
+        return versionJson(await members.forceRemove(lostIds));
       }),
     ),
     routeWithBody('POST /cluster/cancel', 'admin', emptyBody, ({ reply }) =>
@@ -166,8 +166,8 @@ export function membersRoutes({
           if (homes !== undefined)
             await members.regions.moveKeys(new Map(Object.entries(homes)), { acceptLoss });
           const { record } = members;
-          const changed = caches === undefined ? {} : await setCacheLimits(node, caches);
-          return { ...versionJson(record), ...settingsJson(members), ...changed };
+          const cacheStatus = caches === undefined ? {} : await setCacheLimits(node, caches);
+          return { ...versionJson(record), ...settingsJson(members), ...cacheStatus };
         }),
     ),
     routeWithBody('POST /cluster/upgrade', 'admin', emptyBody, ({ reply }) =>
@@ -228,17 +228,21 @@ export async function replyToChange(
 }
 
 /**
- * Throws `BAD_REQUEST` if giving up the `lost` members could lose acknowledged writes, because some partition would have too few replicas
+ * Throws `BAD_REQUEST` if giving up the `lostIds` members could lose acknowledged writes, because some partition would have too few replicas
  * left.
  */
-function checkNoDataLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
-  const partitions = owners.flatMap((replicas, partition) => {
-    const remaining = replicas.filter((replica) => !lost.includes(replica)).length;
+function checkNoDataLoss(
+  { owners: replicaSets }: ClusterRecord,
+  lostIds: readonly NodeId[],
+  quorum: QuorumSettings,
+): void {
+  const partitions = replicaSets.flatMap((replicas, partition) => {
+    const remaining = replicas.filter((replica) => !lostIds.includes(replica)).length;
     return remaining < requiredSourceCount(replicas.length, quorum) ? [partition] : [];
   });
   if (partitions.length === 0) return;
   throw badRequest(
-    `without ${lost.join(', ')}, writes may be lost in partitions ${formatPartitions(partitions)}: start those nodes, or accept the loss`,
+    `without ${lostIds.join(', ')}, writes may be lost in partitions ${formatPartitions(partitions)}: start those nodes, or accept the loss`,
   );
 }
 
@@ -250,15 +254,15 @@ function versionJson({ version }: ClusterRecord): { readonly version: number } {
  * Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST` for an invalid change. Unknown ids are passed through, for
  * `members.wish` to reject.
  */
-function expandPlannedChanges(
+function expandStagedChanges(
   record: ClusterRecord,
-  wishes: readonly PlannedChangeFields[],
+  changes: readonly StagedChangeFields[],
   status: readonly MemberStatus[],
 ): ReadonlyMap<NodeId, StagedChange> {
   const isAlive = (id: string): boolean =>
     status.some(({ member, isUp, reachableBy }) => member.id === id && (isUp || reachableBy.length > 0));
   return new Map(
-    wishes.flatMap(({ id: name, replaced_by: successor, go, ...wish }) => {
+    changes.flatMap(({ id: name, replaced_by: successor, go, ...attributes }) => {
       const workers = findWorkers(record, name);
       const successors = successor === undefined ? [] : findWorkers(record, successor);
       if (successor !== undefined && successors.length !== workers.length) {
@@ -282,7 +286,7 @@ function expandPlannedChanges(
         return [
           worker,
           {
-            ...wish,
+            ...attributes,
             ...(departure && { go: departure }),
             ...(replacedBy === undefined ? {} : { replacedBy }),
           },
@@ -320,7 +324,7 @@ function clusterJson(
   status: readonly MemberStatus[],
 ): object {
   const { record } = members;
-  const { version, level, owners, next } = record;
+  const { version, level, owners: replicaSets, next } = record;
   return {
     version,
     cluster_id: record.id ?? null,
@@ -329,7 +333,8 @@ function clusterJson(
     members: status.map(
       ({ member, partitionCount, isUp, silentMs, reachableBy, toFetch, softwareVersion, maxLevel }) => {
         const gains = next?.owners.filter(
-          (after, partition) => after.includes(member.id) && owners[partition]?.includes(member.id) !== true,
+          (after, partition) =>
+            after.includes(member.id) && replicaSets[partition]?.includes(member.id) !== true,
         );
         return {
           ...memberJson(member),
@@ -390,25 +395,25 @@ function memberJson(member: ClusterMember): object {
   const {
     id: name,
     node = name,
-    address: peers,
+    address: peerAddress,
     clients,
     zone: memberZone,
     weight: memberWeight,
-    wish,
+    wish: change,
   } = member;
   return {
     id: name,
     node,
-    address: peers,
+    address: peerAddress,
     clients,
     zone: memberZone,
     weight: memberWeight,
-    wish: wish === undefined ? null : plannedChangeJson(wish),
+    wish: change === undefined ? null : stagedChangeJson(change),
   };
 }
 
-function plannedChangeJson({ replacedBy, ...wish }: StagedChange): object {
-  return { ...wish, ...(replacedBy === undefined ? {} : { replaced_by: replacedBy }) };
+function stagedChangeJson({ replacedBy, ...change }: StagedChange): object {
+  return { ...change, ...(replacedBy === undefined ? {} : { replaced_by: replacedBy }) };
 }
 
 function planJson(node: NodeApi): object {
@@ -422,9 +427,10 @@ function planJson(node: NodeApi): object {
     copies: plan.copies,
     bytes: bytesPerCopy === undefined ? null : Math.round(bytesPerCopy * plan.moving),
     members: plan.members.map(({ id: name, owns, willOwn }) => {
-      const { wish, node: machine = name } = record.members.find((member) => member.id === name) ?? {};
-      const plannedChange = wish === undefined ? null : plannedChangeJson(wish);
-      return { id: name, node: machine, owns, will_own: willOwn, wish: plannedChange };
+      const { wish: change, node: machine = name } =
+        record.members.find((member) => member.id === name) ?? {};
+      const stagedChange = change === undefined ? null : stagedChangeJson(change);
+      return { id: name, node: machine, owns, will_own: willOwn, wish: stagedChange };
     }),
     endangered: plan.endangered,
     crowded: countMultiMovePartitions(record, plan),
@@ -442,8 +448,9 @@ function partitionBytes(node: NodeApi): number | undefined {
  * Counts the partitions that gain more than one new owner under the plan. Requests for those partitions may have to wait until the data has
  * been transferred.
  */
-function countMultiMovePartitions({ owners }: ClusterRecord, plan: RebalancePlan): number {
+function countMultiMovePartitions({ owners: replicaSets }: ClusterRecord, plan: RebalancePlan): number {
   return plan.owners.filter(
-    (after, partition) => after.filter((replica) => owners[partition]?.includes(replica) !== true).length > 1,
+    (after, partition) =>
+      after.filter((replica) => replicaSets[partition]?.includes(replica) !== true).length > 1,
   ).length;
 }

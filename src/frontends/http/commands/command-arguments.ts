@@ -9,7 +9,7 @@ export type ParsedCommand = readonly Buffer[] | string;
 /** The argument types that a route accepts. */
 export interface ArgumentCodec {
   /** Describes the accepted types. In error messages it follows "it must be". */
-  readonly allowed: string;
+  readonly expectedTypes: string;
   /** Converts a value that is neither a string nor a number to bytes; undefined if its type is not accepted. */
   readonly encodeOther: (value: unknown) => Buffer | undefined;
 }
@@ -45,7 +45,7 @@ async function parseArguments(
         ? Buffer.from(String(value))
         : codec.encodeOther(value);
     if (arg === undefined)
-      return `argument ${args.length} is ${describeType(value)}; it must be ${codec.allowed}`;
+      return `argument ${args.length} is ${describeType(value)}; it must be ${codec.expectedTypes}`;
     if (args.push(arg) % 1_024 === 0 && slices.isExpired) await slices.next();
   }
   return args;

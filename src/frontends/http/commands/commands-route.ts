@@ -35,7 +35,7 @@ const documentedSchema = bodySchema(
 const validationSchema = bodySchema(z.unknown());
 
 const argumentCodec: ArgumentCodec = {
-  allowed: 'a string, a number or {"base64":"…"}',
+  expectedTypes: 'a string, a number or {"base64":"…"}',
   encodeOther: (value) => {
     if (typeof value !== 'object' || value === null || !('base64' in value)) return undefined;
     if (typeof value.base64 !== 'string' || Object.keys(value).length > 1) return undefined;

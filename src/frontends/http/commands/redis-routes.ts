@@ -48,7 +48,7 @@ const command = z.array(z.union([z.string(), z.number(), z.boolean()])).min(1);
 const commands = z.array(command).min(1);
 
 const argumentCodec: ArgumentCodec = {
-  allowed: 'a string, a number or a boolean',
+  expectedTypes: 'a string, a number or a boolean',
   encodeOther: (value) => (typeof value === 'boolean' ? Buffer.from(String(value)) : undefined),
 };
 

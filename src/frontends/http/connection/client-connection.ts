@@ -22,7 +22,7 @@ import type { ClientReply, ReplyConnection } from './client-reply.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
 import type { FrontendLoad } from '../kv/key-exchange.ts';
 import { STATUS_CODES } from './node-http.ts';
-import type { RecordedReplies } from '../kv/recorded-replies.ts';
+import type { ReplyRecorder } from '../kv/reply-recorder.ts';
 
 export interface PipelineLimits {
   /** Maximum unfinished requests per connection. A request counts from when it starts until its reply is flushed. */
@@ -45,7 +45,7 @@ export interface ConnectionContext {
   readonly load: FrontendLoad;
   readonly replyBudget: ReplyBudget;
   readonly observer: Observer;
-  readonly recordedReplies: RecordedReplies;
+  readonly replyRecorder: ReplyRecorder;
   /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
   readonly isSaturated: () => boolean;
   /** Handles a request once it is allowed to start. The reply may be sent asynchronously. */
@@ -93,7 +93,7 @@ export class ReadStallTimer {
 
 export class ClientConnection implements ReplyConnection {
   readonly account: ReplyAccount;
-  readonly #stall: ReadStallTimer;
+  readonly #stallTimer: ReadStallTimer;
   readonly #socket: Socket;
   readonly #context: ConnectionContext;
   #queue: ClientReply[] = [];
@@ -109,13 +109,13 @@ export class ClientConnection implements ReplyConnection {
   #stalled = false;
   #abandoned = false;
   #isClosed = false;
-  #usedAtMs = Date.now();
+  #lastUsedMs = Date.now();
 
   constructor(socket: Socket, context: ConnectionContext) {
     this.#socket = socket;
     this.#context = context;
     this.account = new ReplyAccount(context.replyBudget);
-    this.#stall = new ReadStallTimer(socket, context);
+    this.#stallTimer = new ReadStallTimer(socket, context);
     // The parser resumes the socket when a message ends or the output drains. Pause it again while requests are held.
     socket.on('resume', () => {
       if (this.#paused) socket.pause();
@@ -129,7 +129,7 @@ export class ClientConnection implements ReplyConnection {
   }
 
   get idleSinceMs(): number | undefined {
-    return this.#running + this.#unflushed + this.#queue.length === 0 ? this.#usedAtMs : undefined;
+    return this.#running + this.#unflushed + this.#queue.length === 0 ? this.#lastUsedMs : undefined;
   }
 
   get lingerMs(): number {
@@ -160,11 +160,11 @@ export class ClientConnection implements ReplyConnection {
   onReplying(reply: ClientReply, bodyBytes: number): void {
     if (this.#isClosed || reply.phase !== 'running') return;
     reply.phase = 'answered';
-    this.#context.recordedReplies.record(reply, performance.now() - reply.startedAtMs, reply.failure);
+    this.#context.replyRecorder.record(reply, performance.now() - reply.startedAtMs, reply.failure);
     reply.queuedBytes = bodyBytes + replyOverheadBytes;
     if (bodyBytes > replyUncountedBytesMax || reply.activeReservation !== undefined)
       reply.reservation.resize(bodyBytes);
-    if (bodyBytes > replySmallBytesMax) this.#stall.start();
+    if (bodyBytes > replySmallBytesMax) this.#stallTimer.start();
     this.#running--;
     this.#writing = false;
     this.#unflushed++;
@@ -239,7 +239,7 @@ export class ClientConnection implements ReplyConnection {
     if (this.#body?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
     } else if (this.#unflushed > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
-      if (this.#stalled || this.#stall.hasExpired()) this.#disconnect('not_reading');
+      if (this.#stalled || this.#stallTimer.hasExpired()) this.#disconnect('not_reading');
     } else if (this.#running > 0) {
       // The client is waiting for this node's reply, so restart the timeout.
       this.#socket.setTimeout(this.#context.limits.stallMs);
@@ -310,7 +310,7 @@ export class ClientConnection implements ReplyConnection {
   }
 
   #onIdle(): void {
-    this.#usedAtMs = Date.now();
+    this.#lastUsedMs = Date.now();
     if (this.#socket.destroyed) return;
     if (this.#failure !== undefined) {
       this.#paused = false;

@@ -21,7 +21,7 @@ import { ServerResponse } from './node-http.ts';
  * The phase of a request and its reply. `held`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket,
  * but not flushed. `onReplyClosed`: flushed, or the connection has closed.
  */
-export type ReplyPhase = 'held' | 'running' | 'answered' | 'closed';
+export type ReplyPhase = 'queued' | 'running' | 'answered' | 'closed';
 
 /** The connection that a reply belongs to. It limits the number of queued requests and the size of queued replies. */
 export interface ReplyConnection {
@@ -44,7 +44,7 @@ export interface ReplyConnection {
 
 export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange, ReplyOrder {
   clientConnection: ReplyConnection | undefined = undefined;
-  phase: ReplyPhase = 'held';
+  phase: ReplyPhase = 'queued';
   /** The bytes charged to the connection's output limit while this reply is in the `answered` phase. */
   queuedBytes = 0;
   /** The reply's reservation, once it has needed one. */

@@ -91,8 +91,8 @@ export function httpStatusOf(code: ErrorCode): HttpStatus {
 }
 
 /** The details that explain why a write missed its quorum. */
-export function quorumFailureDetails(silence: QuorumFailure | undefined): ErrorDetails {
-  return silence === undefined ? {} : { timed_out: silence.isTimeout, silent: silence.replicas };
+export function quorumFailureDetails(failure: QuorumFailure | undefined): ErrorDetails {
+  return failure === undefined ? {} : { timed_out: failure.isTimeout, silent: failure.replicas };
 }
 
 /** The error reply for any thrown value. */

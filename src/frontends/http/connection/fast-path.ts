@@ -25,10 +25,7 @@ import { STATUS_CODES } from './node-http.ts';
 import { FastPathRequestReader, type FastPathRequest } from './fast-path-request.ts';
 
 export interface FastPathOptions {
-  readonly context: Pick<
-    ConnectionContext,
-    'limits' | 'load' | 'observer' | 'recordedReplies' | 'replyBudget'
-  >;
+  readonly context: Pick<ConnectionContext, 'limits' | 'load' | 'observer' | 'replyRecorder' | 'replyBudget'>;
   readonly bodyBytesMax: number;
   readonly bodyBytesInFlightMax: number;
   readonly keepAliveMs: number;
@@ -40,7 +37,7 @@ export interface FastPathOptions {
 
 export class FastPathConnection {
   readonly account: ReplyAccount;
-  readonly #stall: ReadStallTimer;
+  readonly #stallTimer: ReadStallTimer;
   readonly #socket: Socket;
   readonly #options: FastPathOptions;
   readonly #reader = new FastPathRequestReader();
@@ -54,14 +51,14 @@ export class FastPathConnection {
   #bodyBytes = 0;
   /** Whether the client has half-closed the connection, so that no further request will arrive. */
   #ended = false;
-  #usedAtMs = Date.now();
+  #lastUsedMs = Date.now();
   readonly #keepAlive: string;
 
   constructor(socket: Socket, options: FastPathOptions) {
     this.#socket = socket;
     this.#options = options;
     this.account = new ReplyAccount(options.context.replyBudget);
-    this.#stall = new ReadStallTimer(socket, options.context);
+    this.#stallTimer = new ReadStallTimer(socket, options.context);
     const keepAliveSeconds = Math.floor(options.keepAliveMs / 1_000);
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAliveSeconds}\r\n`;
     socket.setNoDelay(true);
@@ -81,7 +78,7 @@ export class FastPathConnection {
 
   get idleSinceMs(): number | undefined {
     const isIdle = this.#exchange === undefined && !this.#flushing && !this.#needsHandOver;
-    return isIdle ? this.#usedAtMs : undefined;
+    return isIdle ? this.#lastUsedMs : undefined;
   }
 
   destroy(): void {
@@ -101,11 +98,11 @@ export class FastPathConnection {
   ): void {
     if (this.#exchange !== exchange) return;
     this.#settle();
-    const { load, recordedReplies } = this.#options.context;
-    recordedReplies.record(exchange, performance.now() - this.#startedAtMs, failure);
+    const { load, replyRecorder } = this.#options.context;
+    replyRecorder.record(exchange, performance.now() - this.#startedAtMs, failure);
     const shouldClose = load.stopping || this.#ended;
     this.#write(formatHead(status, headers, shouldClose ? connectionCloseHeader : this.#keepAlive), body);
-    this.#usedAtMs = dateSecond * 1_000;
+    this.#lastUsedMs = dateSecond * 1_000;
     if (this.#socket.writableLength === 0) {
       exchange.activeReservation?.release();
       return this.#onFlushed(shouldClose);
@@ -115,7 +112,7 @@ export class FastPathConnection {
     const queuedBytes = body.length + replyOverheadBytes;
     load.outputBytes += queuedBytes;
     this.#socket.pause();
-    this.#stall.start();
+    this.#stallTimer.start();
     // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, the callback may never run.
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
@@ -215,7 +212,7 @@ export class FastPathConnection {
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#exchange !== undefined || (this.#flushing && !this.#stall.hasExpired())) return;
+    if (this.#exchange !== undefined || (this.#flushing && !this.#stallTimer.hasExpired())) return;
     if (this.#flushing) this.#options.context.observer.count('http.disconnected.not_reading');
     this.#socket.destroy();
   };

@@ -82,12 +82,12 @@ export function createGuardedServer(
   const connections = new Set<ClientConnection | FastPathConnection>();
   let onEmpty: (() => void) | undefined;
   let closed = false;
-  const bySocket = new WeakMap<object, ClientConnection>();
+  const connectionsBySocket = new WeakMap<object, ClientConnection>();
 
   server.on('connection', (socket: Socket) => {
     if (closed) return socket.destroy();
     const connection = new ClientConnection(socket, context);
-    bySocket.set(socket, connection);
+    connectionsBySocket.set(socket, connection);
     connections.add(connection);
     socket.setNoDelay(true);
     socket.on('close', () => unregister(connection));
@@ -114,7 +114,7 @@ export function createGuardedServer(
     socket.on('close', () => unregister(fastConnection));
   }
   const accept = (request: IncomingMessage, reply: ClientReply): void => {
-    bySocket.get(request.socket)?.accept(reply);
+    connectionsBySocket.get(request.socket)?.accept(reply);
   };
   server.on('request', accept);
   server.on('checkContinue', (request: IncomingMessage, reply: ClientReply) => {
@@ -126,16 +126,16 @@ export function createGuardedServer(
     accept(request, reply);
   });
   server.on('connect', (request) => {
-    bySocket
+    connectionsBySocket
       .get(request.socket)
       ?.fail({ code: 'NOT_SUPPORTED', message: 'CONNECT is not supported: this server is not a proxy' });
   });
-  server.on('timeout', (socket: Socket) => bySocket.get(socket)?.onTimeout());
+  server.on('timeout', (socket: Socket) => connectionsBySocket.get(socket)?.onTimeout());
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
     const errorReply = toParseErrorReply(error);
     if (errorReply !== undefined) {
       context.observer.count('http.unreadable_requests');
-      bySocket.get(socket)?.fail(errorReply);
+      connectionsBySocket.get(socket)?.fail(errorReply);
     } else {
       context.observer.count('http.socket_errors');
       socket.destroy();

@@ -9,22 +9,22 @@ import type { OutgoingHttpHeader } from 'node:http';
 import { readPageFile, type Page } from './page-files.ts';
 import { route, type RouteResponse, type Route } from '../route.ts';
 
-const html = 'text/html; charset=utf-8';
-const script = 'text/javascript; charset=utf-8';
-const style = 'text/css; charset=utf-8';
-const svg = 'image/svg+xml';
-const text = 'text/plain; charset=utf-8';
+const htmlType = 'text/html; charset=utf-8';
+const scriptType = 'text/javascript; charset=utf-8';
+const styleType = 'text/css; charset=utf-8';
+const svgType = 'image/svg+xml';
+const textType = 'text/plain; charset=utf-8';
 const files: readonly (readonly [path: `/${string}`, page: Page, file: string, type: string])[] = [
-  ['/ui', 'console', 'index.html', html],
-  ['/ui/console.css', 'console', 'console.css', style],
-  ['/ui/console.js', 'console', 'console.js', script],
-  ['/ui/icon.svg', 'console', 'icon.svg', svg],
-  ['/ui/playground/', 'playground', 'index.html', html],
-  ['/ui/playground/playground.css', 'playground', 'playground.css', style],
-  ['/ui/playground/icon.svg', 'playground', 'icon.svg', svg],
-  ['/ui/playground/playground.js', 'playground', 'playground.js', script],
-  ['/ui/playground/worker.js', 'playground', 'worker.js', script],
-  ['/ui/playground/README.txt', 'playground', 'README.txt', text],
+  ['/ui', 'console', 'index.html', htmlType],
+  ['/ui/console.css', 'console', 'console.css', styleType],
+  ['/ui/console.js', 'console', 'console.js', scriptType],
+  ['/ui/icon.svg', 'console', 'icon.svg', svgType],
+  ['/ui/playground/', 'playground', 'index.html', htmlType],
+  ['/ui/playground/playground.css', 'playground', 'playground.css', styleType],
+  ['/ui/playground/icon.svg', 'playground', 'icon.svg', svgType],
+  ['/ui/playground/playground.js', 'playground', 'playground.js', scriptType],
+  ['/ui/playground/worker.js', 'playground', 'worker.js', scriptType],
+  ['/ui/playground/README.txt', 'playground', 'README.txt', textType],
 ];
 
 const policy = [

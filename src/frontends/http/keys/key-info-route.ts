@@ -19,7 +19,7 @@ interface KeyInfo {
   /** An opaque version id that changes with every write. */
   readonly version: string;
   readonly expiresAtMs: number;
-  readonly values: number;
+  readonly valueCount: number;
   /** The size of the value in bytes, not counting replication. */
   readonly bytes: number;
   /** The number of elements in a collection; undefined for a string value. */
@@ -41,9 +41,17 @@ export function keyInfoRoute(node: NodeApi): Route {
       ): Promise<KeyInfoPage['keys'][number]> => {
         const info = user?.mayRead(key) === false ? undefined : await readKeyInfo(node, key, memory);
         if (info === undefined) return { ...toKeyFields(key), type: null };
-        const { type, version, expiresAtMs, values, bytes, elements = null } = info;
+        const { type, version, expiresAtMs, valueCount, bytes, elements = null } = info;
         const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
-        return { ...toKeyFields(key), type, version, values, bytes, elements, expires_at: expiresAt };
+        return {
+          ...toKeyFields(key),
+          type,
+          version,
+          values: valueCount,
+          bytes,
+          elements,
+          expires_at: expiresAt,
+        };
       };
       const infos: KeyInfoPage['keys'] = [];
       // Read in batches, because each read loads a whole value into memory.
@@ -78,7 +86,7 @@ export async function readKeyInfo(
       type: textDisplayType(contentType),
       version: read.siblings.map(({ dot }) => formatDot(dot)).join(),
       expiresAtMs: first?.expiresAtMs ?? 0,
-      values: read.siblings.length,
+      valueCount: read.siblings.length,
     };
   }
   const read = await node.get({ key, memory });
@@ -87,14 +95,14 @@ export async function readKeyInfo(
   const { version } = read;
   const kind = detectKind(version);
   const type = kind === 'string' ? textDisplayType(version.contentType) : kind;
-  const shape =
+  const summary =
     kind === 'string' ? undefined : summarizeCollection(version, node.pagesOf(read), node.wallNow());
-  const { bytes = version.value.length, elements } = shape ?? {};
+  const { bytes = version.value.length, elements } = summary ?? {};
   return {
     type,
     version: formatDot(version.dot),
     expiresAtMs: version.expiresAtMs,
-    values: 1,
+    valueCount: 1,
     bytes,
     elements,
   };

@@ -69,7 +69,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
           return users === undefined || (user !== undefined && (key.length === 0 || user.mayRead(key)));
         };
         const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);
-        if (!mayRead()) throw forbidden;
+        if (!mayRead()) throw readDeniedError;
         if (names.length > 0 && node.watchedKeyCount() + names.length > heap.watchedKeysMax) {
           const message = `this node can watch at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
           throw new StoreError('OVERLOADED', message, { retryable: true });
@@ -99,7 +99,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
   ];
 }
 
-const forbidden = new StoreError(
+const readDeniedError = new StoreError(
   'PERMISSION_DENIED',
   'this user lacks read permission for one or more of these keys',
 );

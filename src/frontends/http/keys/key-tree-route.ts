@@ -47,7 +47,7 @@ const tokenSpace = 2 ** 32;
 
 interface TreeQuery {
   readonly from: ScanPosition;
-  readonly isFirst: boolean;
+  readonly isFirstPage: boolean;
   readonly prefix: Uint8Array;
   readonly pattern: Uint8Array | undefined;
   readonly type: DisplayType | undefined;
@@ -56,7 +56,7 @@ interface TreeQuery {
 interface PageBuilder {
   readonly keys: Uint8Array[];
   /** The number of keys seen in each branch, indexed by `toPropertyName(branch)`. */
-  readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; estimate?: number }>;
+  readonly branches: Map<string, { readonly branch: Uint8Array; sampleCount: number; estimate?: number }>;
 }
 
 type TypeReader = (
@@ -102,18 +102,18 @@ export function keyTreeRoute(node: NodeApi): Route {
     }
     const share = ((next?.high ?? tokenSpace) - from.high) / tokenSpace;
     const isTopLevel =
-      treeQuery.isFirst && prefix.length === 0 && pattern === undefined && type === undefined;
+      treeQuery.isFirstPage && prefix.length === 0 && pattern === undefined && type === undefined;
     const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;
-    const more =
+    const moreBranches =
       isTopLevel && next !== undefined ? addTopLevelBranches(page, await node.branches(), mayRead) : {};
     return json({
       keys: page.keys.map(toKeyFields),
-      branches: Array.from(page.branches.values(), ({ branch, seen, estimate }) => ({
+      branches: Array.from(page.branches.values(), ({ branch, sampleCount, estimate }) => ({
         ...toKeyFields(branch),
-        seen,
-        about: estimate ?? (share > 0 ? Math.round(seen / share) : seen),
+        seen: sampleCount,
+        about: estimate ?? (share > 0 ? Math.round(sampleCount / share) : sampleCount),
       })),
-      ...more,
+      ...moreBranches,
       share,
       cursor: next === undefined ? null : formatCursor(next),
       ...(type === undefined ? {} : { type }),
@@ -132,16 +132,20 @@ function addTopLevelBranches(
   const readable = branches
     .filter(({ name }) => mayRead(name))
     .map(({ name, keys }) => ({ name: name.subarray(0, segmentEnd(keyBytes(name), 0)), keys }));
-  const all = mergeBranches([{ branches: readable, isComplete }]).branches;
-  for (const { name: branch, keys } of all
+  const merged = mergeBranches([{ branches: readable, isComplete }]).branches;
+  for (const { name: branch, keys } of merged
     .toSorted((left, right) => right.keys - left.keys)
     .slice(0, branchesMax)) {
-    const seen = page.branches.get(toPropertyName(branch))?.seen ?? 0;
+    const sampleCount = page.branches.get(toPropertyName(branch))?.sampleCount ?? 0;
     // If the index's list is incomplete, its count may cover only part of a branch. The sample is then the better estimate.
-    if (isComplete || seen === 0)
-      page.branches.set(toPropertyName(branch), { branch, seen, estimate: Math.max(keys, seen) });
+    if (isComplete || sampleCount === 0)
+      page.branches.set(toPropertyName(branch), {
+        branch,
+        sampleCount,
+        estimate: Math.max(keys, sampleCount),
+      });
   }
-  return { more_branches: !isComplete || all.length > branchesMax };
+  return { more_branches: !isComplete || merged.length > branchesMax };
 }
 
 /** Groups keys into branches. A search by pattern or type lists all matching keys instead. */
@@ -167,8 +171,8 @@ async function addKeys(
     }
     const branch = key.subarray(0, end);
     const name = toPropertyName(branch);
-    const entry = branches.get(name) ?? { branch, seen: 0 };
-    entry.seen++;
+    const entry = branches.get(name) ?? { branch, sampleCount: 0 };
+    entry.sampleCount++;
     branches.set(name, entry);
   }
 }
@@ -189,7 +193,7 @@ function parseTreeQuery(query: string): TreeQuery {
     throw badRequest(`unknown type ${JSON.stringify(name)}; the types are ${displayTypes.join(', ')}`);
   return {
     from,
-    isFirst: cursor === undefined,
+    isFirstPage: cursor === undefined,
     prefix: prefix ?? new Uint8Array(0),
     pattern: match,
     type: displayType,

@@ -76,14 +76,14 @@ export function transactionRoute(store: NodeAccess, valueBytesMax: number): Rout
         if (!(await tryOtherWorker(store, reply, updates, changes)))
           await runTransaction(store, reply, updates);
       } else {
-        const changedKeys = updates.map(({ key, mutation: { kind } }) => ({
+        const updatedKeys = updates.map(({ key, mutation: { kind } }) => ({
           key,
           isDeleted: kind === 'delete',
         }));
         await forwardToHome(store, reply, {
           region,
           target,
-          changes: changedKeys,
+          changes: updatedKeys,
           body: Buffer.from(JSON.stringify({ changes })),
         });
       }

@@ -32,8 +32,8 @@ export type AtomicWrite = Partial<Precondition> & {
   readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
 } & (
     | { readonly kind: 'put' | 'delete' }
-    /** An increment. It is refused if the result would be below `least`. The request's expiry applies only if the key is new. */
-    | { readonly kind: 'add'; readonly by: Int64; readonly least: Int64 | undefined }
+    /** An increment. It is refused if the result would be below `minimum`. The request's expiry applies only if the key is new. */
+    | { readonly kind: 'add'; readonly amount: Int64; readonly minimum: Int64 | undefined }
   );
 
 interface WriteResult {
@@ -45,7 +45,7 @@ interface WriteResult {
   readonly reason?: string;
 }
 
-const numberType = 'application/json';
+const numberContentType = 'application/json';
 const encoder = new TextEncoder();
 
 /** Parses the conditional headers of a write. Returns undefined for an unconditional write. Throws `BAD_REQUEST`. */
@@ -97,11 +97,11 @@ export async function runAtomicUpdate<Result>(
 ): Promise<Extract<UpdateOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
   const outcome = await executeOperation(store, { ...operation, mode: 'update', client });
   if (outcome.kind === 'done' || outcome.kind === 'repeated') return outcome;
-  const { kind, code, message, silence } = outcome;
+  const { kind, code, message, silence: quorumFailure } = outcome;
   const attempts = kind === 'unknown' ? outcome.attempts.map(formatEntityTag) : [];
   const details = {
     outcome: kind === 'unknown' ? kind : 'not-applied',
-    ...quorumFailureDetails(silence),
+    ...quorumFailureDetails(quorumFailure),
   } as const;
   client.sendError(
     { code, message, details },
@@ -155,12 +155,12 @@ function decideWrite(
   const { value, contentType, ttlMs } = write.request;
   const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
   if (write.kind !== 'add') return { mutation: { kind: 'put', value, contentType, expiresAtMs }, result };
-  const sum = computeSum(current, write.by);
-  if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {
-    const reason = `adding ${write.by} would leave ${sum}, which is below the minimum ${write.least}`;
+  const sum = computeSum(current, write.amount);
+  if (write.minimum !== undefined && BigInt(sum) < BigInt(write.minimum)) {
+    const reason = `adding ${write.amount} would leave ${sum}, which is below the minimum ${write.minimum}`;
     return { mutation: { kind: 'keep' }, result: { ...result, isMet: false, reason } };
   }
-  const metadata = current ?? { contentType: numberType, expiresAtMs };
+  const metadata = current ?? { contentType: numberContentType, expiresAtMs };
   return {
     mutation: {
       kind: 'put',
@@ -172,13 +172,13 @@ function decideWrite(
   };
 }
 
-/** Adds `by` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
-function computeSum(current: CurrentValue | undefined, by: Int64): string {
+/** Adds `amount` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
+function computeSum(current: CurrentValue | undefined, amount: Int64): string {
   const number = current === undefined ? 0 : tryParseInt64(current.value);
   if (number === undefined) {
     throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
   }
-  const sum = BigInt(number) + BigInt(by);
+  const sum = BigInt(number) + BigInt(amount);
   if (!fits64Bits(sum))
     throw new StoreError('LIMIT_EXCEEDED', `the result ${sum} would overflow a 64-bit integer`);
   return String(sum);
@@ -201,7 +201,7 @@ function reportedVersion(
 function sendNumber(reply: KeyExchange, text: string, headers: readonly OutgoingHttpHeader[]): void {
   const bodyHeaders = [
     'Content-Type',
-    numberType,
+    numberContentType,
     'Content-Length',
     text.length,
     'Cache-Control',

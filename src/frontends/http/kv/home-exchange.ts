@@ -101,8 +101,8 @@ export async function forwardToHome(
   if (result.kind === 'answered' && reply.method !== 'GET' && reply.method !== 'HEAD') {
     const { headers } = decodeForwarded<ReplyHead>(result.content).header;
     const dot = parseLatestEntityTag(String(headers[headers.indexOf('ETag') + 1]));
-    const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
-    await waitUntilVisible({ node, after }, changed);
+    const changedKeys = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
+    await waitUntilVisible({ node, after }, changedKeys);
   }
   relayAnswer(reply, result);
 }

@@ -11,7 +11,7 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { formatEntityTag, parseLatestEntityTag } from './entity-tag.ts';
 
 const contentTypeBytesMax = 255;
-const printable = /^[\x20-\x7e]*$/;
+const printablePattern = /^[\x20-\x7e]*$/;
 
 /** Throws `UNSUPPORTED_MEDIA_TYPE` or `BAD_REQUEST` for headers that a write cannot honour. */
 export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
@@ -46,7 +46,7 @@ export function parseDeadlineMs(headers: IncomingHttpHeaders): number | undefine
 export function parseContentType(headers: IncomingHttpHeaders): string | undefined {
   const contentType = headers['content-type'];
   if (contentType === undefined || contentType === '') return undefined;
-  if (contentType.length > contentTypeBytesMax || !printable.test(contentType)) {
+  if (contentType.length > contentTypeBytesMax || !printablePattern.test(contentType)) {
     throw badRequest(`Content-Type must be printable ASCII of at most ${contentTypeBytesMax} bytes`);
   }
   return contentType;

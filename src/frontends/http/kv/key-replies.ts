@@ -26,7 +26,7 @@ const safeTypes: ReadonlySet<string> = new Set([defaultContentType, 'text/plain'
  * Headers that stop a browser from running a stored value as a page in this node's origin. Without them, scripts in the value would run
  * with all the permissions of the user who views it.
  */
-function securityHeadersFor(contentType: string): readonly string[] {
+function securityHeaders(contentType: string): readonly string[] {
   if (safeTypes.has(contentType)) return noHeaders;
   return renderableTypes.test(contentType) ? sandboxHeaders : noSniffHeaders;
 }
@@ -52,7 +52,7 @@ export function sendValue(
   if (rendered === undefined) return reply.send(304, headers);
   const { value, contentType } = rendered;
   const type = contentType === '' ? defaultContentType : contentType;
-  headers.push('Content-Type', type, 'Content-Length', value.length, ...securityHeadersFor(type));
+  headers.push('Content-Type', type, 'Content-Length', value.length, ...securityHeaders(type));
   reply.send(200, headers, reply.method === 'HEAD' ? undefined : value);
 }
 
@@ -68,7 +68,7 @@ export function storedTypeHeader(contentType: string, isJson: boolean): string |
 /** Replies to a read that found no value or did not reach its quorum. */
 export function sendNoValue(
   reply: KeyExchange,
-  outcome: Omit<Missing, 'fingerprint'> | Unavailable,
+  outcome: Omit<MissingOutcome, 'fingerprint'> | UnavailableOutcome,
   tombstoneDot?: Dot,
 ): void {
   const { answered, required } = outcome;
@@ -76,8 +76,8 @@ export function sendNoValue(
   reply.sendError({ code, message, details: { answered, required } }, versionHeaders(tombstoneDot, outcome));
 }
 
-type Missing = Extract<ReadOutcome, { readonly kind: 'missing' }>;
-type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+type MissingOutcome = Extract<ReadOutcome, { readonly kind: 'missing' }>;
+type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 const notFound = { code: 'NOT_FOUND', message: 'not found' } as const;
 
 export function sendWriteOutcome(
@@ -92,8 +92,13 @@ export function sendWriteOutcome(
   const headers = versionHeaders(outcome.dot, outcome);
   if (extraHeaders !== undefined) headers.push(...extraHeaders);
   if (outcome.kind === 'stored') return reply.send(204, headers);
-  const { code, message, acknowledged, required, silence } = outcome;
-  const details = { outcome: 'unknown', acknowledged, required, ...quorumFailureDetails(silence) } as const;
+  const { code, message, acknowledged, required, silence: quorumFailure } = outcome;
+  const details = {
+    outcome: 'unknown',
+    acknowledged,
+    required,
+    ...quorumFailureDetails(quorumFailure),
+  } as const;
   reply.sendError({ code, message, details }, headers);
 }
 

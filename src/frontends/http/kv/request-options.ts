@@ -39,7 +39,7 @@ interface Parameter {
   readonly max: number;
   readonly unit: string;
   /** If this parameter excludes another one, the names of both, for error messages. */
-  readonly names?: string;
+  readonly exclusiveNames?: string;
 }
 
 const noOptions: KeyRequestOptions = {};
@@ -93,7 +93,7 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
       continue;
     }
     const parameter = describeParameter(name, replicas);
-    if (options[parameter.field] !== undefined) throw duplicateParameter(parameter.names ?? name);
+    if (options[parameter.field] !== undefined) throw duplicateParameter(parameter.exclusiveNames ?? name);
     const number = parseInteger(name, value, parameter);
     if (parameter.field !== 'expiresAtMs') options[parameter.field] = number;
     else options.expiresAtMs = name === 'ttl' ? wallNow() + number : validateExpiry(number, wallNow());
@@ -115,7 +115,7 @@ function allowedParameters(method: string | undefined): readonly string[] {
   }
 }
 
-const names = 'ttl" or "expires_at';
+const exclusiveNames = 'ttl" or "expires_at';
 
 function describeParameter(name: string, replicas: number): Parameter {
   switch (name) {
@@ -126,9 +126,9 @@ function describeParameter(name: string, replicas: number): Parameter {
     case 'timeout':
       return { field: 'timeoutMs', max: clientLimits.requestTimeoutMsMax, unit: 'milliseconds' };
     case 'ttl':
-      return { field: 'expiresAtMs', max: clientLimits.ttlMsMax, unit: 'milliseconds', names };
+      return { field: 'expiresAtMs', max: clientLimits.ttlMsMax, unit: 'milliseconds', exclusiveNames };
     default:
-      return { field: 'expiresAtMs', max: wallMsMax, unit: 'milliseconds since 1970', names };
+      return { field: 'expiresAtMs', max: wallMsMax, unit: 'milliseconds since 1970', exclusiveNames };
   }
 }
 

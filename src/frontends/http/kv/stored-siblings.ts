@@ -14,7 +14,7 @@ import { readSiblings } from '../../../core/siblings/sibling-record.ts';
 import { joinStates } from '../../../core/siblings/sibling-state.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
-import type { RestoreWriter } from './unless-newer.ts';
+import type { RestoreWriter } from './write-unless-newer.ts';
 import type { KeyExchange } from './key-exchange.ts';
 
 /** Whether a request reads or restores the raw stored value. This applies to any key, with or without siblings. */

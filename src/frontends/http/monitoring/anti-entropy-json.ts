@@ -8,7 +8,7 @@ import type { AntiEntropyStatus, PeerSyncStatus } from '../../../replica/repair/
 import type { User } from '../../access/users.ts';
 import { toKeyFields } from '../../values/json-key.ts';
 
-const unreadableListedMax = 100;
+const listedUnreadableKeysMax = 100;
 
 /** Builds the response. Corrupt keys are listed only if `user` may read them. Without a user, the list is not filtered. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
@@ -49,7 +49,7 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     },
     unreadable: {
       count: unreadable.length,
-      keys: visible.slice(0, unreadableListedMax).map(({ key, token, partition, wallMs, reason }) => ({
+      keys: visible.slice(0, listedUnreadableKeysMax).map(({ key, token, partition, wallMs, reason }) => ({
         ...(key === undefined ? {} : toKeyFields(key)),
         token: formatToken(token),
         partition,

@@ -41,7 +41,7 @@ export interface PeerHttpClient {
    */
   getStats(id: NodeId, authorization?: string): Promise<MemberStats | undefined>;
   /** The command that restarts a member; undefined if unknown. */
-  startCommandFor?(id: NodeId): string | undefined;
+  startCommand?(id: NodeId): string | undefined;
   /** Fetches any path from a member, without validating the response. */
   fetchJson(id: NodeId, path: string, authorization?: string): Promise<unknown>;
 }
@@ -49,13 +49,13 @@ export interface PeerHttpClient {
 export function clusterRoutes({
   node,
   peerClient,
-  recent,
+  recentLoad,
 }: {
   readonly node: NodeApi;
   readonly peerClient: PeerHttpClient;
-  readonly recent: RecentLoad;
+  readonly recentLoad: RecentLoad;
 }): readonly Route[] {
-  const localStats = (): MemberStats => getStats(node, recent.stats);
+  const localStats = (): MemberStats => getStats(node, recentLoad.stats);
   return [
     route('GET /debug/figures', 'monitor', () => json(localStats())),
     route('GET /debug/cluster', 'monitor', async ({ reply }) => {
@@ -150,7 +150,7 @@ async function buildClusterStats(
     write,
     members: members.map(({ id, state, stats, silentMs }) => {
       const { remarks: _, ...memberStats } = stats ?? { remarks: [] };
-      const start = state === 'up' ? undefined : peerClient.startCommandFor?.(id);
+      const start = state === 'up' ? undefined : peerClient.startCommand?.(id);
       return {
         ...memberStats,
         id,
@@ -191,7 +191,7 @@ export function unreachableWarnings(
   });
   // Round down to whole minutes. The console shows this sentence, and screen readers announce it again whenever it changes.
   const minutes = Math.floor((silentMs ?? 0) / 60_000);
-  const since = minutes < 60 ? `${minutes} min` : formatDuration(minutes * 60_000);
-  const downMessage = minutes === 0 ? `${id} is down.` : `${id} is down, last seen ${since} ago.`;
+  const downtime = minutes < 60 ? `${minutes} min` : formatDuration(minutes * 60_000);
+  const downMessage = minutes === 0 ? `${id} is down.` : `${id} is down, last seen ${downtime} ago.`;
   return [[downMessage, ...hintNotes, `Next: start ${id}.`].join(' ')];
 }

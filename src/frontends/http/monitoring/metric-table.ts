@@ -54,7 +54,7 @@ export interface Metric {
 
 const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
 
-const load: readonly Metric[] = [
+const loadMetrics: readonly Metric[] = [
   {
     name: 'mini_dynamo_request_duration_seconds',
     type: 'histogram',
@@ -124,7 +124,7 @@ const load: readonly Metric[] = [
   },
 ];
 
-const replication: readonly Metric[] = [
+const replicationMetrics: readonly Metric[] = [
   {
     name: 'mini_dynamo_healthy',
     type: 'gauge',
@@ -251,7 +251,7 @@ const replication: readonly Metric[] = [
   },
 ];
 
-const regions: readonly Metric[] = [
+const regionMetrics: readonly Metric[] = [
   {
     name: 'mini_dynamo_region_reached',
     type: 'gauge',
@@ -275,7 +275,7 @@ const regions: readonly Metric[] = [
   },
 ];
 
-const machine: readonly Metric[] = [
+const machineMetrics: readonly Metric[] = [
   {
     name: 'mini_dynamo_log_commit_duration_seconds',
     type: 'histogram',
@@ -374,7 +374,7 @@ const machine: readonly Metric[] = [
   },
 ];
 
-const events: Metric = {
+const eventsMetric: Metric = {
   name: 'mini_dynamo_events_total',
   type: 'counter',
   help: 'Internal events since startup, by name; an event appears after its first occurrence.',
@@ -384,15 +384,21 @@ const events: Metric = {
       .map(([event, value]) => [{ event }, value]),
 };
 
-export const metrics: readonly Metric[] = [...load, ...replication, ...regions, ...machine, events];
+export const metrics: readonly Metric[] = [
+  ...loadMetrics,
+  ...replicationMetrics,
+  ...regionMetrics,
+  ...machineMetrics,
+  eventsMetric,
+];
 
 /** The replication lag of each region for which a lag has been reported. */
 function regionLags({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {
-  const { here = '' } = members.regions.regions ?? {};
+  const { here: localRegion = '' } = members.regions.regions ?? {};
   return members.regions
     .status()
     .flatMap(({ name, localLag, lag }) => [
-      ...(localLag === undefined ? [] : [[here, localLag] as const]),
+      ...(localLag === undefined ? [] : [[localRegion, localLag] as const]),
       ...(lag === undefined ? [] : [[name, lag] as const]),
     ]);
 }
@@ -408,6 +414,8 @@ function sumCounters({ node, componentCounters }: MetricsSources, ...names: read
 
 function floorLag({ node, process }: MetricsSources): number | undefined {
   const floorsMs = node.floor().partitions.map(({ floorMs }) => floorMs || process?.startedWallMs);
-  const known = floorsMs.filter((floorMs) => floorMs !== undefined);
-  return known.length === 0 ? undefined : Math.max(0, node.wallNow() - Math.min(...known)) / 1_000;
+  const knownFloorsMs = floorsMs.filter((floorMs) => floorMs !== undefined);
+  return knownFloorsMs.length === 0
+    ? undefined
+    : Math.max(0, node.wallNow() - Math.min(...knownFloorsMs)) / 1_000;
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestDurations } from '../../../replica/requests/coordinator/request-durations.ts';
-import { RecentLoad, sampleMs, samplesMax } from './recent-load.ts';
+import { RecentLoad, sampleIntervalMs, samplesMax } from './recent-load.ts';
 
 test('recent load is sampled as requests per second and the average measured latency', (context) => {
   let nowMs = 0;
@@ -20,7 +20,7 @@ test('recent load is sampled as requests per second and the average measured lat
   durations.write.unknown.add(4);
   // A process that stalled took the sample late.
   after(10);
-  const [every_ms, samples_max] = [sampleMs, samplesMax];
+  const [every_ms, samples_max] = [sampleIntervalMs, samplesMax];
   assert.deepEqual(load.stats, { every_ms, samples_max, requests: [0, 2.5], answer_ms: [null, 3] });
   for (let sample = 0; sample < 2 * samplesMax; sample++) after(5);
   assert.equal(load.stats.requests.length, samplesMax);

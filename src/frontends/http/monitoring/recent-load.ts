@@ -7,7 +7,7 @@
 import type { StatusApi } from '../../../replica/node-api.ts';
 
 /** The sampling interval. `samplesMax` samples cover five minutes, which is enough to show a recent change in load. */
-export const sampleMs = 5_000;
+export const sampleIntervalMs = 5_000;
 export const samplesMax = 60;
 
 /** The counters of client requests, by outcome. */
@@ -29,7 +29,7 @@ interface Totals {
   readonly atMs: number;
   readonly operations: number;
   /** The number of requests whose latency was measured. */
-  readonly measured: number;
+  readonly measuredCount: number;
   readonly sumMs: number;
 }
 
@@ -56,7 +56,7 @@ export class RecentLoad {
     this.#node = node;
     this.#now = now;
     this.#previous = this.#totals();
-    this.#timer = setInterval(() => this.sample(), sampleMs);
+    this.#timer = setInterval(() => this.sample(), sampleIntervalMs);
     this.#timer.unref();
   }
 
@@ -68,17 +68,18 @@ export class RecentLoad {
     const [previous, totals] = [this.#previous, this.#totals()];
     this.#previous = totals;
     const seconds = (totals.atMs - previous.atMs) / 1_000;
-    const measured = totals.measured - previous.measured;
+    const measuredCount = totals.measuredCount - previous.measuredCount;
     this.#samples.push({
       requests: roundToPrecision((totals.operations - previous.operations) / seconds),
-      latencyMs: measured === 0 ? null : roundToPrecision((totals.sumMs - previous.sumMs) / measured),
+      latencyMs:
+        measuredCount === 0 ? null : roundToPrecision((totals.sumMs - previous.sumMs) / measuredCount),
     });
     if (this.#samples.length > samplesMax) this.#samples.shift();
   }
 
   get stats(): LoadSamples {
     return {
-      every_ms: sampleMs,
+      every_ms: sampleIntervalMs,
       samples_max: samplesMax,
       requests: this.#samples.map(({ requests }) => requests),
       answer_ms: this.#samples.map(({ latencyMs }) => latencyMs),
@@ -90,7 +91,7 @@ export class RecentLoad {
     return {
       atMs: this.#now(),
       operations: countOperations(this.#node),
-      measured: durations.reduce((sum, { cumulative }) => sum + (cumulative.at(-1) ?? 0), 0),
+      measuredCount: durations.reduce((sum, { cumulative }) => sum + (cumulative.at(-1) ?? 0), 0),
       sumMs: durations.reduce((sum, { sumMs }) => sum + sumMs, 0),
     };
   }

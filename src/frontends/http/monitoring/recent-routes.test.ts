@@ -8,7 +8,7 @@ import { startRedisHarness } from '../../../../test/support/redis/test-harness.t
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
-import { requestWarnings } from './recent-json.ts';
+import { requestWarnings } from './recent-requests-json.ts';
 
 const authAs = (name: string): { headers: Record<string, string> } => ({
   headers: { Authorization: `Bearer ${name}-token` },
@@ -25,7 +25,7 @@ async function startWithUsers(context: TestContext, { hasRedisUsers = false } = 
   const redis = await startRedisHarness(context, { node, history, ...(hasRedisUsers && { access }) });
   const http = await startHarness(context, {
     node,
-    memory: history,
+    history,
     access,
     redis: redis.frontend.gateway,
   });

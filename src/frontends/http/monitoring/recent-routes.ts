@@ -16,26 +16,26 @@ import {
   type ActivityPage,
   type UserPage,
 } from '../console/console-schemas.ts';
-import { mergeRequestPages, requestsPage } from './recent-json.ts';
+import { mergeRequestPages, requestsPage } from './recent-requests-json.ts';
 import { parseQueryFields } from '../query-fields.ts';
 import { json, route, type Route } from '../route.ts';
 
-interface RecentOptions {
+interface RecentRoutesOptions {
   readonly node: NodeApi;
-  readonly memory: RequestHistory;
+  readonly history: RequestHistory;
   readonly peerClient: PeerHttpClient;
 }
 
-export function recentRoutes({ node, memory, peerClient }: RecentOptions): readonly Route[] {
+export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions): readonly Route[] {
   /** Fetches a path from all other members that are up, and returns the valid responses. */
   async function fetchFromPeers<Schema extends z.ZodType>(
     path: string,
     authorization: string | undefined,
     schema: Schema,
   ): Promise<readonly z.infer<Schema>[]> {
-    const up = node.peers().filter((peer) => peer.up);
+    const livePeers = node.peers().filter((peer) => peer.up);
     const pages = await Promise.all(
-      up.map(({ id }) => peerClient.fetchJson(id, path, authorization).catch(() => undefined)),
+      livePeers.map(({ id }) => peerClient.fetchJson(id, path, authorization).catch(() => undefined)),
     );
     return pages.flatMap((page) => schema.safeParse(page).data ?? []);
   }
@@ -43,7 +43,7 @@ export function recentRoutes({ node, memory, peerClient }: RecentOptions): reado
   return [
     route('GET /debug/requests', 'user', async ({ query, reply: { user, requestHeaders } }) => {
       const isLocalOnly = isNodeScope(parseQueryFields(query, ['of']).of);
-      const local = requestsPage(node, memory, user);
+      const local = requestsPage(node, history, user);
       if (isLocalOnly) return json(local);
       const pages = await fetchFromPeers(
         '/debug/requests?of=node',
@@ -60,7 +60,7 @@ export function recentRoutes({ node, memory, peerClient }: RecentOptions): reado
         throw new StoreError('PERMISSION_DENIED', `${user.name} may not read this key`);
       const { window = 'none', name = remoteAddress, changed = '' } = decodeFields(fields);
       const viewer = { window, name: user?.name ?? name, hasChanged: changed === 'yes' };
-      const local = activityPage(node, memory, key, viewer);
+      const local = activityPage(node, history, key, viewer);
       if (isNodeScope(fields.of)) return json(local);
       const peerQuery = new URLSearchParams({
         of: 'node',
@@ -101,12 +101,12 @@ function activityPage(
 }
 
 function mergeActivity(pages: readonly ActivityPage[]): ActivityPage {
-  const latest = (changes: ActivityPage['changes']): ActivityPage['changes'] =>
+  const newestFirst = (changes: ActivityPage['changes']): ActivityPage['changes'] =>
     changes.sort((left, right) => right.at - left.at);
   const viewers = new Map(pages.flatMap((page) => page.viewers).map((viewer) => [viewer.window, viewer]));
   return {
-    writer: latest(pages.flatMap(({ writer }) => writer ?? []))[0] ?? null,
-    changes: latest(pages.flatMap(({ changes }) => changes)).slice(0, 20),
+    writer: newestFirst(pages.flatMap(({ writer }) => writer ?? []))[0] ?? null,
+    changes: newestFirst(pages.flatMap(({ changes }) => changes)).slice(0, 20),
     viewers: [...viewers.values()],
   };
 }

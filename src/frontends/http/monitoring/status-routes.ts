@@ -99,8 +99,9 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key; use /debug/why?key=…');
       const group = node.groupOf(key);
       const [trace, read] = await Promise.all([node.operator.traceKey(group ?? key), node.get({ key })]);
-      const shape = read.kind === 'found' ? summarizeCollection(read.version, node.pagesOf(read)) : undefined;
-      return json(whyJson(key, trace, { group, shape }));
+      const summary =
+        read.kind === 'found' ? summarizeCollection(read.version, node.pagesOf(read)) : undefined;
+      return json(whyJson(key, trace, { group, summary }));
     }),
     route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, parseKeyQuery(query)))),
     route('GET /debug/peers', 'monitor', () => json(peersJson(node, peerTls?.(), clientTls))),

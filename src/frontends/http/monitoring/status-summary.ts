@@ -59,8 +59,8 @@ export const emptyCell = '-';
 /** Whether the node is in sync: `yes`, or `no` with the number of replicas that are not known to match it. */
 export function inSyncCell(page: AntiEntropyPage | undefined): string {
   if (page === undefined) return emptyCell;
-  const different = page.owners.filter(({ level }) => !level).length;
-  return different === 0 ? 'yes' : `no (${different})`;
+  const outOfSyncCount = page.owners.filter(({ level: isInSync }) => !isInSync).length;
+  return outOfSyncCount === 0 ? 'yes' : `no (${outOfSyncCount})`;
 }
 
 /** The age of the oldest tombstone floor among the partitions; `none` if a partition has no floor. */
@@ -104,18 +104,18 @@ export function repairWarnings(
         : replica.ahead > 0
           ? `that replica is behind in ${formatPartitions(replica.ahead)}`
           : 'some records differ';
-    const since =
+    const lastCompared =
       replica.last_compared_ms === null
         ? 'never compared'
         : `compared ${formatDuration(replica.last_compared_ms)} ago`;
     const error = replica.last_error === '' ? '' : `; ${replica.last_error}`;
-    warnings.push(`${name}: differs from ${replica.id}: ${lag}, ${since}${error}`);
+    warnings.push(`${name}: differs from ${replica.id}: ${lag}, ${lastCompared}${error}`);
   }
-  const { foreign, unreadable } = antiEntropy ?? {};
-  if (foreign !== undefined && foreign.last_error !== '' && foreign.records + foreign.hints > 0) {
-    const waiting = `${foreign.records} records and ${foreign.hints} hints`;
+  const { foreign: misplaced, unreadable } = antiEntropy ?? {};
+  if (misplaced !== undefined && misplaced.last_error !== '' && misplaced.records + misplaced.hints > 0) {
+    const waiting = `${misplaced.records} records and ${misplaced.hints} hints`;
     warnings.push(
-      `${name}: ${waiting} are waiting to be handed off to their new owners: ${foreign.last_error}`,
+      `${name}: ${waiting} are waiting to be handed off to their new owners: ${misplaced.last_error}`,
     );
   }
   if (unreadable !== undefined && unreadable.count > 0) {
@@ -169,13 +169,13 @@ export type PeersPage = z.infer<typeof peersSchema>;
 /** How early to warn about an expiring certificate. This leaves time to create new certificates and copy them to all nodes. */
 const renewBeforeMs = 21 * 86_400_000;
 
-/** Peer encryption: `TLS` or `plain`. If TLS is on, also shows how many peers are connected without it, if any. */
+/** Peer encryption: `TLS` or `plaintextCount`. If TLS is on, also shows how many peers are connected without it, if any. */
 export function peersCell(page: PeersPage | undefined): string {
   if (page === undefined || page.peers.length === 0) return emptyCell;
-  const up = page.peers.filter((peer) => peer.up);
-  const plain = up.filter((peer) => !peer.encrypted).length;
+  const livePeers = page.peers.filter((peer) => peer.up);
+  const plaintextCount = livePeers.filter((peer) => !peer.encrypted).length;
   if (page.tls === null) return 'plain';
-  return plain === 0 ? 'TLS' : `TLS (${plain} plain)`;
+  return plaintextCount === 0 ? 'TLS' : `TLS (${plaintextCount} plain)`;
 }
 
 /** Warns about each peer or client certificate that has expired or expires soon. */

@@ -14,7 +14,10 @@ import { describeArrival, summarizeWhy, type WhyFields } from './why-summary.ts'
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,
-  { group, shape }: { readonly group: Uint8Array | undefined; readonly shape: CollectionSummary | undefined },
+  {
+    group,
+    summary,
+  }: { readonly group: Uint8Array | undefined; readonly summary: CollectionSummary | undefined },
 ): Record<string, unknown> {
   const { token, partition, nodes, newest, isInSync, wallMs } = trace;
   const page = {
@@ -24,7 +27,7 @@ export function whyJson(
     partition,
     level: isInSync,
     newest: newest === undefined ? null : versionJson(newest, wallMs),
-    collection: shape ?? null,
+    collection: summary ?? null,
     owners: nodes.filter(({ role }) => role === 'owner').map(({ id }) => id),
     fallbacks: nodes.filter(({ role }) => role === 'fallback').map(({ id }) => id),
     nodes: nodes.map((node) => nodeJson(node, { newest, nowWallMs: wallMs })),
@@ -46,10 +49,10 @@ interface CopyContext {
 }
 
 /** Formats a version as JSON. Adds the `expired` field if the version has an expiry time. */
-function versionJson(digest: VersionFingerprint, nowWallMs: number): Record<string, unknown> {
-  const { expiresAtMs, tombstone } = digest;
-  const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(digest, nowWallMs) };
-  return { ...versionMetadataJson(digest), ...expiry };
+function versionJson(fingerprint: VersionFingerprint, nowWallMs: number): Record<string, unknown> {
+  const { expiresAtMs, tombstone } = fingerprint;
+  const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(fingerprint, nowWallMs) };
+  return { ...versionMetadataJson(fingerprint), ...expiry };
 }
 
 type NodeFields = WhyFields['nodes'][number] & { readonly witness: boolean | null };

@@ -32,16 +32,16 @@ export interface WhyFields {
 }
 
 /** Says whether all replicas are up to date, and how each stale replica will be repaired. */
-export function summarizeWhy(why: WhyFields): string {
-  const { group } = why;
-  const summary = summarizeCopies(why);
+export function summarizeWhy(report: WhyFields): string {
+  const { group } = report;
+  const summary = summarizeCopies(report);
   if (typeof group !== 'string') return summary;
   return `The key is in the group ${group}, so this report describes the record of the whole group.\n${summary}`;
 }
 
-function summarizeCopies({ level, newest, nodes, hints }: WhyFields): string {
-  if (newest === null && level) return 'No node holds anything under this key.';
-  if (level)
+function summarizeCopies({ level: isInSync, newest, nodes, hints }: WhyFields): string {
+  if (newest === null && isInSync) return 'No node holds anything under this key.';
+  if (isInSync)
     return `All replicas hold the newest version${newest?.['expired'] === true ? ', which has expired' : ''}.`;
   const staleReplicas = nodes.filter(({ role, copy }) => role === 'owner' && copy?.newest !== true);
   const hasIntactCopy = hints.length > 0 || nodes.some(({ copy }) => copy !== null);
@@ -73,10 +73,10 @@ function summarizeCopies({ level, newest, nodes, hints }: WhyFields): string {
 }
 
 /** Describes how and when a copy arrived at node `id`. */
-export function describeArrival(id: string, { arrived }: Pick<CopyFields, 'arrived'>): string {
-  if (arrived === null) return 'unknown: it arrived before the last restart, or too long ago';
-  const { path, from } = arrived;
-  const ago = `${formatDuration(arrived.ago_ms)} ago`;
+export function describeArrival(id: string, { arrived: arrival }: Pick<CopyFields, 'arrived'>): string {
+  if (arrival === null) return 'unknown: it arrived before the last restart, or too long ago';
+  const { path, from } = arrival;
+  const ago = `${formatDuration(arrival.ago_ms)} ago`;
   const isLocal = from === id;
   switch (path) {
     case 'write':

@@ -55,8 +55,8 @@ export function buildOpenApi(routes: readonly Route[], version: string): OpenApi
     const [method = '', path = ''] = name.split(' ');
     // The web console's static files are not part of the API.
     if (path.startsWith('/ui')) continue;
-    const answer = responseSchemas[name];
-    const fullDescription = { summary: name, ...(answer && { answer }), ...routeDescriptions[name] };
+    const response = responseSchemas[name];
+    const fullDescription = { summary: name, ...(response && { response }), ...routeDescriptions[name] };
     const template = path.replace(/\*$/, '{words}');
     (paths[template] ??= {})[method.toLowerCase()] = buildOperation(name, fullDescription, {
       permission,
@@ -134,24 +134,24 @@ function buildOperation(
  */
 function buildResponses(
   path: string,
-  { answer, status = 200, otherResponses = {}, isProbe }: RouteDescription,
+  { response, status = 200, otherResponses = {}, isProbe }: RouteDescription,
 ): object {
   const isForRedis = isRedisPath(path);
   const schema = { $ref: `#/components/schemas/${isForRedis ? 'RedisError' : 'Error'}` };
-  const [asJson, asText] = [
+  const [jsonMediaType, textMediaType] = [
     { 'application/json': { schema } },
     { 'text/plain': { schema: { type: 'string' } } },
   ];
   const [jsonFirst, textFirst] = [
-    { ...asJson, ...asText },
-    { ...asText, ...asJson },
+    { ...jsonMediaType, ...textMediaType },
+    { ...textMediaType, ...jsonMediaType },
   ];
-  const unavailable = isProbe === true ? withError(buildMediaTypes(answer), schema) : jsonFirst;
+  const unavailable = isProbe === true ? withError(buildMediaTypes(response), schema) : jsonFirst;
   return {
-    [status]: { description: 'Success.', ...buildContent(answer) },
+    [status]: { description: 'Success.', ...buildContent(response) },
     ...Object.fromEntries(
-      Object.entries(otherResponses).map(([other, { description, answer: content }]) => [
-        other,
+      Object.entries(otherResponses).map(([otherStatus, { description, response: content }]) => [
+        otherStatus,
         { description, ...buildContent(content) },
       ]),
     ),

@@ -8,7 +8,7 @@ import * as z from 'zod';
 
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 
-const plannedChangeSchema = z
+const stagedChangeSchema = z
   .object({
     go: z.enum(['leave', 'remove']).optional(),
     replaced_by: z.string().optional(),
@@ -24,7 +24,7 @@ const memberSchema = z.object({
   clients: z.string(),
   zone: z.string(),
   weight: z.number(),
-  wish: plannedChangeSchema,
+  wish: stagedChangeSchema,
   owns: z.number(),
   will_own: z.number(),
   up: z.boolean(),
@@ -95,7 +95,7 @@ export const planSchema = z.object({
       node: z.string(),
       owns: z.number(),
       will_own: z.number(),
-      wish: plannedChangeSchema,
+      wish: stagedChangeSchema,
     }),
   ),
   endangered: z.array(z.number()),

@@ -12,11 +12,11 @@ export interface RouteDescription {
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
   /** The response format, unless `response-table.ts` defines it. */
-  readonly answer?: Content;
+  readonly response?: Content;
   readonly status?: number;
   /** Other responses that are not errors, by status. */
   readonly otherResponses?: Readonly<
-    Record<number, { readonly description: string; readonly answer?: Content }>
+    Record<number, { readonly description: string; readonly response?: Content }>
   >;
   /** Marks a health probe, whose 503 response has the same format as its 200 response. */
   readonly isProbe?: true;
@@ -25,47 +25,51 @@ export interface RouteDescription {
   readonly isBodyOptional?: true;
 }
 
-const text = z.string().optional();
-const number = z.int().optional();
+const optionalString = z.string().optional();
+const optionalInt = z.int().optional();
 /** The media type of binary bodies. Client generators need a concrete type; a wildcard is not enough. */
-const bytes = 'application/octet-stream';
-const anyMediaType = [bytes, '*/*'];
-const events = 'text/event-stream';
+const binaryType = 'application/octet-stream';
+const anyMediaType = [binaryType, '*/*'];
+const eventStreamType = 'text/event-stream';
 /** A diagnostic response, whose fields may change. */
 const diagnosticJson = z.looseObject({});
-const key = z.object({ key: text, key_base64: text });
+const key = z.object({ key: optionalString, key_base64: optionalString });
 const nodeScopeParameter = { of: z.literal('node').optional().describe('return only the data of this node') };
 const result = z.object({ result: z.unknown() });
-const results = z.array(z.union([result, z.object({ error: z.string() })]));
+const resultsSchema = z.array(z.union([result, z.object({ error: z.string() })]));
 
 const siblings = z.object({
   siblings: z.array(
     z.object({
-      value: text,
-      value_base64: text,
+      value: optionalString,
+      value_base64: optionalString,
       content_type: z.string(),
-      stored_type: text,
+      stored_type: optionalString,
       written_at: z.int(),
       etag: z.string(),
-      expires_at: number,
+      expires_at: optionalInt,
     }),
   ),
 });
 
 const writeParameters = {
-  regions: number.describe('set to 2 to wait until the write has reached another region'),
-  w: number.describe('the number of replicas that must store the write durably'),
+  regions: optionalInt.describe('set to 2 to wait until the write has reached another region'),
+  w: optionalInt.describe('the number of replicas that must store the write durably'),
   mode: z.enum(['strict', 'sloppy']).optional(),
-  timeout: number.describe('the request timeout in milliseconds'),
+  timeout: optionalInt.describe('the request timeout in milliseconds'),
 };
-const conditions = z.object({
-  'If-Match': text.describe('write only if the key has this ETag; * matches any existing value'),
-  'If-None-Match': text.describe('set to * to write only if the key does not exist'),
-  'X-Causal-Context': text.describe('the causal context or ETag of the version that this write replaces'),
-  'X-Retry-Of': text.describe(
+const conditionalHeaders = z.object({
+  'If-Match': optionalString.describe('write only if the key has this ETag; * matches any existing value'),
+  'If-None-Match': optionalString.describe('set to * to write only if the key does not exist'),
+  'X-Causal-Context': optionalString.describe(
+    'the causal context or ETag of the version that this write replaces',
+  ),
+  'X-Retry-Of': optionalString.describe(
     'copy this header from a reply with an unknown outcome, so that the retried write is applied at most once',
   ),
-  'X-Counts-Until': text.describe('a deadline in milliseconds since 1970, after which the write is refused'),
+  'X-Counts-Until': optionalString.describe(
+    'a deadline in milliseconds since 1970, after which the write is refused',
+  ),
 });
 
 /** The `/kv` paths, which are not in the route table. */
@@ -74,7 +78,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
     get: {
       summary: 'Reads the value of a key.',
       query: z.object({
-        r: number.describe('the number of replicas that must respond'),
+        r: optionalInt.describe('the number of replicas that must respond'),
         mode: writeParameters.mode,
         timeout: writeParameters.timeout,
         read: z
@@ -83,19 +87,19 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
           .describe('read from the key’s home region, which executes its writes'),
       }),
       headers: z.object({
-        'If-None-Match': text.describe('return 304 if this ETag is still current'),
-        'If-Match': text.describe('return 412 unless this ETag is current'),
-        Prefer: text.describe(
+        'If-None-Match': optionalString.describe('return 304 if this ETag is still current'),
+        'If-Match': optionalString.describe('return 412 unless this ETag is current'),
+        Prefer: optionalString.describe(
           'with wait=2, the node waits up to 2 seconds for a change before returning 304 or 404',
         ),
-        Range: text.describe('items=0- reads a large collection in parts'),
+        Range: optionalString.describe('items=0- reads a large collection in parts'),
       }),
-      answer: anyMediaType,
+      response: anyMediaType,
       otherResponses: {
-        206: { description: 'A part of a large collection.', answer: anyMediaType },
+        206: { description: 'A part of a large collection.', response: anyMediaType },
         300: {
           description: 'The key has several concurrent values (siblings).',
-          answer: [siblings, 'multipart/mixed'],
+          response: [siblings, 'multipart/mixed'],
         },
         304: { description: 'The key still has this version.' },
       },
@@ -104,29 +108,29 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
       summary: 'Writes a value, and stores its Content-Type with it.',
       query: z.object({
         ...writeParameters,
-        ttl: number.describe('time to live in milliseconds'),
-        expires_at: number.describe('when the value expires, in milliseconds since 1970'),
+        ttl: optionalInt.describe('time to live in milliseconds'),
+        expires_at: optionalInt.describe('when the value expires, in milliseconds since 1970'),
       }),
-      headers: conditions,
-      body: bytes,
+      headers: conditionalHeaders,
+      body: binaryType,
       status: 204,
     },
     delete: {
       summary: 'Deletes a key. Succeeds even if the key does not exist.',
       query: z.object(writeParameters),
-      headers: conditions,
+      headers: conditionalHeaders,
       status: 204,
     },
     post: {
       summary: 'Atomically adds to an integer, and returns the sum.',
       query: z.object({
         add: z.string(),
-        least: text.describe('the minimum allowed result; a lower result fails with 412'),
-        ttl: number,
+        least: optionalString.describe('the minimum allowed result; a lower result fails with 412'),
+        ttl: optionalInt,
         timeout: writeParameters.timeout,
       }),
-      headers: conditions,
-      answer: z.unknown().meta({ type: 'integer', format: 'int64' }),
+      headers: conditionalHeaders,
+      response: z.unknown().meta({ type: 'integer', format: 'int64' }),
       otherResponses: {
         204: {
           description: 'The request had a Content-Range, and its items were appended to the collection.',
@@ -137,41 +141,41 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
 };
 
 export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription>>> = {
-  'GET /openapi.json': { summary: 'This document.', answer: diagnosticJson },
-  'GET /openapi': { summary: 'This document as an HTML page.', answer: 'text/html' },
+  'GET /openapi.json': { summary: 'This document.', response: diagnosticJson },
+  'GET /openapi': { summary: 'This document as an HTML page.', response: 'text/html' },
   'GET /health': {
     summary: 'Whether this node is healthy.',
-    answer: ['text/plain', z.looseObject({ ok: z.boolean() })],
+    response: ['text/plain', z.looseObject({ ok: z.boolean() })],
     isProbe: true,
   },
   'GET /ready': {
     summary: 'Whether this node can currently reach read and write quorums.',
     query: z.object({
-      keys: text.describe('`most`: be ready if most keys have a quorum, rather than all keys'),
+      keys: optionalString.describe('`most`: be ready if most keys have a quorum, rather than all keys'),
     }),
     isProbe: true,
   },
   'GET /spare': { summary: 'Whether the cluster can tolerate stopping this node now.', isProbe: true },
-  'GET /metrics': { summary: 'Metrics for Prometheus.', answer: 'text/plain' },
+  'GET /metrics': { summary: 'Metrics for Prometheus.', response: 'text/plain' },
   'GET /keys': {
     summary: 'Lists keys one page at a time, in no particular order.',
     query: z.object({
-      prefix: text,
-      limit: number,
-      cursor: text.describe('the cursor returned with the previous page'),
+      prefix: optionalString,
+      limit: optionalInt,
+      cursor: optionalString.describe('the cursor returned with the previous page'),
     }),
   },
   'POST /keys': {
     summary: 'Updates several keys in one transaction, if all conditions hold.',
-    headers: conditions.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
+    headers: conditionalHeaders.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
     status: 204,
   },
   'GET /keys/tree': {
     summary: 'Lists the keys and sub-prefixes under a prefix.',
     query: z.object({
-      prefix: text,
-      cursor: text.describe('the cursor returned with the previous page'),
-      match: text.describe('a pattern such as *cart*'),
+      prefix: optionalString,
+      cursor: optionalString.describe('the cursor returned with the previous page'),
+      match: optionalString.describe('a pattern such as *cart*'),
       type: z.enum(displayTypes).optional(),
     }),
   },
@@ -180,61 +184,70 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
     summary: 'The recent writers of a key, and the users viewing it in the web console.',
     query: key.extend({
       ...nodeScopeParameter,
-      window: text.describe('distinguishes browser windows of the same user'),
+      window: optionalString.describe('distinguishes browser windows of the same user'),
       changed: z.enum(['yes', 'no']).optional().describe('whether this viewer has unsaved changes'),
     }),
   },
-  'POST /keys/watch': { summary: 'Streams an event whenever a watched key changes.', answer: events },
+  'POST /keys/watch': {
+    summary: 'Streams an event whenever a watched key changes.',
+    response: eventStreamType,
+  },
   'POST /keys/turn': {
     summary: 'Takes an advisory lock on keys, and sends an event when it is granted.',
-    answer: events,
+    response: eventStreamType,
   },
-  'POST /commands': { summary: 'Runs Redis commands.', answer: z.object({ replies: z.array(z.unknown()) }) },
+  'POST /commands': {
+    summary: 'Runs Redis commands.',
+    response: z.object({ replies: z.array(z.unknown()) }),
+  },
   'GET /commands': { summary: 'The supported Redis commands.' },
   'GET /ring': { summary: 'The replica addresses of each partition, for client-side routing.' },
   'GET /user': { summary: 'The authenticated user and its permissions.' },
   'POST /messages': {
     summary: 'Publishes a message to a pub/sub channel.',
     query: z.object({ channel: z.string() }),
-    body: bytes,
-    answer: z.object({ delivered: z.int() }),
+    body: binaryType,
+    response: z.object({ delivered: z.int() }),
   },
   'GET /messages': {
     summary: 'Subscribes to pub/sub channels, as server-sent events.',
-    query: z.object({ channel: text, pattern: text }),
-    answer: events,
+    query: z.object({ channel: optionalString, pattern: optionalString }),
+    response: eventStreamType,
   },
-  'POST /redis': { summary: 'Runs a Redis command, in the format used by @upstash/redis.', answer: result },
-  'POST /redis/pipeline': { summary: 'Runs several Redis commands.', answer: results },
-  'POST /redis/multi-exec': { summary: 'Runs several Redis commands in one transaction.', answer: results },
-  'GET /redis/*': { summary: 'Runs the Redis command in the path.', answer: result },
+  'POST /redis': { summary: 'Runs a Redis command, in the format used by @upstash/redis.', response: result },
+  'POST /redis/pipeline': { summary: 'Runs several Redis commands.', response: resultsSchema },
+  'POST /redis/multi-exec': {
+    summary: 'Runs several Redis commands in one transaction.',
+    response: resultsSchema,
+  },
+  'GET /redis/*': { summary: 'Runs the Redis command in the path.', response: result },
   'POST /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last argument.',
-    body: bytes,
+    body: binaryType,
     isBodyOptional: true,
-    answer: result,
+    response: result,
   },
   'PUT /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last argument.',
-    body: bytes,
+    body: binaryType,
     isBodyOptional: true,
-    answer: result,
+    response: result,
   },
   'GET /redis/subscribe/*': {
     summary: 'Subscribes to channels, in the format used by @upstash/redis.',
-    answer: events,
+    response: eventStreamType,
   },
   'POST /redis/subscribe/*': {
     summary: 'Subscribes to channels, in the format used by @upstash/redis.',
-    answer: events,
+    response: eventStreamType,
   },
   'GET /redis/psubscribe/*': {
     summary: 'Subscribes to channel patterns, in the format used by @upstash/redis.',
-    answer: events,
+    response: eventStreamType,
   },
   'POST /redis/psubscribe/*': {
     summary: 'Subscribes to channel patterns, in the format used by @upstash/redis.',
-    answer: events,
+    response: eventStreamType,
   },
   'GET /cluster': { summary: 'The members and their status.' },
   'GET /cluster/plan': { summary: 'The partitions that the staged membership changes would move.' },
@@ -261,10 +274,10 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
   'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
   'POST /internal/get': { summary: 'This node’s local copy of a key.' },
-  'POST /internal/put': { summary: 'Merges a record into this node’s store.', answer: diagnosticJson },
+  'POST /internal/put': { summary: 'Merges a record into this node’s store.', response: diagnosticJson },
   'POST /internal/keys': {
     summary: 'Lists this node’s local keys and their versions, one page at a time.',
-    answer: diagnosticJson,
+    response: diagnosticJson,
   },
   'GET /debug/why': {
     summary: 'Each node’s copy of a key, and how that copy arrived.',
@@ -292,7 +305,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /debug/backup': { summary: 'The progress of a backup copy.' },
   'POST /debug/backup': {
     summary: 'Starts copying this node’s store for a backup.',
-    query: z.object({ moment: text }),
+    query: z.object({ moment: optionalString }),
     status: 202,
   },
   'DELETE /debug/backup': {
@@ -302,7 +315,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'POST /debug/backup/moment': {
     summary: 'Coordinates a consistent cut, so that all nodes back up the same point in time.',
-    query: z.object({ hold_ms: text }),
+    query: z.object({ hold_ms: optionalString }),
   },
   'POST /debug/backup/done': {
     summary: 'Records that a cluster-wide backup has finished.',
@@ -311,6 +324,6 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /debug/backup/file': {
     summary: 'Reads one chunk of a file in a backup copy.',
     query: z.object({ copy: z.string(), path: z.string(), from: z.string() }),
-    answer: bytes,
+    response: binaryType,
   },
 };

@@ -13,7 +13,7 @@ import type { RequestHistory } from '../../recent/request-history.ts';
 import { encodeBase64, toKeyFields, tryDecodeUtf8 } from '../../values/json-key.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
 
-const listedMax = 200;
+const listedRequestsMax = 200;
 
 /** One node's recent requests. A request is listed only if the user may read its keys. */
 export function requestsPage(
@@ -29,7 +29,7 @@ export function requestsPage(
   };
   const failed = recent.failed.filter(isVisible);
   const toJson = (requests: readonly RecordedRequest[]): RequestsPage['slow'] =>
-    requests.slice(0, listedMax).map((request) => requestJson(node.id, request, user));
+    requests.slice(0, listedRequestsMax).map((request) => requestJson(node.id, request, user));
   return {
     failed_last_minute:
       user?.mayReadAll === false
@@ -86,12 +86,12 @@ function formatArg(arg: Uint8Array): string {
 
 /** Merges the recent requests of several nodes. */
 export function mergeRequestPages(pages: readonly RequestsPage[]): RequestsPage {
-  const latest = (requests: RequestsPage['slow']): RequestsPage['slow'] =>
-    requests.sort((left, right) => right.at - left.at).slice(0, listedMax);
+  const newestFirst = (requests: RequestsPage['slow']): RequestsPage['slow'] =>
+    requests.sort((left, right) => right.at - left.at).slice(0, listedRequestsMax);
   return {
     failed_last_minute: pages.reduce((sum, page) => sum + page.failed_last_minute, 0),
-    failed: latest(pages.flatMap(({ failed }) => failed)),
-    slow: latest(pages.flatMap(({ slow }) => slow)),
+    failed: newestFirst(pages.flatMap(({ failed }) => failed)),
+    slow: newestFirst(pages.flatMap(({ slow }) => slow)),
   };
 }
 
@@ -101,18 +101,18 @@ export function requestWarnings(node: string, page: RequestsPage | undefined): r
   const { failed_last_minute: count, failed, slow } = page;
   const [last] = failed;
   const slowest = slow.toSorted((left, right) => right.took_ms - left.took_ms)[0];
-  const requests = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
+  const formatRequestCount = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
   return [
     ...(count === 0 || last === undefined
       ? []
       : [
-          `${node}: ${requests(count)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
+          `${node}: ${formatRequestCount(count)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
             `(${last.code}, ${last.cause}). ${last.outcome}.`,
         ]),
     ...(slowest === undefined
       ? []
       : [
-          `${node}: ${requests(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
+          `${node}: ${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
             `${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
         ]),
   ];

@@ -28,34 +28,36 @@ const argBytesMax = 200;
 /** The query parameters that are safe to record. Others may contain a key, a key prefix, or a misplaced access token. */
 const recordableOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
 
-export class RecordedReplies {
-  readonly #recent: RecentRequests;
+export class ReplyRecorder {
+  readonly #recentRequests: RecentRequests;
   readonly #activity: KeyActivity;
   readonly #partitioner: Partitioner;
   /** Client names, keyed by the request's headers object. A connection reuses that object between requests. */
-  readonly #names = new WeakMap<IncomingHttpHeaders, string>();
+  readonly #clientNames = new WeakMap<IncomingHttpHeaders, string>();
 
   constructor(
     { recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity },
     partitioner: Partitioner,
   ) {
     this.#partitioner = partitioner;
-    this.#recent = recent;
+    this.#recentRequests = recent;
     this.#activity = activity;
   }
 
   /** Records a finished request. `failure` is the error sent to the client, if any. */
-  record(request: RecordableRequest, tookMs: number, failure: ErrorReply | undefined): void {
+  record(request: RecordableRequest, durationMs: number, failure: ErrorReply | undefined): void {
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
     if (!isRead(request) && isStored) this.#recordWrite(request);
     if (failure !== undefined && isStoreFault(failure.code) && isApplicationRequest(request.url)) {
-      this.#recent.recordFailure(toFailure(request, failure), () => this.#describe(request, tookMs));
-    } else if (tookMs > this.#recent.slowerThanMs && !isLongPoll(request)) {
-      const finished = this.#describe(request, tookMs);
+      this.#recentRequests.recordFailure(toFailure(request, failure), () =>
+        this.#describe(request, durationMs),
+      );
+    } else if (durationMs > this.#recentRequests.slowerThanMs && !isLongPoll(request)) {
+      const finished = this.#describe(request, durationMs);
       // `NOT_FOUND` is a normal read result, so it is not recorded as a failure.
       const isDone = failure === undefined || failure.code === 'NOT_FOUND';
       if (finished.keys.length > 0)
-        this.#recent.recordSlow(finished, isDone ? undefined : toFailure(request, failure));
+        this.#recentRequests.recordSlow(finished, isDone ? undefined : toFailure(request, failure));
     }
   }
 
@@ -70,7 +72,7 @@ export class RecordedReplies {
     if (isWatching && key !== undefined) this.#activity.recordChange(key, client, () => [method]);
   }
 
-  #describe(request: RecordableRequest, tookMs: number): FinishedRequest {
+  #describe(request: RecordableRequest, durationMs: number): FinishedRequest {
     const { method = '', url, remoteAddress } = request;
     const key = parseKeyFromUrl(url);
     const [path = '', ...queries] = url.split('?');
@@ -82,7 +84,7 @@ export class RecordedReplies {
       (key === undefined ? path : Buffer.from(key).toString()) +
       (options.length === 0 ? '' : `?${options.join('&')}`);
     return {
-      tookMs,
+      tookMs: durationMs,
       address: remoteAddress,
       client: this.#clientName(request),
       name: '',
@@ -94,13 +96,13 @@ export class RecordedReplies {
   /** The client's name: the user name if there is one, otherwise the program in `User-Agent`, otherwise the address. */
   #clientName({ user, requestHeaders, remoteAddress }: RecordableRequest): string {
     if (user?.isAnonymous === false) return user.name;
-    let name = this.#names.get(requestHeaders);
+    let name = this.#clientNames.get(requestHeaders);
     if (name === undefined) {
       const { 'user-agent': agent = '' } = requestHeaders;
       name = agent.startsWith('Mozilla/') ? 'a browser' : (agent.split(/[ /]/, 1)[0] ?? '');
       // Node.js's default user agents are too common to identify a client.
       if (/^(?:|node|undici)$/.test(name)) name = remoteAddress;
-      this.#names.set(requestHeaders, name);
+      this.#clientNames.set(requestHeaders, name);
     }
     return name;
   }

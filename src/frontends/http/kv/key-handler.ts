@@ -5,14 +5,14 @@
  *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` matches the version
  *   HEAD    like GET, without a body
  *   DELETE  204                      even if the key never existed
- *   POST    200                      the sum after `?add=`; 204 for appending to a collection (`range-exchange.ts`)
+ *   POST    200                      the sum after `?add=`; 204 for appending to a collection (`range-handler.ts`)
  *
  * Every outcome carries `ETag` (the version id), `X-Replicas-Answered` and `X-Replicas-Required`. A proxy may cache a value, but must
  * revalidate it before each use. If a write sends an `ETag` back as `X-Causal-Context`, the write wins over that version.
  *
  * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some replicas may have it; only `outcome:
  * "not-applied"` guarantees that no replica does. Conditional writes are in `atomic-writes.ts`, and keys with siblings
- * are in `sibling-exchange.ts`.
+ * are in `sibling-handler.ts`.
  */
 
 import { hasSiblings } from '../../../core/siblings/sibling-record.ts';
@@ -37,7 +37,7 @@ import { parseEntityTags, matchesVersion } from './entity-tag.ts';
 import { DelegatingExchange } from './delegating-exchange.ts';
 import { toErrorReply } from '../connection/error-reply.ts';
 import { findForwardRegion, forwardKeyRequest } from './home-exchange.ts';
-import { parseOriginalVersion, writeUnlessNewer } from './unless-newer.ts';
+import { parseOriginalVersion, writeUnlessNewer } from './write-unless-newer.ts';
 import type { BodyBudget, KeyExchange } from './key-exchange.ts';
 import { parseKeyPath, type RequestTarget } from './key-path.ts';
 import {
@@ -49,13 +49,13 @@ import {
   versionHeaders,
 } from './key-headers.ts';
 import { handleWrite, refuseWrite, sendNoValue, sendValue, sendWriteOutcome } from './key-replies.ts';
-import { parseRangeStart, RangeExchange } from './range-exchange.ts';
+import { parseRangeStart, RangeHandler } from './range-handler.ts';
 import { retainIfUnreserved, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
 import { withCrossRegionAck } from './cross-region-exchange.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import type { BatchedRead, BatchedWrite } from '../../operations/request-batcher.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
-import { SiblingExchange } from './sibling-exchange.ts';
+import { SiblingHandler } from './sibling-handler.ts';
 import { isRawValueRequest, createRestoreWriter } from './stored-siblings.ts';
 import { withTracing } from './traced-exchange.ts';
 import { findWorkerForRequest, sendToWorker } from './worker-exchange.ts';
@@ -69,24 +69,24 @@ type Mutable<Type> = { -readonly [Field in keyof Type]: Type[Field] };
 
 /** The methods that read or write a key. */
 const keyMethods: readonly string[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
-const allowed = [...keyMethods, 'OPTIONS'].join(', ');
+const allowHeader = [...keyMethods, 'OPTIONS'].join(', ');
 const noValue = new Uint8Array(0);
 const { replyUncountedBytesMax } = clientLimits;
 
 export class KeyHandler {
   readonly #options: KeyHandlerOptions;
   readonly #node: NodeApi;
-  readonly #replicas: number;
-  readonly #siblings: SiblingExchange;
-  readonly #ranges: RangeExchange;
+  readonly #replicationFactor: number;
+  readonly #siblings: SiblingHandler;
+  readonly #ranges: RangeHandler;
 
   constructor(options: KeyHandlerOptions) {
     this.#options = options;
     this.#node = options.node;
-    this.#replicas = options.node.ring().quorum.n;
-    this.#ranges = new RangeExchange(options);
+    this.#replicationFactor = options.node.ring().quorum.n;
+    this.#ranges = new RangeHandler(options);
     const readSingleValue = (reply: KeyExchange, target: RequestTarget): void => this.#get(reply, target);
-    this.#siblings = new SiblingExchange({ ...options, readSingleValue, replicas: this.#replicas });
+    this.#siblings = new SiblingHandler({ ...options, readSingleValue, replicas: this.#replicationFactor });
   }
 
   /** Serves a `/kv` request, or forwards it to the key's home region or to another worker. Never throws or rejects. */
@@ -116,12 +116,12 @@ export class KeyHandler {
       case 'POST':
         return this.#write(reply, target);
       case 'OPTIONS':
-        return reply.send(204, ['Allow', allowed]);
+        return reply.send(204, ['Allow', allowHeader]);
       default:
-        reply.refuse({ code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowed}` }, [
-          'Allow',
-          allowed,
-        ]);
+        reply.refuse(
+          { code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowHeader}` },
+          ['Allow', allowHeader],
+        );
     }
   }
 
@@ -130,8 +130,8 @@ export class KeyHandler {
       const request = this.#parseRequest(reply, target);
       const waitMs = parseWaitMs(reply.requestHeaders);
       if (waitMs > 0) return void this.#longPoll(reply, request, waitMs);
-      const first = parseRangeStart(reply.requestHeaders);
-      if (first !== undefined) return void this.#getRange(reply, request, first);
+      const firstItem = parseRangeStart(reply.requestHeaders);
+      if (firstItem !== undefined) return void this.#getRange(reply, request, firstItem);
       this.#options.batcher.read(new BatchedKeyRequest(this.#options, reply, request));
     } catch (error) {
       reply.refuse(toErrorReply(error));
@@ -174,16 +174,16 @@ export class KeyHandler {
   }
 
   /** Replies with a range of a large collection, or with the whole value of any other key. */
-  async #getRange(reply: KeyExchange, request: PutRequest, first: number): Promise<void> {
+  async #getRange(reply: KeyExchange, request: PutRequest, firstItem: number): Promise<void> {
     const { key } = request;
     const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
     try {
       const sendRange = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
-        const found = this.#ranges.findCached(reply, key) ?? (await read(this.#options, request, meter));
-        const isRanged = found.kind === 'found' && found.version.isTree === true;
-        if (!isRanged || (ifMatch !== undefined && !matchesEntityTags(found, ifMatch))) return found;
-        if (ifNoneMatch !== undefined && matchesEntityTags(found, ifNoneMatch)) return found;
-        await this.#ranges.send(reply, key, { found, first, meter });
+        const outcome = this.#ranges.findCached(reply, key) ?? (await read(this.#options, request, meter));
+        const isRanged = outcome.kind === 'found' && outcome.version.isTree === true;
+        if (!isRanged || (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch))) return outcome;
+        if (ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch)) return outcome;
+        await this.#ranges.send(reply, key, { found: outcome, first: firstItem, meter });
         return undefined;
       };
       const fullRead = await runMeteredRead(reply.reservation, sendRange, request.timeoutMs);
@@ -241,7 +241,7 @@ export class KeyHandler {
   /** Increments a number, or appends items to a collection. Throws for an invalid request. */
   #add(
     reply: KeyExchange,
-    { add, least, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
+    { add, least: minimum, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
   ): void {
     const { requestHeaders: headers } = reply;
     if (headers['content-range'] !== undefined) {
@@ -258,7 +258,7 @@ export class KeyHandler {
     if (add === undefined || hasBody(headers))
       throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
     checkAtomicOptions(request);
-    const write = { kind: 'add', request, by: add, least, ...parsePrecondition(headers) } as const;
+    const write = { kind: 'add', request, amount: add, minimum, ...parsePrecondition(headers) } as const;
     void handleWrite(reply, undefined, () => writeAtomically(this.#options, reply, write));
   }
 
@@ -269,7 +269,11 @@ export class KeyHandler {
   ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
     const request: Mutable<PutRequest> = { key: parseKeyPath(target.path), value: noValue, client: reply };
     if (target.query !== '') {
-      const rules = { replicas: this.#replicas, method: reply.method, wallNow: this.#options.wallNow };
+      const rules = {
+        replicas: this.#replicationFactor,
+        method: reply.method,
+        wallNow: this.#options.wallNow,
+      };
       Object.assign(request, parseRequestOptions(target.query, rules));
     }
     const context = parseCausalContext(reply.requestHeaders);
@@ -354,19 +358,19 @@ async function read({ batcher }: NodeAccess, request: PutRequest, memory: ReadMe
 }
 
 /**
- * Sends a value of any size. A large collection is loaded in full, unless the reply is 304. The key is read again if `first` is undefined,
+ * Sends a value of any size. A large collection is loaded in full, unless the reply is 304. The key is read again if `firstOutcome` is undefined,
  * and after each wait for memory.
  */
 async function sendFullValue(
   store: NodeAccess,
   reply: KeyExchange,
   request: PutRequest,
-  first: ReadOutcome | undefined,
+  firstOutcome: ReadOutcome | undefined,
 ): Promise<void> {
   const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
   const attempt = async (meter: ReadMeter): Promise<FullRead> => {
-    const outcome = first ?? (await read(store, request, meter));
-    first = undefined;
+    const outcome = firstOutcome ?? (await read(store, request, meter));
+    firstOutcome = undefined;
     if (outcome.kind === 'found' && ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch))
       return outcome;
     return await loadFullValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });

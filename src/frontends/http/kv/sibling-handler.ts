@@ -39,7 +39,7 @@ import { retainIfUnreserved, longPoll, parseWaitMs, type PollResult } from './lo
 import { isRawValueRequest } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
-export interface SiblingExchangeOptions extends NodeAccess, BodyBudget {
+export interface SiblingHandlerOptions extends NodeAccess, BodyBudget {
   /** Serves a read through the normal path for keys without siblings. */
   readonly readSingleValue: (reply: KeyExchange, target: RequestTarget) => void;
   /** The replication factor N. */
@@ -55,10 +55,10 @@ const conditionalHeaders = {
   'x-retry-of': 'X-Retry-Of',
 } as const;
 
-export class SiblingExchange {
-  readonly #options: SiblingExchangeOptions;
+export class SiblingHandler {
+  readonly #options: SiblingHandlerOptions;
 
-  constructor(options: SiblingExchangeOptions) {
+  constructor(options: SiblingHandlerOptions) {
     this.#options = options;
   }
 

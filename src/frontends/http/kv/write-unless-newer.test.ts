@@ -4,7 +4,7 @@ import { keyOf, withSimCluster, second } from '../../../../test/support/replica/
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import { contextForDot } from '../../../core/siblings/causal-context.ts';
 import { encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
-import { writeUnlessNewer } from './unless-newer.ts';
+import { writeUnlessNewer } from './write-unless-newer.ts';
 
 const before = '"1600000000000-3-n9.other"';
 const later = '"1800000000000-0-n9.other"';

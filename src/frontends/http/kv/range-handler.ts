@@ -51,23 +51,23 @@ interface AppendRequest {
 
 /** Maximum number of versions cached for range reads in progress. Each takes a few kilobytes. */
 const cachedVersionsMax = 256;
-const range = /^items=(\d{1,12})-$/;
-const contentRange = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
+const rangePattern = /^items=(\d{1,12})-$/;
+const contentRangePattern = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
 
 /** The index of the first item requested by the `Range` header; undefined if the client wants the whole value. */
 export function parseRangeStart({ range: header }: IncomingHttpHeaders): number | undefined {
-  const [, first] = header === undefined ? [] : (range.exec(header) ?? []);
+  const [, first] = header === undefined ? [] : (rangePattern.exec(header) ?? []);
   return first === undefined ? undefined : Number(first);
 }
 
 /** Parses `Content-Range` into item indexes, with `end` exclusive. Throws `BAD_REQUEST`. */
 function parseContentRange({ 'content-range': header }: IncomingHttpHeaders): AppendRequest['itemRange'] {
-  const [, first, last] = contentRange.exec(String(header)) ?? [];
+  const [, first, last] = contentRangePattern.exec(String(header)) ?? [];
   if (first !== undefined && last !== undefined) return { start: Number(first), end: Number(last) + 1 };
   throw badRequest('Content-Range must have the form "items 5000-9999/*"');
 }
 
-export class RangeExchange {
+export class RangeHandler {
   readonly #store: NodeAccess;
   /** The cached versions by key and version id, oldest first. */
   readonly #cachedVersions = new Map<string, FoundRead>();
@@ -158,24 +158,30 @@ export class RangeExchange {
     current: CurrentValue | undefined,
     { part, itemRange, originalVersion }: AppendRequest,
   ): Decision<AppendResult> {
-    const refused = { mutation: { kind: 'keep' }, result: 'mismatch' } as const;
-    if (current === undefined) return refused;
+    const mismatch = { mutation: { kind: 'keep' }, result: 'mismatch' } as const;
+    if (current === undefined) return mismatch;
     const [{ dot }, expiresAtMs] = [current, expiryAfterChunk(current.expiresAtMs, part)];
     const value = openValue(current);
-    if (value.kind !== part.kind) return refused;
+    if (value.kind !== part.kind) return mismatch;
     const isSameOrigin =
       originalVersion === undefined ||
       (current.isImportedFrom?.(originalVersion) ?? compareWriteTimes(dot, originalVersion) === 0);
     const { size } = value;
-    if (!isSameOrigin || size < itemRange.start) return refused;
-    if (size >= itemRange.end) return { ...refused, result: 'duplicate' };
-    if (size > itemRange.start) return refused;
+    if (!isSameOrigin || size < itemRange.start) return mismatch;
+    if (size >= itemRange.end) return { ...mismatch, result: 'duplicate' };
+    if (size > itemRange.start) return mismatch;
     const stored = toStored(appendChunk(value, part), this.#store.node.treeThresholdBytes);
-    const written = originalVersion && originalWriteTime(originalVersion);
+    const writeTime = originalVersion && originalWriteTime(originalVersion);
     const mutation: Mutation =
       'value' in stored
-        ? { kind: 'put', ...stored, expiresAtMs, written }
-        : { kind: 'put-trees', contentType: stored.contentType, trees: stored.trees, expiresAtMs, written };
+        ? { kind: 'put', ...stored, expiresAtMs, written: writeTime }
+        : {
+            kind: 'put-trees',
+            contentType: stored.contentType,
+            trees: stored.trees,
+            expiresAtMs,
+            written: writeTime,
+          };
     return { mutation, result: 'added' };
   }
 }
