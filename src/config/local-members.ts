@@ -11,7 +11,7 @@ import { join } from 'node:path';
 
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { ClusterFile, clusterIdOf, type ClusterState } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, getClusterId, type ClusterState } from '../storage/node-files/cluster-file.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import { toClusterNodes, type FileNodes } from './record-nodes.ts';
 
@@ -35,7 +35,7 @@ export async function readLocalMembers(
   const listedFolders = new Set<string>(file.nodes.map(folderOf));
   const listedStates = states.filter((_, index) => listedFolders.has(folders[index] ?? ''));
   const listedRecord = findNewest(listedStates.map((state) => state?.record));
-  const clusterId = listedRecord?.id ?? listedStates.map(clusterIdOf).find((id) => id !== undefined);
+  const clusterId = listedRecord?.id ?? listedStates.map(getClusterId).find((id) => id !== undefined);
   const clusterRecords = states
     .map((state) => state?.record)
     .filter((other) => other?.founding === (listedRecord?.founding ?? initialFingerprint))

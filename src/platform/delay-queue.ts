@@ -98,9 +98,10 @@ export class DelayQueue {
   };
 
   #grow(): void {
-    const old = this.#slots;
-    this.#slots = new Array<Entry | undefined>(old.length * 2).fill(undefined);
+    const oldSlots = this.#slots;
+    this.#slots = new Array<Entry | undefined>(oldSlots.length * 2).fill(undefined);
     const mask = this.#slots.length - 1;
-    for (let at = this.#head; at < this.#tail; at++) this.#slots[at & mask] = old[at & (old.length - 1)];
+    for (let position = this.#head; position < this.#tail; position++)
+      this.#slots[position & mask] = oldSlots[position & (oldSlots.length - 1)];
   }
 }

@@ -13,7 +13,7 @@ import { StoreError } from '../core/errors.ts';
 import { hasVoterMajority, createInitialRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { Disk } from '../ports/disk.ts';
 import { FormerMemberError } from '../replica/node-process.ts';
-import { ClusterFile, clusterIdOf } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, getClusterId } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
 import type { RouteReply } from '../program/api-client/routes.ts';
@@ -40,7 +40,8 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
     others.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
   );
   const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
-  const clusterId = clusterIdOf(file.state) ?? joined?.id ?? (hasNodeState ? null : majorityClusterId(rings));
+  const clusterId =
+    getClusterId(file.state) ?? joined?.id ?? (hasNodeState ? null : majorityClusterId(rings));
   const clusterRings = rings.map((ring) =>
     ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
   );

@@ -18,7 +18,7 @@ import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { clusterIdHeader, supportedLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { ClusterFile, clusterFilePath, clusterIdOf } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterFilePath, getClusterId } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
@@ -123,7 +123,7 @@ export async function joinCluster(
 /** The id of the cluster that a data directory belongs to; undefined for a new directory. */
 async function readClusterId(dataDirectory: string): Promise<string | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
-  return clusterIdOf(state) ?? (await readJoinFile(dataDirectory))?.record.id;
+  return getClusterId(state) ?? (await readJoinFile(dataDirectory))?.record.id;
 }
 
 /** Throws if a certificate file is missing, because the other members would then refuse the new member's connections. */

@@ -197,7 +197,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
       const { world, n1, n2, n3 } = stage;
       const snapshot = n3.snapshotDisk();
       await stage.put(n3, 'a', 'one');
-      await world.sleep(storageLimits.knownPeersSaveMs * 1_000 + 2 * heartbeatMicros);
+      await world.sleep(storageLimits.knownPeersSaveIntervalMs * 1_000 + 2 * heartbeatMicros);
       stage.cluster.powerLoss('lose');
       n3.rollBackDisk(snapshot);
       await stage.start(n1, n2, n3);
@@ -210,7 +210,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
       const { world, n1, n2, n3 } = stage;
       const snapshot = n3.snapshotDisk();
       await stage.put(n3, 'a', 'one');
-      await world.sleep(storageLimits.knownPeersSaveMs * 1_000 + 2 * heartbeatMicros);
+      await world.sleep(storageLimits.knownPeersSaveIntervalMs * 1_000 + 2 * heartbeatMicros);
       n3.rollBackDisk(snapshot);
       crash(n1, n2);
       for (let round = 0; round < 4; round++) {

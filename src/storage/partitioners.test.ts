@@ -80,11 +80,11 @@ test('keys that share one slot stay near their home slots in the tables of recor
   const reader = new EntryReader({ checksum: crc32, partitioner, onCorruption: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, ...slots });
   const tokens = Array.from({ length: 20_000 }, (_, number) => partitioner.tokenOf(keyInSlotZero(number)));
-  for (const space of [index.ownSpace, index.storedPromises, index.space(target)]) {
+  for (const space of [index.replicaSpace, index.storedPromises, index.space(target)]) {
     // An insert probes and moves about as many slots as there are keys with a nearby home slot.
     const keysNearHome = new Map<string, number>();
     for (const { high, low } of tokens) {
-      const table = space.tables.indexOf(space.tableOf(high));
+      const table = space.tables.indexOf(space.tableForHighBits(high));
       const home = homeOffset(high, low, Math.log2(space.tables.length), tokens.length) / slotWords;
       const block = `${table} ${home >>> 6}`;
       keysNearHome.set(block, (keysNearHome.get(block) ?? 0) + 1);

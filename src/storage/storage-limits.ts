@@ -34,7 +34,7 @@ export const storageLimits = {
   commitDelayMs: 1,
   commitDelayWriteMsMin: 4,
   /** The maximum number of small batches that may overtake a large batch in the log's write queue. */
-  largeBatchOvertakenMax: 8,
+  largeBatchOvertakesMax: 8,
   /** The maximum number of entries in one group commit. Adding them to the index blocks the event loop for a few milliseconds. */
   batchEntriesMax: 4_096,
   /** Records up to this size are copied into the batch's buffer. Larger records are written directly from their own arrays. */
@@ -67,9 +67,9 @@ export const storageLimits = {
    * The normal fraction of event-loop time for compaction. It is enough for 30,000 small entries per second, which is three times the write
    * rate of a busy node.
    */
-  maintenanceShare: 0.1,
+  maintenanceCpuFraction: 0.1,
   /** The maximum fraction of event-loop time for compaction. It applies when a lot of garbage has accumulated in the log. */
-  maintenanceShareMax: 0.4,
+  maintenanceCpuFractionMax: 0.4,
   /**
    * The bytes that background work writes to a large file between two fsyncs. The amount is small because a long fsync delays clients'
    * writes.
@@ -80,9 +80,9 @@ export const storageLimits = {
   /** The default amount of garbage that may accumulate in the log before compaction starts, as a multiple of the segment size. */
   compactionDeadSegmentsDefault: 4,
   /** The interval between scans of the index for expired values. It is short compared with the time for which these values are kept anyway. */
-  expiredScanMs: 30_000,
+  expiryScanIntervalMs: 30_000,
   /** The assumed size of the log entry of a stub (core/record/expired-stub.ts): the headers, a short key and a node id. */
-  stubEntryBytesTypical: 96,
+  typicalStubEntryBytes: 96,
   /** The number of index slots that compaction scans for live entries per event-loop tick. That takes half a millisecond. */
   compactionScanSlotsPerTick: 16_384,
   /**
@@ -91,15 +91,15 @@ export const storageLimits = {
   compactionSlotsPerTick: 256,
   /** The number of index slots scanned per event-loop tick when removing a B+tree's obsolete pages. That takes a millisecond. */
   pageSlotsPerTick: 8_192,
-  /** The number of index slots that a sweep of the index (`SlotWalk`) reads per event-loop tick. That takes a millisecond. */
-  sweptSlotsPerTick: 32_768,
+  /** The number of index slots that a sweep of the index (`SlotIterator`) reads per event-loop tick. That takes a millisecond. */
+  sweepSlotsPerTick: 32_768,
   /**
    * The maximum number of index slots that are visited without yielding, to compute a partition's Merkle hash up to a given timestamp. That
    * takes three milliseconds. If more slots would be needed, the partition is hashed over several event-loop ticks.
    */
   recentSlotsMax: 65_536,
   /** In a sweep, reading a record from the log costs as much as reading this many slots. */
-  sweptSlotsPerRead: 256,
+  sweepSlotsPerRead: 256,
   /**
    * The maximum number of index slots that a prefix scan visits per event-loop tick, and per page of results. One tick's slots take a
    * millisecond or two.
@@ -120,7 +120,7 @@ export const storageLimits = {
    * The free space that a full disk needs before it accepts writes again, as a fraction of the segment size. With less, the node would flap
    * between full and writable.
    */
-  diskMarginShare: 1 / 16,
+  diskMarginFraction: 1 / 16,
   /**
    * While the disk is full, trial writes check whether space has been freed. This is the delay before each trial. A trial may briefly use
    * up all free space.
@@ -133,14 +133,14 @@ export const storageLimits = {
   /** The bytes of zeros written in one call when reserving disk space for the log. */
   reserveWriteBytes: 256 * kibibyte,
   /** The log's reserved space grows with the log, in increments of this fraction of the segment size. */
-  reserveStepShare: 1 / 16,
+  reserveStepFraction: 1 / 16,
   /** The maximum number of obsolete segment files that are kept for reuse. One compaction usually frees about this many. */
   spareFilesMax: 5,
   /**
    * The maximum number of corrupt log ranges that are reported to the operator. The `quarantine` directory also holds the ranges beyond
    * this limit.
    */
-  quarantinedMax: 100,
+  quarantinedRangesMax: 100,
   /** The maximum number of entries in one page of a scan. Each entry's key has to be read from the log. */
   scanPageMax: 1_000,
   /** When a range of tokens is read, this many records are processed per event-loop tick. That takes half a millisecond. */
@@ -182,7 +182,7 @@ export const storageLimits = {
    * The minimum interval between two saves of the peers' log lengths to `known-peers.json`. Each save takes two fsyncs. A crash loses at
    * most one interval's updates.
    */
-  knownPeersSaveMs: 5_000,
+  knownPeersSaveIntervalMs: 5_000,
   /**
    * The number of keys that are cached in memory, so that key comparisons need not read the log. It must be a power of two. The cache takes
    * 17 MiB.

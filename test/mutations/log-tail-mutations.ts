@@ -15,7 +15,7 @@ export const logTailMutations: readonly Mutation[] = [
     name: 'tail-knows-its-gaps',
     guarantee: 'entries that the in-memory log tail omits are read from disk',
     file: 'src/storage/log/log-tail.ts',
-    find: 'if (offset < segment.tailFrom || offset + length > segment.tailTo) return undefined;',
+    find: 'if (offset < segment.tailStart || offset + length > segment.tailEnd) return undefined;',
     replace: '',
     tests: ['src/storage/log/log-tail.test.ts'],
   },

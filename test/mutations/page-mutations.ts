@@ -60,7 +60,7 @@ export const pageMutations: readonly Mutation[] = [
     name: 'pages-named-later',
     guarantee: 'pages that are newer than the mark phase are kept',
     file: 'src/storage/pages/log-pages.ts',
-    find: 'compareDots(index.dotOf(table, slot), until) > 0',
+    find: 'compareDots(index.dotAt(table, slot), until) > 0',
     replace: 'false',
     tests: [contract],
   },

@@ -11,8 +11,8 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-of-one-key-form-a-line',
     guarantee: 'no two merges use the same record as their base',
     file: merger,
-    find: 'const merged = previous.then(merge, merge);',
-    replace: 'const merged = merge();',
+    find: 'const result = previous.then(merge, merge);',
+    replace: 'const result = merge();',
     tests: mergerTests,
   },
   {

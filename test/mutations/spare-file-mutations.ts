@@ -6,10 +6,10 @@ export const spareFileMutations: readonly Mutation[] = [
   {
     name: 'preallocated-piece-awaited',
     guarantee: 'preallocated zeros never overwrite a batch',
-    file: 'src/storage/log/preallocation.ts',
-    find: 'const blocking = end > this.#inFlightOffset ? this.#inFlight : undefined;',
-    replace: 'const blocking = undefined;',
-    tests: ['src/storage/log/preallocation.test.ts'],
+    file: 'src/storage/log/preallocator.ts',
+    find: 'const overlappingWrite = end > this.#inFlightOffset ? this.#inFlight : undefined;',
+    replace: 'const overlappingWrite = undefined;',
+    tests: ['src/storage/log/preallocator.test.ts'],
   },
   {
     name: 'spare-file-header-first',

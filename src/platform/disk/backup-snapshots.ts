@@ -82,10 +82,10 @@ export class BackupSnapshots {
   }
 
   /**
-   * Reads one chunk of a copy's file, starting at offset `from`. Returns an empty chunk at end of file. Throws `NOT_FOUND` if the copy or
+   * Reads one chunk of a copy's file, starting at offset `offset`. Returns an empty chunk at end of file. Throws `NOT_FOUND` if the copy or
    * the file is unknown.
    */
-  async read(name: string, path: string, from: number): Promise<Uint8Array> {
+  async read(name: string, path: string, offset: number): Promise<Uint8Array> {
     const snapshot = this.#snapshots.get(name);
     if (snapshot?.files.some((file) => file.path === path) !== true) {
       throw new StoreError(
@@ -98,7 +98,7 @@ export class BackupSnapshots {
     try {
       await using file = await open(fullPath, 'r');
       const chunk = Buffer.allocUnsafeSlow(networkLimits.snapshotChunkBytes);
-      const { bytesRead } = await file.read(chunk, 0, chunk.length, from);
+      const { bytesRead } = await file.read(chunk, 0, chunk.length, offset);
       return chunk.subarray(0, bytesRead);
     } catch (error) {
       throw diskError('read', `read ${fullPath}`, error);
@@ -118,12 +118,12 @@ export class BackupSnapshots {
 export async function listFiles(folder: string): Promise<BackupSnapshot['files']> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile());
-  const found = await Promise.all(
+  const fileInfos = await Promise.all(
     files.map(async ({ parentPath, name }) => {
       const fullPath = join(parentPath, name);
       const path = fullPath.slice(folder.length + 1).replaceAll('\\', '/');
       return { path, bytes: (await stat(fullPath)).size };
     }),
   );
-  return found.toSorted((left, right) => (left.path < right.path ? -1 : 1));
+  return fileInfos.toSorted((left, right) => (left.path < right.path ? -1 : 1));
 }

@@ -97,7 +97,7 @@ async function createLockFile(
     if (errnoOf(cause) === 'EEXIST') throw await lockedError(directory, path, self);
     const error = diskError('write', `create the lock file ${path}`, cause);
     // On a full disk the file may be created empty. That is sufficient, because its name identifies the holder.
-    if (error.code === 'DISK_FULL' && (await modifiedMs(path)) !== undefined) return;
+    if (error.code === 'DISK_FULL' && (await readModifiedMs(path)) !== undefined) return;
     await rm(path, { force: true });
     throw error;
   }
@@ -126,20 +126,20 @@ interface WatchedFile {
  * is watched until it changes or becomes stale.
  */
 async function hasHeartbeat({ path, ownPath, staleAfterMs }: WatchedFile): Promise<boolean> {
-  const firstModifiedMs = await modifiedMs(path);
+  const firstModifiedMs = await readModifiedMs(path);
   if (firstModifiedMs === undefined) return false;
-  const nowMs = ownPath === undefined ? undefined : await modifiedMs(ownPath);
+  const nowMs = ownPath === undefined ? undefined : await readModifiedMs(ownPath);
   const ageMs = Math.max(0, (nowMs ?? firstModifiedMs) - firstModifiedMs);
-  const watchedSince = performance.now();
+  const watchStartMs = performance.now();
   for (;;) {
-    if (ageMs + performance.now() - watchedSince > staleAfterMs) return false;
+    if (ageMs + performance.now() - watchStartMs > staleAfterMs) return false;
     await delay(Math.min(staleAfterMs, networkLimits.lockWatchMs));
-    const latestModifiedMs = await modifiedMs(path);
+    const latestModifiedMs = await readModifiedMs(path);
     if (latestModifiedMs !== firstModifiedMs) return latestModifiedMs !== undefined;
   }
 }
 
-async function modifiedMs(path: string): Promise<number | undefined> {
+async function readModifiedMs(path: string): Promise<number | undefined> {
   try {
     return (await stat(path)).mtimeMs;
   } catch (cause) {

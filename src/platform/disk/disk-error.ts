@@ -53,8 +53,8 @@ export function diskError(operation: DiskOperation, action: string, cause: unkno
 
 function describeCause(errno: string | undefined, cause: unknown): string {
   if (errno === undefined) return `${errorMessageOf(cause)}; check the kernel log for the cause`;
-  const simple = simpleReasons[errno];
-  if (simple !== undefined) return `${simple} (${errno})`;
+  const reason = simpleReasons[errno];
+  if (reason !== undefined) return `${reason} (${errno})`;
   return `${errno}; ${advice[errno] ?? 'check the kernel log for the cause'}`;
 }
 

@@ -44,20 +44,18 @@ export class FileDisk implements Disk {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    const absolutePath = this.#resolve(path);
-    await withDiskError('write', `create the folder ${absolutePath}`, () =>
-      mkdir(absolutePath, { recursive: true }),
-    );
+    const fullPath = this.#resolve(path);
+    await withDiskError('write', `create the folder ${fullPath}`, () => mkdir(fullPath, { recursive: true }));
   }
 
   async list(path: string): Promise<readonly DiskEntry[]> {
-    const absolutePath = this.#resolve(path);
+    const fullPath = this.#resolve(path);
     try {
-      const entries = await readdir(absolutePath, { withFileTypes: true });
+      const entries = await readdir(fullPath, { withFileTypes: true });
       return entries.map((entry) => ({ name: entry.name, isDirectory: entry.isDirectory() }));
     } catch (cause) {
       if (errnoOf(cause) === 'ENOENT') return [];
-      throw diskError('read', `list the folder ${absolutePath}`, cause);
+      throw diskError('read', `list the folder ${fullPath}`, cause);
     }
   }
 
@@ -73,26 +71,28 @@ export class FileDisk implements Disk {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const fullFrom = this.#resolve(from);
-    const fullTo = this.#resolve(to);
-    await withDiskError('write', `rename ${fullFrom} to ${fullTo}`, () => rename(fullFrom, fullTo));
+    const sourcePath = this.#resolve(from);
+    const targetPath = this.#resolve(to);
+    await withDiskError('write', `rename ${sourcePath} to ${targetPath}`, () =>
+      rename(sourcePath, targetPath),
+    );
   }
 
   async link(from: string, to: string): Promise<void> {
-    const fullFrom = this.#resolve(from);
-    const fullTo = this.#resolve(to);
-    await withDiskError('write', `link ${fullFrom} as ${fullTo}`, () => link(fullFrom, fullTo));
+    const sourcePath = this.#resolve(from);
+    const targetPath = this.#resolve(to);
+    await withDiskError('write', `link ${sourcePath} as ${targetPath}`, () => link(sourcePath, targetPath));
   }
 
   async remove(path: string): Promise<void> {
-    const absolutePath = this.#resolve(path);
+    const fullPath = this.#resolve(path);
     const isInUse = (inode: number): boolean => [...this.#openFiles].some((file) => file.inode === inode);
-    await withDiskError('write', `remove ${absolutePath}`, () => removeGradually(absolutePath, isInUse));
+    await withDiskError('write', `remove ${fullPath}`, () => removeGradually(fullPath, isInUse));
   }
 
   async syncDirectory(path: string): Promise<void> {
-    const absolutePath = this.#resolve(path);
-    await withDiskError('sync', `sync the folder ${absolutePath}`, () => syncFolder(absolutePath));
+    const fullPath = this.#resolve(path);
+    await withDiskError('sync', `sync the folder ${fullPath}`, () => syncFolder(fullPath));
   }
 
   /** The total size of the file system; undefined if it cannot be determined. */

@@ -38,7 +38,7 @@ export class OpenFile implements DiskFile {
   #operationsInFlight = 0;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
-  readonly #syncs = new FsyncTracker();
+  readonly #fsyncTracker = new FsyncTracker();
 
   /** Takes ownership of `descriptor`. `onClose` is called when the file is being closed, after its last operation has finished. */
   constructor(options: {
@@ -69,11 +69,11 @@ export class OpenFile implements DiskFile {
       let total = 0;
       while (total < target.length) {
         const start = total;
-        const transferred = await fromCallback<number>((done) =>
+        const bytesRead = await fromCallback<number>((done) =>
           read(this.#descriptor, target, start, target.length - start, position + start, done),
         );
-        if (transferred === 0) break;
-        total += transferred;
+        if (bytesRead === 0) break;
+        total += bytesRead;
       }
       return total;
     };
@@ -85,15 +85,9 @@ export class OpenFile implements DiskFile {
     let total = 0;
     try {
       while (total < target.length) {
-        const transferred = readSync(
-          this.#descriptor,
-          target,
-          total,
-          target.length - total,
-          position + total,
-        );
-        if (transferred === 0) break;
-        total += transferred;
+        const bytesRead = readSync(this.#descriptor, target, total, target.length - total, position + total);
+        if (bytesRead === 0) break;
+        total += bytesRead;
       }
     } catch (cause) {
       throw diskError('read', this.#describeRead(target, position), cause);
@@ -110,12 +104,12 @@ export class OpenFile implements DiskFile {
     // A small write into the page cache takes a few microseconds. Handing it to another thread would take longer.
     if (this.#closing !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
     try {
-      const transferred = writeSync(this.#descriptor, singleChunk, 0, singleChunk.length, position);
-      if (transferred === singleChunk.length) return done;
-      const rest = [singleChunk.subarray(transferred)];
+      const bytesWritten = writeSync(this.#descriptor, singleChunk, 0, singleChunk.length, position);
+      if (bytesWritten === singleChunk.length) return done;
+      const rest = [singleChunk.subarray(bytesWritten)];
       return this.#runOperation(
         'write',
-        () => writeFully(this.#writeSome, rest, position + transferred),
+        () => writeFully(this.#writeSome, rest, position + bytesWritten),
         describe,
       );
     } catch (cause) {
@@ -125,7 +119,7 @@ export class OpenFile implements DiskFile {
 
   sync(): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(closedFileError('sync', this.#fullPath));
-    return this.#syncs.run((done) => {
+    return this.#fsyncTracker.run((done) => {
       this.#operationsInFlight++;
       fdatasync(this.#descriptor, (cause) => {
         this.#onOperationDone();
@@ -199,26 +193,26 @@ export class OpenFile implements DiskFile {
  */
 export class FsyncTracker {
   #failure: StoreError | undefined;
-  #started = 0;
+  #lastId = 0;
   /** The numbers of the fsyncs in flight, in ascending order. */
-  readonly #running: number[] = [];
+  readonly #inFlightIds: number[] = [];
   /** The fsyncs that have returned, each with the number of the last one that was started before then. */
-  readonly #returned: { readonly overlapsUpTo: number; readonly settle: () => void }[] = [];
+  readonly #unsettled: { readonly lastOverlappingId: number; readonly settle: () => void }[] = [];
 
   /** `start` must start an fsync, and later call `done` with its error, if any. */
   run(start: (done: (failure: StoreError | undefined) => void) => void): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
-      const number = ++this.#started;
-      this.#running.push(number);
+      const id = ++this.#lastId;
+      this.#inFlightIds.push(id);
       start((failure) => {
         this.#failure ??= failure;
-        this.#running.splice(this.#running.indexOf(number), 1);
+        this.#inFlightIds.splice(this.#inFlightIds.indexOf(id), 1);
         const settle = (): void => (this.#failure === undefined ? resolve() : reject(this.#failure));
-        this.#returned.push({ overlapsUpTo: this.#started, settle });
-        const oldestRunning = this.#running[0] ?? Infinity;
-        while ((this.#returned[0]?.overlapsUpTo ?? Infinity) < oldestRunning)
-          this.#returned.shift()?.settle();
+        this.#unsettled.push({ lastOverlappingId: this.#lastId, settle });
+        const oldestInFlightId = this.#inFlightIds[0] ?? Infinity;
+        while ((this.#unsettled[0]?.lastOverlappingId ?? Infinity) < oldestInFlightId)
+          this.#unsettled.shift()?.settle();
       });
     });
   }
@@ -240,11 +234,11 @@ export async function writeFully(
   let remainingBytes = byteLengthOf(chunks);
   let nextPosition = position;
   while (remainingBytes > 0) {
-    const transferred = await writeSome(rest, nextPosition);
-    if (transferred <= 0) throw new Error(`the operating system wrote none of ${remainingBytes} bytes`);
-    remainingBytes -= transferred;
-    nextPosition += transferred;
-    if (remainingBytes > 0) rest = dropBytes(transferred, rest);
+    const bytesWritten = await writeSome(rest, nextPosition);
+    if (bytesWritten <= 0) throw new Error(`the operating system wrote none of ${remainingBytes} bytes`);
+    remainingBytes -= bytesWritten;
+    nextPosition += bytesWritten;
+    if (remainingBytes > 0) rest = dropBytes(bytesWritten, rest);
   }
 }
 

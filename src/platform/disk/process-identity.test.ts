@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { creationQuery, isRunning, currentProcessIdentity, parseProcessStat } from './process-identity.ts';
+import {
+  creationTimeCommand,
+  isRunning,
+  currentProcessIdentity,
+  parseProcessStat,
+} from './process-identity.ts';
 
 /** A line of `/proc/<pid>/stat` as Linux writes it. */
 function statLine(options: { command: string; state: string; threads: number; startTime: number }): string {
@@ -30,7 +35,7 @@ test('this process counts as running, but not its pid with another start time', 
 });
 
 test('the creation time of a process is read as macOS and Windows print it', () => {
-  const [mac, windows] = [creationQuery('darwin', 7), creationQuery('win32', 7)];
+  const [mac, windows] = [creationTimeCommand('darwin', 7), creationTimeCommand('win32', 7)];
   assert.equal(mac.parseMs('Sun Dec  6 09:05:01 2026'), Date.UTC(2026, 11, 6, 9, 5, 1));
   assert.equal(windows.parseMs('116444736010009999'), 1_000);
   for (const output of ['', 'Access is denied.'])

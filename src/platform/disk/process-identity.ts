@@ -29,7 +29,7 @@ export interface ProcessIdentity {
 }
 
 export function currentProcessIdentity(): ProcessIdentity {
-  const kernelStartTime = processStat(process.pid)?.startTime;
+  const kernelStartTime = readProcessStat(process.pid)?.startTime;
   return {
     pid: process.pid,
     startTime: kernelStartTime ?? String(Math.round(performance.timeOrigin)),
@@ -42,7 +42,7 @@ export function currentProcessIdentity(): ProcessIdentity {
  * is a zombie with a remaining thread: a process killed during an fsync holds its files and ports until the disk responds.
  */
 export function isRunning(identity: ProcessIdentity): boolean {
-  const stat = processStat(identity.pid);
+  const stat = readProcessStat(identity.pid);
   if (stat !== undefined) return stat.startTime === identity.startTime && !stat.hasExited;
   if (identity.pid === process.pid) return identity.startTime === currentProcessIdentity().startTime;
   try {
@@ -60,7 +60,7 @@ export function isRunning(identity: ProcessIdentity): boolean {
  */
 export async function isPidReused({ pid, startTime, realm }: ProcessIdentity): Promise<boolean> {
   if (!realm.startsWith('0-0-')) return false;
-  const { program, args, parseMs } = creationQuery(process.platform, pid);
+  const { program, args, parseMs } = creationTimeCommand(process.platform, pid);
   const options = {
     timeout: commandTimeoutMs,
     windowsHide: true,
@@ -70,7 +70,7 @@ export async function isPidReused({ pid, startTime, realm }: ProcessIdentity): P
   return parseMs(stdout.trim()) > Number(startTime) + clockResolutionMs;
 }
 
-interface CreationQuery {
+interface CreationTimeCommand {
   readonly program: string;
   readonly args: readonly string[];
   /** Converts the output to milliseconds since the Unix epoch, rounded down; NaN if it is no time. */
@@ -78,7 +78,7 @@ interface CreationQuery {
 }
 
 /** The command that prints when a process was created, even one of another user. */
-export function creationQuery(platform: NodeJS.Platform, pid: number): CreationQuery {
+export function creationTimeCommand(platform: NodeJS.Platform, pid: number): CreationTimeCommand {
   if (platform === 'win32') {
     const script = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CreationDate.ToFileTimeUtc()`;
     return {
@@ -99,18 +99,18 @@ export function creationQuery(platform: NodeJS.Platform, pid: number): CreationQ
  * must distinguish processes with the same pid by other means.
  */
 export function sharesPidNamespace(realm: string, other: string): boolean {
-  const [boot, namespace] = realm.split('-');
-  const [otherBoot, otherNamespace] = other.split('-');
-  return boot === otherBoot && namespace === otherNamespace;
+  const [bootId, namespace] = realm.split('-');
+  const [otherBootId, otherNamespace] = other.split('-');
+  return bootId === otherBootId && namespace === otherNamespace;
 }
 
 function currentRealm(): string {
-  const boot = readText('/proc/sys/kernel/random/boot_id').slice(0, 8);
+  const bootId = readText('/proc/sys/kernel/random/boot_id').slice(0, 8);
   const namespace = readPidNamespace().replaceAll(/\D/g, '');
-  return `${boot || '0'}-${namespace || '0'}-${encodeURIComponent(hostname()).slice(0, 64)}`;
+  return `${bootId || '0'}-${namespace || '0'}-${encodeURIComponent(hostname()).slice(0, 64)}`;
 }
 
-function processStat(pid: number): ProcessStat | undefined {
+function readProcessStat(pid: number): ProcessStat | undefined {
   return parseProcessStat(readText(`/proc/${pid}/stat`));
 }
 

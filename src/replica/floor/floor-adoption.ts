@@ -24,7 +24,7 @@ export async function adoptFloors(
   floors: readonly PartitionFloor[],
 ): Promise<FloorResult> {
   const { store, observer } = dependencies;
-  const raisedFloors = floors.filter(({ partition, floorMs }) => floorMs > store.floorOf(partition));
+  const raisedFloors = floors.filter(({ partition, floorMs }) => floorMs > store.partitionFloor(partition));
   if (raisedFloors.length === 0) return { dropped: 0, droppedBytes: 0 };
   try {
     const result = await store.raiseFloors(raisedFloors);
@@ -53,7 +53,7 @@ export async function dropStrays(options: {
   readonly partitions: number;
 }): Promise<number> {
   const { store, client, partition, partitions } = options;
-  const floorMs = store.floorOf(partition);
+  const floorMs = store.partitionFloor(partition);
   if (floorMs === 0) return 0;
   const partitionRange = merkleRange(merkleRoot(partition), partitions);
   const [remoteHash] = await client.fetchRangeHashes([partitionRange], floorMs);

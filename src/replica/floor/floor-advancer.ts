@@ -121,7 +121,7 @@ export class FloorAdvancer {
     const { collectedKeys, collectedBytes } = store.status();
     const partitions = this.#ownedPartitions.map((partition) => ({
       partition,
-      floorMs: store.floorOf(partition),
+      floorMs: store.partitionFloor(partition),
       leader: nodeContext.placement.replicaIds(partition)[0],
       reason: this.#describeBlocker(partition),
     }));
@@ -221,7 +221,7 @@ export class FloorAdvancer {
     if (target.kind === 'blocked') return this.#setBlockReason(this.#leaderPartitions, target.reason);
     const { floorMs, limitedBy } = target;
     const advancingPartitions = this.#leaderPartitions.filter(
-      (partition) => floorMs > store.floorOf(partition),
+      (partition) => floorMs > store.partitionFloor(partition),
     );
     const stuckPartitions = this.#leaderPartitions.filter(
       (partition) => !advancingPartitions.includes(partition),
@@ -283,7 +283,10 @@ export class FloorAdvancer {
       const sharedPartitions = partitions.filter((partition) =>
         replicasByPartition.get(partition)?.includes(replicaId),
       );
-      const floors = sharedPartitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
+      const floors = sharedPartitions.map((partition) => ({
+        partition,
+        floorMs: store.partitionFloor(partition),
+      }));
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
       const reply: CallResult | AntiEntropyReply =
         replicaId === config.id ? await merkle.handle(request) : await this.#call(replicaId, request, signal);

@@ -25,7 +25,7 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { TreeCompleteness } from './tree-completeness.ts';
 
-/** A tree is swept once it has more than `live * deadRatioMax + deadPagesMin` dead pages. */
+/** A tree is swept once it has more than `liveIds * deadRatioMax + deadPagesMin` dead pages. */
 const deadRatioMax = 1 / 2;
 const deadPagesMin = 8;
 const sweepIntervalMs = 10_000;
@@ -61,7 +61,7 @@ const lastActor = '\u007e';
 
 export class PageSweep {
   readonly #nodeContext: NodeContext;
-  readonly #store: Pick<Store, 'pages' | 'readTokens' | 'listCorrupt' | 'floorOf'>;
+  readonly #store: Pick<Store, 'pages' | 'readTokens' | 'listCorrupt' | 'partitionFloor'>;
   readonly #completeness: TreeCompleteness;
   readonly #isAuthoritative: (partition: number) => boolean;
   readonly #task: BackgroundTask;
@@ -69,7 +69,7 @@ export class PageSweep {
 
   constructor(options: {
     readonly nodeContext: NodeContext;
-    readonly store: Pick<Store, 'pages' | 'readTokens' | 'listCorrupt' | 'floorOf'>;
+    readonly store: Pick<Store, 'pages' | 'readTokens' | 'listCorrupt' | 'partitionFloor'>;
     readonly completeness: TreeCompleteness;
     readonly isAuthoritative: (partition: number) => boolean;
   }) {
@@ -108,7 +108,7 @@ export class PageSweep {
       const { tree, pages, corruptPages } = storedTree;
       // Capture the state before the visit, so that a concurrent change triggers another visit.
       const state = `${pages} ${corruptPages}${this.#store.pages.rootFingerprint(tree)}`;
-      const floorMs = this.#store.floorOf(partitionOf(parseTreeToken(tree), placement.partitions));
+      const floorMs = this.#store.partitionFloor(partitionOf(parseTreeToken(tree), placement.partitions));
       const previous = this.#sweptTrees.get(tree);
       if (
         previous?.state === state &&
@@ -142,7 +142,7 @@ export class PageSweep {
     if (!replica.owns(token)) {
       // This node is no longer a replica of the key. Once the record has been handed over, the new replicas have the pages.
       if (records.length === 0)
-        await this.#store.pages.deleteUnreferenced(tree, { live: [], until: maxDotAt(Infinity) });
+        await this.#store.pages.deleteUnreferenced(tree, { liveIds: [], until: maxDotAt(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
     // A transaction's write intent may need the pages of both the old and the new version. Intents are resolved quickly, so retry later.
@@ -157,17 +157,17 @@ export class PageSweep {
     const [record, ...others] = records;
     // If several keys share the token, their dead pages are not collected. Such collisions are very rare.
     if (others.length > 0) return 'changed';
-    let until = maxDotAt(this.#store.floorOf(partition));
-    let live: Awaited<ReturnType<TreeCompleteness['listReachablePages']>> = [];
+    let until = maxDotAt(this.#store.partitionFloor(partition));
+    let liveIds: Awaited<ReturnType<TreeCompleteness['listReachablePages']>> = [];
     // If the key has no version written by consensus, all pages up to the tombstone GC watermark are dead.
     if (record?.isConsensus === true) {
       const chosen = await this.#recommit(record, signal);
       if (chosen === undefined) return 'next-sweep';
       until = chosen.version.dot;
-      if (isRootOf(chosen, tree)) live = await this.#completeness.listReachablePages(chosen);
+      if (isRootOf(chosen, tree)) liveIds = await this.#completeness.listReachablePages(chosen);
     }
-    if (live === undefined) return 'next-sweep';
-    const deletedCount = await this.#store.pages.deleteUnreferenced(tree, { live, until });
+    if (liveIds === undefined) return 'next-sweep';
+    const deletedCount = await this.#store.pages.deleteUnreferenced(tree, { liveIds, until });
     observer.count('pages.forgotten', deletedCount);
     return deletedCount > 0 ? 'next-sweep' : 'floor-raised';
   }
@@ -179,7 +179,7 @@ export class PageSweep {
   #isPurgeOverdue(root: StoredRecord, partition: number): boolean {
     const { config, homes } = this.#nodeContext;
     const horizonMs = expiryHorizonMs(this.#nodeContext);
-    const isFloorLate = this.#store.floorOf(partition) < horizonMs - 2 * config.timing.floorMs;
+    const isFloorLate = this.#store.partitionFloor(partition) < horizonMs - 2 * config.timing.floorMs;
     return isFloorLate && isExpiredBy(root, horizonMs) && homes?.runsConsensusFor(root) !== false;
   }
 

@@ -115,7 +115,7 @@ export class AntiEntropySession {
   async #compare(partitions: readonly number[]): Promise<void> {
     const startedAtMs = this.#dependencies.nodeContext.clock.monotonicNow();
     const { store } = this.#dependencies;
-    const floors = partitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
+    const floors = partitions.map((partition) => ({ partition, floorMs: store.partitionFloor(partition) }));
     const states = await this.#client.fetchPartitionHashes(floors, undefined);
     await this.#adoptFloors(partitions, states);
     const divergentPartitions: number[] = [];

@@ -196,7 +196,7 @@ export class MerkleResponder {
     ]);
     const states = partitions.map((partition, index) => ({
       authority: unreadable.has(partition) ? 'no' : this.#authority.stateOf(partition),
-      floorMs: this.#store.floorOf(partition),
+      floorMs: this.#store.partitionFloor(partition),
       hash: hashes[index] ?? { high: 0, low: 0, count: 0 },
     }));
     return { kind: 'partition-sums', states };

@@ -74,7 +74,7 @@ async function assertContains(store: Store, expected: StoredState): Promise<void
   assert.deepEqual(await linesOf(store, expected.records), expected.records);
   assert.equal(store.status().keys, expected.records.length);
   assert.deepEqual(
-    expected.floors.map((_, partition) => store.floorOf(partition)),
+    expected.floors.map((_, partition) => store.partitionFloor(partition)),
     expected.floors,
   );
   assert.deepEqual(

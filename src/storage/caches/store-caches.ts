@@ -27,10 +27,10 @@ import { partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
-import { findSelected } from '../index/index-slot.ts';
+import { findMatchingSlot } from '../index/index-slot.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import { SlotWalk } from '../index/slot-walk.ts';
+import { SlotIterator } from '../index/slot-iterator.ts';
 import type { EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import { readChecksummed, writeChecksummed, type ChecksummedFile } from '../node-files/checksummed-file.ts';
@@ -93,7 +93,7 @@ export class StoreCaches {
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #observer: Observer;
-  readonly #slotIterator: SlotWalk;
+  readonly #slotIterator: SlotIterator;
   #stop = new AbortController();
   #settings: CacheSettings = { caches: [], setAtMs: 0 };
   #recovered: RecoveredIndex | undefined;
@@ -114,7 +114,7 @@ export class StoreCaches {
     this.#disk = options.disk;
     this.#clock = options.clock;
     this.#observer = options.observer;
-    this.#slotIterator = new SlotWalk(options.clock);
+    this.#slotIterator = new SlotIterator(options.clock);
   }
 
   /** Loads the cutoffs and settings. Call it before replaying the log. Returns an error message if the file is invalid. */
@@ -236,7 +236,7 @@ export class StoreCaches {
       if (!this.#labelSlot(table, slot)) this.#unlabelledTokens.push(table.tokenAt(slot));
     });
     // Take a new checkpoint before marking the labelling complete, since a checkpoint that started earlier may lack some labels.
-    if (index.ownSpace.keys > 0) await this.#store?.checkpoint();
+    if (index.replicaSpace.keyCount > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
     // If any key was unreadable, omit the completion marker, so that labelling is repeated at the next start-up.
     if (this.#unlabelledTokens.length === 0) for (const label of labels) actors.intern('', label);
@@ -257,7 +257,7 @@ export class StoreCaches {
   /** Retries labelling the unreadable keys, since a read error may be transient. This node would never evict an unlabelled key. */
   #retryUnlabelled(): void {
     this.#unlabelledTokens = this.#unlabelledTokens.filter((token) => {
-      const table = this.#openIndex.index.ownSpace.table(token);
+      const table = this.#openIndex.index.replicaSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
         if (table.isCorruptAt(slot) || !this.#labelSlot(table, slot)) return true;
       }
@@ -347,7 +347,7 @@ export class StoreCaches {
     });
     for (const [tree, { bytes }] of index.trees) {
       const token = parseTreeToken(tree);
-      const table = index.ownSpace.table(token);
+      const table = index.replicaSpace.table(token);
       const slot = table.find(token);
       if (slot >= 0) trees.add(bytes, hasPrefix(table, slot));
     }
@@ -368,7 +368,7 @@ export class StoreCaches {
       if (!index.isEvictedAt(table, slot)) return false;
       if (table.isConsensusAt(slot)) trees.set(formatToken(table.tokenAt(slot)), table.wallMsAt(slot));
       if (reportedPartitions.has(partition) && !table.isTombstoneAt(slot)) this.#reportEviction(table, slot);
-      index.removeSlot(index.ownSpace, table, slot);
+      index.removeSlot(index.replicaSpace, table, slot);
       return true;
     });
     if (trees.size === 0) return;
@@ -376,7 +376,7 @@ export class StoreCaches {
       const wallMs = trees.get(formatToken(parseTreeToken(tree)));
       if (wallMs === undefined) continue;
       await this.#store?.pages.deleteUnreferenced(tree, {
-        live: [],
+        liveIds: [],
         until: { wallMs, counter: 0xffff, actor: '~' },
       });
     }
@@ -391,8 +391,8 @@ export class StoreCaches {
     visit: (cache: string, wallMs: number, bytes: number) => void,
   ): Promise<void> {
     const { index } = this.#openIndex;
-    const { actors, ownSpace } = index;
-    for (const [partition, table] of ownSpace.tables.entries()) {
+    const { actors, replicaSpace } = index;
+    for (const [partition, table] of replicaSpace.tables.entries()) {
       if (!partitions.has(partition)) continue;
       await this.#slotIterator.visit(table, this.#stop.signal, (slot) => {
         const cache = actors.cacheAt(table.actorAt(slot));
@@ -403,9 +403,9 @@ export class StoreCaches {
     }
     for (const [tree, { bytes }] of index.trees) {
       const token = parseTreeToken(tree);
-      const table = ownSpace.table(token);
+      const table = replicaSpace.table(token);
       const slot = table.find(token);
-      if (slot < 0 || !partitions.has(partitionOf(token, ownSpace.tables.length))) continue;
+      if (slot < 0 || !partitions.has(partitionOf(token, replicaSpace.tables.length))) continue;
       visit(actors.cacheAt(table.actorAt(slot)), table.wallMsAt(slot), bytes);
     }
   }
@@ -422,12 +422,12 @@ export class StoreCaches {
   #keyAt(table: PartitionIndex, slot: number): Uint8Array | undefined {
     const { index, entries } = this.#openIndex;
     this.#slotIterator.countRead();
-    return entries.readKeySync(index.locationOf(table, slot), 0, table.tokenAt(slot));
+    return entries.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
   }
 
   /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
-    for (const [partition, table] of this.#openIndex.index.ownSpace.tables.entries()) {
+    for (const [partition, table] of this.#openIndex.index.replicaSpace.tables.entries()) {
       await this.#slotIterator.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
     }
   }
@@ -437,21 +437,21 @@ export class StoreCaches {
     prefixes: readonly Uint8Array[],
     visit: (table: PartitionIndex, slot: number) => void,
   ): Promise<void> {
-    const { ownSpace, branches, partitioner } = this.#openIndex.index;
+    const { replicaSpace, branches, partitioner } = this.#openIndex.index;
     const filter = { branches: branches.buildSelection({ prefixes, hasTags: false }) };
     // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
     if (branches.unknownSlots > 0) filter.branches.fill(1);
     for (const token of prefixes.map((prefix) => partitioner.tokenOf(prefix))) {
-      const table = ownSpace.table(token);
+      const table = replicaSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) visit(table, slot);
     }
-    for (const table of ownSpace.tables) {
+    for (const table of replicaSpace.tables) {
       const visitSlot = (slot: number): boolean => {
         visit(table, slot);
         return false;
       };
       await this.#slotIterator.visit(table, this.#stop.signal, visitSlot, (from, to) => {
-        const slot = findSelected(table.words, { from, to }, filter);
+        const slot = findMatchingSlot(table.words, { from, to }, filter);
         return slot < 0 ? to : slot;
       });
     }

@@ -64,7 +64,7 @@ class Guarantees {
   }
 
   async #checkKey(store: LogStore, newest: StoredRecord): Promise<void> {
-    const floorMs = store.floorOf(partitionOf(newest.token, partitions));
+    const floorMs = store.partitionFloor(partitionOf(newest.token, partitions));
     assert.ok(floorMs >= this.floorMs, 'a floor that was raised stays');
     const stored = await store.get(newest.key, newest.token);
     const isForgotten = stored === undefined && isCollectable(newest.version, floorMs);

@@ -25,7 +25,7 @@ import type { LogIndex } from '../index/log-index.ts';
 import { saveFloors, TombstoneFloors, type FloorRaise } from './tombstone-floors.ts';
 import { isCollectable, noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import { SlotWalk } from '../index/slot-walk.ts';
+import { SlotIterator } from '../index/slot-iterator.ts';
 
 export interface TombstoneCollectorOptions {
   readonly disk: Disk;
@@ -66,10 +66,10 @@ export class TombstoneCollector {
    * background.
    */
   async start(): Promise<void> {
-    const { ownSpace, branches } = this.#options.index;
+    const { replicaSpace, branches } = this.#options.index;
     await this.#sweep.sweepFromIndex();
     if (branches.unknownSlots === 0) return;
-    this.#queue = this.#sweep.sweep(ownSpace.tables.keys(), this.#stop.signal).catch(() => undefined);
+    this.#queue = this.#sweep.sweep(replicaSpace.tables.keys(), this.#stop.signal).catch(() => undefined);
   }
 
   /** See `Store.raiseFloors`. */
@@ -133,7 +133,7 @@ interface SweepOptions {
 class FloorSweep {
   readonly #index: LogIndex;
   readonly #floors: TombstoneFloors;
-  readonly #slotIterator: SlotWalk;
+  readonly #slotIterator: SlotIterator;
   #collectedKeys = 0;
   #expiredKeys = 0;
 
@@ -144,7 +144,7 @@ class FloorSweep {
   }) {
     this.#index = options.index;
     this.#floors = options.floors;
-    this.#slotIterator = new SlotWalk(options.clock);
+    this.#slotIterator = new SlotIterator(options.clock);
   }
 
   /** The number of keys purged since start-up. */
@@ -162,7 +162,7 @@ class FloorSweep {
    */
   async sweepFromIndex(): Promise<SweepResult> {
     const signal = new AbortController().signal;
-    return await this.#sweep(this.#index.ownSpace.tables.keys(), { readsExpiries: false, signal });
+    return await this.#sweep(this.#index.replicaSpace.tables.keys(), { readsExpiries: false, signal });
   }
 
   /** Purges all collectable versions of these partitions. Stops early if `signal` is aborted. */
@@ -174,7 +174,7 @@ class FloorSweep {
     let dropped = 0;
     let droppedBytes = 0;
     for (const partition of partitions) {
-      const table = this.#index.ownSpace.tables[partition];
+      const table = this.#index.replicaSpace.tables[partition];
       if (table === undefined || this.#floors.partitionFloor(partition) === noFloorMs) continue;
       const result = await this.#sweepTable(table, this.#floors.partitionFloor(partition), options);
       dropped += result.dropped;
@@ -190,12 +190,12 @@ class FloorSweep {
    * intent, because the promise prompts the replicas to resolve that transaction.
    */
   #sweepPromises(): void {
-    const { storedPromises, ownSpace } = this.#index;
+    const { storedPromises, replicaSpace } = this.#index;
     for (const table of storedPromises.tables) {
       for (let slot = table.firstSlot(); slot >= 0;) {
         const token = table.tokenAt(slot);
-        const recordSlot = ownSpace.table(token).find(token);
-        const isIntent = recordSlot >= 0 && ownSpace.table(token).isIntentAt(recordSlot);
+        const recordSlot = replicaSpace.table(token).find(token);
+        const isIntent = recordSlot >= 0 && replicaSpace.table(token).isIntentAt(recordSlot);
         const isObsolete = !isIntent && table.wallMsAt(slot) <= this.#floors.tokenFloor(token);
         if (isObsolete) this.#index.removeSlot(storedPromises, table, slot);
         // Removing a slot shifts the following entries back by one, so examine the same slot again.
@@ -216,7 +216,7 @@ class FloorSweep {
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#slotIterator.countRead();
         // Loads the expiry into the slot. An unreadable record is marked as corrupt, and cannot be purged until it has been repaired.
-        this.#index.loadExpiry(this.#index.ownSpace, table, slot);
+        this.#index.loadExpiry(this.#index.replicaSpace, table, slot);
       }
       const version = {
         dot: { wallMs, counter: 0, actor: '' },
@@ -226,7 +226,7 @@ class FloorSweep {
       if (!isCollectable(version, floorMs)) return false;
       const length = table.lengthAt(slot);
       this.#index.segments.at(table.segmentAt(slot)).collectedBytes += length;
-      this.#index.removeSlot(this.#index.ownSpace, table, slot);
+      this.#index.removeSlot(this.#index.replicaSpace, table, slot);
       dropped++;
       if (!version.tombstone) this.#expiredKeys++;
       droppedBytes += length;

@@ -10,7 +10,7 @@
  */
 
 import { outOfRange } from '../../core/errors.ts';
-import { collectableFromMs, slotWords, readWallMs } from './index-slot.ts';
+import { minPurgeFloorMs, slotWords, readWallMs } from './index-slot.ts';
 
 export const blockSlots = 64;
 
@@ -31,18 +31,18 @@ export class BlockTimes {
   /** Widens a block's bounds to cover a slot that was just written. */
   widen(words: Uint32Array, slot: number): void {
     const times = this.#times;
-    const at = 2 * Math.floor(slot / blockSlots);
+    const index = 2 * Math.floor(slot / blockSlots);
     const wallMs = readWallMs(words, slot * slotWords);
-    const collectableMs = collectableFromMs(words, slot * slotWords);
-    if (wallMs > (times[at] ?? outOfRange())) times[at] = wallMs;
-    if (collectableMs < (times[at + 1] ?? outOfRange())) times[at + 1] = collectableMs;
+    const collectableMs = minPurgeFloorMs(words, slot * slotWords);
+    if (wallMs > (times[index] ?? outOfRange())) times[index] = wallMs;
+    if (collectableMs < (times[index + 1] ?? outOfRange())) times[index + 1] = collectableMs;
   }
 
   /** Widens the bounds after the slots from `first` to `last` have each moved by one place, in either direction. */
   widenAfterShift(words: Uint32Array, first: number, last: number): void {
-    for (let edge = first - (first % blockSlots) + blockSlots; edge <= last; edge += blockSlots) {
-      this.widen(words, edge - 1);
-      this.widen(words, edge);
+    for (let boundary = first - (first % blockSlots) + blockSlots; boundary <= last; boundary += blockSlots) {
+      this.widen(words, boundary - 1);
+      this.widen(words, boundary);
     }
   }
 
@@ -50,8 +50,8 @@ export class BlockTimes {
   blocksAfter(afterMs: number): readonly number[] {
     const times = this.#times;
     const firstSlots: number[] = [];
-    for (let at = 0; at < times.length; at += 2) {
-      if ((times[at] ?? outOfRange()) > afterMs) firstSlots.push((at / 2) * blockSlots);
+    for (let index = 0; index < times.length; index += 2) {
+      if ((times[index] ?? outOfRange()) > afterMs) firstSlots.push((index / 2) * blockSlots);
     }
     return firstSlots;
   }
@@ -62,7 +62,7 @@ export class BlockTimes {
       if ((this.#times[2 * block + 1] ?? outOfRange()) > floorMs) continue;
       const end = Math.min(to, (block + 1) * blockSlots);
       for (let slot = Math.max(from, block * blockSlots); slot < end; slot++) {
-        if (collectableFromMs(words, slot * slotWords) <= floorMs) return slot;
+        if (minPurgeFloorMs(words, slot * slotWords) <= floorMs) return slot;
       }
       this.#recompute(words, block);
     }
@@ -72,9 +72,9 @@ export class BlockTimes {
   #recompute(words: Uint32Array, block: number): void {
     const end = Math.min(words.length, (block + 1) * blockSlots * slotWords);
     let [latestMs, collectableMs] = [0, Infinity];
-    for (let at = block * blockSlots * slotWords; at < end; at += slotWords) {
-      latestMs = Math.max(latestMs, readWallMs(words, at));
-      collectableMs = Math.min(collectableMs, collectableFromMs(words, at));
+    for (let slotStart = block * blockSlots * slotWords; slotStart < end; slotStart += slotWords) {
+      latestMs = Math.max(latestMs, readWallMs(words, slotStart));
+      collectableMs = Math.min(collectableMs, minPurgeFloorMs(words, slotStart));
     }
     this.#times[2 * block] = latestMs;
     this.#times[2 * block + 1] = collectableMs;

@@ -31,8 +31,8 @@ import { readBranch, readExpiry, isTombstoneSlot, type SlotListener } from './in
 export const unknownBranch = 0;
 const noBranch = 1;
 const tagBranch = 2;
-const firstNamed = 3;
-const firstHashed = 0x8000;
+const firstNamedOrdinal = 3;
+const firstHashedOrdinal = 0x8000;
 
 const noName: Uint8Array = new Uint8Array(0);
 
@@ -62,35 +62,37 @@ export class BranchTable implements SlotListener {
    */
   isReuseBlocked = false;
   readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
-  readonly #hashed = new Branch(firstHashed);
+  readonly #overflowBranch = new Branch(firstHashedOrdinal);
   readonly #byHash = new Map<number, Branch[]>();
   /** Entries that no slot refers to. Once the dictionary is full, their ordinals are reused for new branches. */
   readonly #unused = new Set<Branch>();
 
   /** Number of slots whose branch is unknown. */
   get unknownSlots(): number {
-    return this.#at(unknownBranch).slots;
+    return this.#getOrCreate(unknownBranch).slots;
   }
 
   /** The names in the dictionary, in the order of their ordinals. */
   get names(): readonly Uint8Array[] {
-    return this.#byOrdinal.slice(firstNamed).map(({ name }) => name);
+    return this.#byOrdinal.slice(firstNamedOrdinal).map(({ name }) => name);
   }
 
   /** Loads the branch names from a checkpoint. Call it after loading the slots. Returns false if a slot's ordinal has no name. */
   restore(names: readonly Uint8Array[]): boolean {
-    if (names.length > limits.branchesMax || this.#byOrdinal.length > firstNamed + names.length) return false;
-    for (const [index, name] of names.entries()) this.#assignName(this.#at(firstNamed + index), name);
+    if (names.length > limits.branchesMax || this.#byOrdinal.length > firstNamedOrdinal + names.length)
+      return false;
+    for (const [index, name] of names.entries())
+      this.#assignName(this.#getOrCreate(firstNamedOrdinal + index), name);
     return true;
   }
 
   /** The branch ordinal for a key. The caller must store the ordinal in a slot, or the next call may reuse it for another branch. */
-  ordinalOf(key: KeyBytes): number {
+  intern(key: KeyBytes): number {
     if (isHashTag(key)) return tagBranch;
     const length = branchLength(key);
     if (length === 0) return noBranch;
     const { source, keyStart } = key;
-    const hash = hashOf(key, length);
+    const hash = hashPrefix(key, length);
     for (const { name, ordinal } of this.#byHash.get(hash) ?? []) {
       if (name.length === length && equalRanges(name, 0, source, keyStart, length)) return ordinal;
     }
@@ -100,35 +102,35 @@ export class BranchTable implements SlotListener {
     return branch.ordinal;
   }
 
-  /** Like `ordinalOf`, for a key whose slot already has the ordinal `current`. Usually `current` can be returned without parsing the key. */
-  nextOrdinalOf(key: KeyBytes, current: number): number {
-    return current === unknownBranch || current >= firstHashed ? this.ordinalOf(key) : current;
+  /** Like `intern`, for a key whose slot already has the ordinal `current`. Usually `current` can be returned without parsing the key. */
+  reintern(key: KeyBytes, current: number): number {
+    return current === unknownBranch || current >= firstHashedOrdinal ? this.intern(key) : current;
   }
 
-  add(words: Uint32Array, at: number): void {
-    const branch = this.#at(readBranch(words, at));
+  add(words: Uint32Array, slotStart: number): void {
+    const branch = this.#getOrCreate(readBranch(words, slotStart));
     if (branch.slots++ === 0) this.#unused.delete(branch);
-    if (isTombstoneSlot(words[at + 7] ?? outOfRange())) return;
-    const expiresAtMs = readExpiry(words, at);
+    if (isTombstoneSlot(words[slotStart + 7] ?? outOfRange())) return;
+    const expiresAtMs = readExpiry(words, slotStart);
     branch.values++;
     if (expiresAtMs === 0) branch.persistentValues++;
     else if (expiresAtMs > branch.latestExpiryMs) branch.latestExpiryMs = expiresAtMs;
   }
 
-  remove(words: Uint32Array, at: number): void {
-    const branch = this.#at(readBranch(words, at));
+  remove(words: Uint32Array, slotStart: number): void {
+    const branch = this.#getOrCreate(readBranch(words, slotStart));
     if (--branch.slots === 0 && branch.name !== noName) this.#unused.add(branch);
-    if (isTombstoneSlot(words[at + 7] ?? outOfRange())) return;
-    if (readExpiry(words, at) === 0) branch.persistentValues--;
+    if (isTombstoneSlot(words[slotStart + 7] ?? outOfRange())) return;
+    if (readExpiry(words, slotStart) === 0) branch.persistentValues--;
     if (--branch.values === branch.persistentValues) branch.latestExpiryMs = 0;
   }
 
   /** The branches that have unexpired keys at `nowMs`. */
   list(nowMs: number): BranchList {
-    const named = this.#byOrdinal.slice(firstNamed).filter((branch) => branch.hasKeys(nowMs));
+    const namedBranches = this.#byOrdinal.slice(firstNamedOrdinal).filter((branch) => branch.hasKeys(nowMs));
     return {
-      branches: named.map(({ name, values }) => ({ name, keys: values })),
-      isComplete: !this.#hashed.hasKeys(nowMs) && !this.#at(unknownBranch).hasKeys(nowMs),
+      branches: namedBranches.map(({ name, values }) => ({ name, keys: values })),
+      isComplete: !this.#overflowBranch.hasKeys(nowMs) && !this.#getOrCreate(unknownBranch).hasKeys(nowMs),
     };
   }
 
@@ -137,7 +139,7 @@ export class BranchTable implements SlotListener {
    * write. The caller must separately look up the filter's `tokens`, and any key that is exactly equal to one of its prefixes.
    */
   buildSelection({ prefixes, hasTags }: Pick<KeyFilter, 'prefixes' | 'hasTags'>): Uint8Array {
-    const selected = new Uint8Array(2 * firstHashed);
+    const selected = new Uint8Array(2 * firstHashedOrdinal);
     selected[unknownBranch] = 1;
     if (hasTags) selected[tagBranch] = 1;
     for (const prefix of prefixes) this.#select(prefix, selected);
@@ -148,17 +150,17 @@ export class BranchTable implements SlotListener {
     const prefixKey = keyBytes(prefix);
     if (prefix.length === 0 || isHashTagPrefix(prefixKey)) selected[tagBranch] = 1;
     const length = branchLengthOfPrefix(prefixKey);
-    if (length > 0) selected[hashedOrdinal(hashOf(prefixKey, length))] = 1;
-    else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);
-    for (const { name, ordinal } of this.#byOrdinal.slice(firstNamed)) {
+    if (length > 0) selected[hashedOrdinal(hashPrefix(prefixKey, length))] = 1;
+    else selected.fill(1, firstHashedOrdinal).fill(1, noBranch, noBranch + 1);
+    for (const { name, ordinal } of this.#byOrdinal.slice(firstNamedOrdinal)) {
       const isPrefixInBranch = startsWith(prefixKey, name) && (length === 0 || name.length === length);
       if (isPrefixInBranch || startsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
     }
   }
 
   /** Returns the entry for an ordinal. Entries are created on demand, since a checkpoint's slots are loaded before its branch names. */
-  #at(ordinal: number): Branch {
-    if (ordinal >= firstHashed) return this.#hashed;
+  #getOrCreate(ordinal: number): Branch {
+    if (ordinal >= firstHashedOrdinal) return this.#overflowBranch;
     for (;;) {
       const branch = this.#byOrdinal[ordinal];
       if (branch !== undefined) return branch;
@@ -168,11 +170,11 @@ export class BranchTable implements SlotListener {
 
   #allocateEntry(): Branch | undefined {
     const { length } = this.#byOrdinal;
-    if (length < firstNamed + limits.branchesMax) return this.#at(length);
+    if (length < firstNamedOrdinal + limits.branchesMax) return this.#getOrCreate(length);
     if (this.isReuseBlocked || this.#unused.size === 0) return undefined;
     const [branch] = this.#unused;
     if (branch === undefined) return undefined;
-    const hash = hashOf(keyBytes(branch.name), branch.name.length);
+    const hash = hashPrefix(keyBytes(branch.name), branch.name.length);
     const others = this.#byHash.get(hash)?.filter((other) => other !== branch) ?? [];
     if (others.length === 0) this.#byHash.delete(hash);
     else this.#byHash.set(hash, others);
@@ -180,7 +182,7 @@ export class BranchTable implements SlotListener {
   }
 
   #assignName(branch: Branch, name: Uint8Array): void {
-    const hash = hashOf(keyBytes(name), name.length);
+    const hash = hashPrefix(keyBytes(name), name.length);
     branch.name = name;
     this.#byHash.set(hash, [...(this.#byHash.get(hash) ?? []), branch]);
     if (branch.slots === 0) this.#unused.add(branch);
@@ -188,13 +190,13 @@ export class BranchTable implements SlotListener {
 }
 
 /** The FNV-1a hash of the first `length` bytes of a key, truncated to 30 bits. It must not change, since checkpoints depend on it. */
-function hashOf({ source, keyStart }: KeyBytes, length: number): number {
+function hashPrefix({ source, keyStart }: KeyBytes, length: number): number {
   let hash = 0x811c9dc5;
-  for (let at = keyStart; at < keyStart + length; at++)
-    hash = Math.imul(hash ^ (source[at] ?? outOfRange()), 0x01000193);
+  for (let index = keyStart; index < keyStart + length; index++)
+    hash = Math.imul(hash ^ (source[index] ?? outOfRange()), 0x01000193);
   return hash >>> 2;
 }
 
 function hashedOrdinal(hash: number): number {
-  return firstHashed | ((hash ^ (hash >>> 15)) & (firstHashed - 1));
+  return firstHashedOrdinal | ((hash ^ (hash >>> 15)) & (firstHashedOrdinal - 1));
 }

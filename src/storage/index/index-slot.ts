@@ -51,8 +51,8 @@ export interface SlotEntry {
 
 /** A listener for each slot that is added to or removed from a table. */
 export interface SlotListener {
-  add(words: Uint32Array, at: number): void;
-  remove(words: Uint32Array, at: number): void;
+  add(words: Uint32Array, slotStart: number): void;
+  remove(words: Uint32Array, slotStart: number): void;
 }
 
 export const slotWords = 10;
@@ -71,8 +71,8 @@ export const corruptFlag = 0x1000_0000;
 export const consensusFlag = 0x0800_0000;
 const intentFlags = tombstoneFlag | expiresFlag | consensusFlag;
 
-/** Fills the words of the slot at `at`. */
-export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): void {
+/** Fills the words of the slot at `slotStart`. */
+export function writeSlot(words: Uint32Array, slotStart: number, entry: SlotEntry): void {
   assert(
     entry.length <= entryBytesMax && entry.offset <= 0xffff_ffff,
     "expected the entry's offset and length to fit in the slot's fields",
@@ -81,14 +81,14 @@ export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): voi
     entry.actorOrdinal <= 0xffff && entry.segmentOrdinal <= 0xffff,
     'expected the actor and segment ordinals to fit in 16 bits',
   );
-  words[at] = entry.tokenHigh;
-  words[at + 1] = entry.tokenLow;
-  words[at + 2] = Math.floor(entry.wallMs / 0x1_0000);
-  words[at + 3] = ((entry.wallMs & 0xffff) << 16) | entry.counter;
-  words[at + 4] = entry.checksum;
-  words[at + 5] = (entry.segmentOrdinal << 16) | entry.actorOrdinal;
-  words[at + 6] = entry.offset;
-  words[at + 7] =
+  words[slotStart] = entry.tokenHigh;
+  words[slotStart + 1] = entry.tokenLow;
+  words[slotStart + 2] = Math.floor(entry.wallMs / 0x1_0000);
+  words[slotStart + 3] = ((entry.wallMs & 0xffff) << 16) | entry.counter;
+  words[slotStart + 4] = entry.checksum;
+  words[slotStart + 5] = (entry.segmentOrdinal << 16) | entry.actorOrdinal;
+  words[slotStart + 6] = entry.offset;
+  words[slotStart + 7] =
     occupiedFlag |
     (entry.tombstone ? tombstoneFlag : 0) |
     (entry.expires ? expiresFlag : 0) |
@@ -96,29 +96,29 @@ export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): voi
     (entry.isConsensus ? consensusFlag : 0) |
     (entry.isIntent ? intentFlags : 0) |
     entry.length;
-  writeExpiryAndBranch(words, at, entry.expiresAtMs, entry.branchOrdinal);
+  writeExpiryAndBranch(words, slotStart, entry.expiresAtMs, entry.branchOrdinal);
 }
 
 export function writeExpiryAndBranch(
   words: Uint32Array,
-  at: number,
+  slotStart: number,
   expiresAtMs: number,
   branch: number,
 ): void {
-  words[at + 8] = Math.floor(expiresAtMs / 0x1_0000);
-  words[at + 9] = ((expiresAtMs & 0xffff) << 16) | branch;
+  words[slotStart + 8] = Math.floor(expiresAtMs / 0x1_0000);
+  words[slotStart + 9] = ((expiresAtMs & 0xffff) << 16) | branch;
 }
 
-export function readWallMs(words: Uint32Array, at: number): number {
-  return (words[at + 2] ?? outOfRange()) * 0x1_0000 + ((words[at + 3] ?? outOfRange()) >>> 16);
+export function readWallMs(words: Uint32Array, slotStart: number): number {
+  return (words[slotStart + 2] ?? outOfRange()) * 0x1_0000 + ((words[slotStart + 3] ?? outOfRange()) >>> 16);
 }
 
-export function readExpiry(words: Uint32Array, at: number): number {
-  return (words[at + 8] ?? outOfRange()) * 0x1_0000 + ((words[at + 9] ?? outOfRange()) >>> 16);
+export function readExpiry(words: Uint32Array, slotStart: number): number {
+  return (words[slotStart + 8] ?? outOfRange()) * 0x1_0000 + ((words[slotStart + 9] ?? outOfRange()) >>> 16);
 }
 
-export function readBranch(words: Uint32Array, at: number): number {
-  return (words[at + 9] ?? outOfRange()) & 0xffff;
+export function readBranch(words: Uint32Array, slotStart: number): number {
+  return (words[slotStart + 9] ?? outOfRange()) & 0xffff;
 }
 
 /** The flags in word 7 for an ordinary record: one that is not corrupt and was not written through consensus. */
@@ -136,9 +136,9 @@ export function isTombstoneSlot(flags: number): boolean {
   return (flags & tombstoneFlag) !== 0 && !isIntentSlot(flags);
 }
 
-/** Reads the whole slot at `at` into a new object. */
-export function readSlot(words: Uint32Array, at: number): SlotEntry {
-  const word = (index: number): number => words[at + index] ?? outOfRange();
+/** Reads the whole slot at `slotStart` into a new object. */
+export function readSlot(words: Uint32Array, slotStart: number): SlotEntry {
+  const word = (index: number): number => words[slotStart + index] ?? outOfRange();
   const isIntent = isIntentSlot(word(7));
   return {
     tokenHigh: word(0),
@@ -152,8 +152,8 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
     length: word(7) & entryBytesMax,
     tombstone: !isIntent && (word(7) & tombstoneFlag) !== 0,
     expires: !isIntent && (word(7) & expiresFlag) !== 0,
-    expiresAtMs: readExpiry(words, at),
-    branchOrdinal: readBranch(words, at),
+    expiresAtMs: readExpiry(words, slotStart),
+    branchOrdinal: readBranch(words, slotStart),
     isCorrupt: (word(7) & corruptFlag) !== 0,
     isConsensus: (word(7) & consensusFlag) !== 0,
     isIntent,
@@ -174,56 +174,68 @@ export function homeOffset(high: number, low: number, partitionBits: number, cap
  * The number of slots to probe linearly before switching to binary search. If tokens are evenly distributed, they lie within this distance
  * of their home slots.
  */
-const nearbySlots = 16;
+const linearProbeSlots = 16;
 
 /**
  * The position of the first slot at or after `home` that is empty, or whose token is at least the given token. In a valid table, `precedes`
  * is true for all slots before that position and false from there on, so a distant slot can be found by binary search.
  */
 export function lowerBound(words: Uint32Array, home: number, high: number, low: number): number {
-  let from = home;
-  const linearEnd = Math.min(from + nearbySlots * slotWords, words.length);
-  for (; from < linearEnd; from += slotWords) {
-    if (words[from + 7] === 0) return from;
-    const storedHigh = words[from] ?? outOfRange();
-    if (storedHigh > high || (storedHigh === high && (words[from + 1] ?? outOfRange()) >= low)) return from;
+  let start = home;
+  const linearEnd = Math.min(start + linearProbeSlots * slotWords, words.length);
+  for (; start < linearEnd; start += slotWords) {
+    if (words[start + 7] === 0) return start;
+    const storedHigh = words[start] ?? outOfRange();
+    if (storedHigh > high || (storedHigh === high && (words[start + 1] ?? outOfRange()) >= low)) return start;
   }
-  let stride = nearbySlots * slotWords;
-  while (precedes(words, from + stride, high, low)) {
-    from += stride;
+  let stride = linearProbeSlots * slotWords;
+  while (precedes(words, start + stride, high, low)) {
+    start += stride;
     stride *= 2;
   }
-  let until = from + stride;
-  while (from < until) {
-    const middle = from + (((until - from) / slotWords) >>> 1) * slotWords;
-    if (precedes(words, middle, high, low)) from = middle + slotWords;
-    else until = middle;
+  let end = start + stride;
+  while (start < end) {
+    const middle = start + (((end - start) / slotWords) >>> 1) * slotWords;
+    if (precedes(words, middle, high, low)) start = middle + slotWords;
+    else end = middle;
   }
-  return from;
+  return start;
 }
 
 /** Whether a slot holds a token smaller than (`high`, `low`). A slot past the end counts as empty. */
-function precedes(words: Uint32Array, at: number, high: number, low: number): boolean {
-  if (at >= words.length) return false;
-  const storedHigh = words[at] ?? outOfRange();
+function precedes(words: Uint32Array, slotStart: number, high: number, low: number): boolean {
+  if (slotStart >= words.length) return false;
+  const storedHigh = words[slotStart] ?? outOfRange();
   return (
-    words[at + 7] !== 0 &&
-    (storedHigh < high || (storedHigh === high && (words[at + 1] ?? outOfRange()) < low))
+    words[slotStart + 7] !== 0 &&
+    (storedHigh < high || (storedHigh === high && (words[slotStart + 1] ?? outOfRange()) < low))
   );
 }
 
-/** Whether the version in `stored` at `from` is intact, and older than the version in `other` at `at`. */
-export function isEarlierSlot(stored: Uint32Array, from: number, other: Uint32Array, at: number): boolean {
-  const [storedTime, time] = [stored[from + 2] ?? outOfRange(), other[at + 2] ?? outOfRange()];
+/** Whether the version in `stored` at `storedStart` is intact, and older than the version in `other` at `slotStart`. */
+export function isEarlierSlot(
+  stored: Uint32Array,
+  storedStart: number,
+  other: Uint32Array,
+  slotStart: number,
+): boolean {
+  const [storedTime, time] = [stored[storedStart + 2] ?? outOfRange(), other[slotStart + 2] ?? outOfRange()];
   const isEarlier =
     storedTime < time ||
-    (storedTime === time && (stored[from + 3] ?? outOfRange()) < (other[at + 3] ?? outOfRange()));
-  return isEarlier && ((stored[from + 7] ?? outOfRange()) & corruptFlag) === 0;
+    (storedTime === time &&
+      (stored[storedStart + 3] ?? outOfRange()) < (other[slotStart + 3] ?? outOfRange()));
+  return isEarlier && ((stored[storedStart + 7] ?? outOfRange()) & corruptFlag) === 0;
 }
 
 /** Copies the words of a slot. */
-export function copySlot(source: Uint32Array, from: number, target: Uint32Array, to: number): void {
-  for (let word = 0; word < slotWords; word++) target[to + word] = source[from + word] ?? outOfRange();
+export function copySlot(
+  source: Uint32Array,
+  sourceStart: number,
+  target: Uint32Array,
+  targetStart: number,
+): void {
+  for (let word = 0; word < slotWords; word++)
+    target[targetStart + word] = source[sourceStart + word] ?? outOfRange();
 }
 
 /**
@@ -238,17 +250,18 @@ export function placeSlots(
 ): { readonly end: number; readonly displacement: number } {
   let end = 0;
   let displacement = 0;
-  for (let at = 0; at < source.length; at += slotWords) {
-    if (source[at + 7] === 0) continue;
+  for (let slotStart = 0; slotStart < source.length; slotStart += slotWords) {
+    if (source[slotStart + 7] === 0) continue;
     const home = homeOffset(
-      source[at] ?? outOfRange(),
-      source[at + 1] ?? outOfRange(),
+      source[slotStart] ?? outOfRange(),
+      source[slotStart + 1] ?? outOfRange(),
       partitionBits,
       capacity,
     );
     if (home > end) end = home;
     else if (end - home > displacement) displacement = end - home;
-    for (let word = 0; word < slotWords; word++) target[end + word] = source[at + word] ?? outOfRange();
+    for (let word = 0; word < slotWords; word++)
+      target[end + word] = source[slotStart + word] ?? outOfRange();
     end += slotWords;
   }
   return { end, displacement };
@@ -257,11 +270,12 @@ export function placeSlots(
 /** Copies the `count` occupied slots of `source`, without gaps. */
 export function packSlots(source: Uint32Array, count: number): Uint32Array {
   const packed = new Uint32Array(count * slotWords);
-  let next = 0;
-  for (let at = 0; at < source.length; at += slotWords) {
-    if (source[at + 7] === 0) continue;
-    for (let word = 0; word < slotWords; word++) packed[next + word] = source[at + word] ?? outOfRange();
-    next += slotWords;
+  let targetStart = 0;
+  for (let slotStart = 0; slotStart < source.length; slotStart += slotWords) {
+    if (source[slotStart + 7] === 0) continue;
+    for (let word = 0; word < slotWords; word++)
+      packed[targetStart + word] = source[slotStart + word] ?? outOfRange();
+    targetStart += slotWords;
   }
   return packed;
 }
@@ -290,7 +304,7 @@ export interface SlotFilter {
 }
 
 /** The first occupied slot in [`from`, `to`) that matches a filter, or -1. The bounds and the result are slot numbers. */
-export function findSelected(
+export function findMatchingSlot(
   words: Uint32Array,
   { from, to }: { readonly from: number; readonly to: number },
   { branches, expiringFromMs }: SlotFilter,
@@ -298,11 +312,12 @@ export function findSelected(
   const end = Math.min(to * slotWords, words.length);
   const selectedFlags = expiringFromMs === undefined ? 0 : tombstoneFlag | expiresFlag;
   const fromMs = expiringFromMs ?? 0;
-  for (let at = from * slotWords; at < end; at += slotWords) {
-    const flags = words[at + 7] ?? outOfRange();
+  for (let slotStart = from * slotWords; slotStart < end; slotStart += slotWords) {
+    const flags = words[slotStart + 7] ?? outOfRange();
     // Avoids a conditional jump on whether the slot is occupied, which no CPU can predict.
-    const isSelected = ((branches[readBranch(words, at)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
-    if (isSelected !== 0 && readWallMs(words, at) >= fromMs) return at / slotWords;
+    const isSelected =
+      ((branches[readBranch(words, slotStart)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
+    if (isSelected !== 0 && readWallMs(words, slotStart) >= fromMs) return slotStart / slotWords;
   }
   return -1;
 }
@@ -311,21 +326,23 @@ export function findSelected(
  * The lowest tombstone GC watermark at which a slot's version may be purged (core/floor/tombstone-floor.ts). It is `Infinity` for an empty slot, a
  * write intent, or a value without an expiry.
  */
-export function collectableFromMs(words: Uint32Array, at: number): number {
-  const flags = words[at + 7] ?? outOfRange();
-  if ((flags & tombstoneFlag) !== 0) return isIntentSlot(flags) ? Infinity : readWallMs(words, at);
-  return (flags & expiresFlag) === 0 ? Infinity : Math.max(readWallMs(words, at), readExpiry(words, at));
+export function minPurgeFloorMs(words: Uint32Array, slotStart: number): number {
+  const flags = words[slotStart + 7] ?? outOfRange();
+  if ((flags & tombstoneFlag) !== 0) return isIntentSlot(flags) ? Infinity : readWallMs(words, slotStart);
+  return (flags & expiresFlag) === 0
+    ? Infinity
+    : Math.max(readWallMs(words, slotStart), readExpiry(words, slotStart));
 }
 
 /** Whether packed slots are all occupied and in token order. */
 export function areSlotsSorted(packed: Uint32Array): boolean {
   let high = 0;
   let low = 0;
-  for (let at = 0; at < packed.length; at += slotWords) {
-    const nextHigh = packed[at] ?? outOfRange();
-    const nextLow = packed[at + 1] ?? outOfRange();
+  for (let slotStart = 0; slotStart < packed.length; slotStart += slotWords) {
+    const nextHigh = packed[slotStart] ?? outOfRange();
+    const nextLow = packed[slotStart + 1] ?? outOfRange();
     if (
-      (packed[at + 7] ?? outOfRange()) < occupiedFlag ||
+      (packed[slotStart + 7] ?? outOfRange()) < occupiedFlag ||
       nextHigh < high ||
       (nextHigh === high && nextLow < low)
     ) {
@@ -345,24 +362,30 @@ export interface SlotRange {
 }
 
 /**
- * Adds intact versions to the Merkle hash `hash`, from position `at` to the token `range.last`. Versions later than `range.upToMs` are
+ * Adds intact versions to the Merkle hash `hash`, from position `slotStart` to the token `range.last`. Versions later than `range.upToMs` are
  * skipped. If the budget runs out, stops at the next token boundary and returns that position. Otherwise returns -1.
  */
-export function addSlotRange(words: Uint32Array, at: number, hash: RunningHash, range: SlotRange): number {
+export function addSlotRange(
+  words: Uint32Array,
+  slotStart: number,
+  hash: RunningHash,
+  range: SlotRange,
+): number {
   const { budget, upToMs, last } = range;
   let previousHigh = -1;
   let previousLow = -1;
-  for (; at < words.length; at += slotWords) {
-    const flags = words[at + 7] ?? outOfRange();
+  for (; slotStart < words.length; slotStart += slotWords) {
+    const flags = words[slotStart + 7] ?? outOfRange();
     if (flags === 0) continue;
-    const high = words[at] ?? outOfRange();
-    const low = words[at + 1] ?? outOfRange();
+    const high = words[slotStart] ?? outOfRange();
+    const low = words[slotStart + 1] ?? outOfRange();
     if (high > last.high || (high === last.high && low > last.low)) return -1;
-    if (budget.slots <= 0 && (high !== previousHigh || low !== previousLow)) return at;
+    if (budget.slots <= 0 && (high !== previousHigh || low !== previousLow)) return slotStart;
     budget.slots--;
     previousHigh = high;
     previousLow = low;
-    if ((flags & corruptFlag) === 0 && readWallMs(words, at) <= upToMs) hash.addWords(words, at);
+    if ((flags & corruptFlag) === 0 && readWallMs(words, slotStart) <= upToMs)
+      hash.addWords(words, slotStart);
   }
   return -1;
 }

@@ -30,7 +30,7 @@ function setUp(): {
   return {
     memory,
     remember: (each, itsKey) => memory.put(keyBytes(itsKey), slotOf(each), slotWords),
-    knows: (each, itsKey) => memory.isKeyOf(slotOf(each), slotWords, keyBytes(itsKey)),
+    knows: (each, itsKey) => memory.matches(slotOf(each), slotWords, keyBytes(itsKey)),
   };
 }
 

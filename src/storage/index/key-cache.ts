@@ -24,7 +24,7 @@ const keyBytesMax = 4 * slotWords - keyOffset;
  * Slots per set; a token may occupy any slot of its set. More slots per set mean fewer evictions: when half full, a direct-mapped cache
  * would evict one key in five, and a four-way cache one in fifty. Each evicted key costs a log read the next time it is written.
  */
-const ways = 8;
+const associativity = 8;
 /** Initial number of slots. It is small because simulations start thousands of nodes. */
 const slotsMin = 256;
 
@@ -46,68 +46,82 @@ export class KeyCache {
     this.#bytes = new Uint8Array(this.#words.buffer);
   }
 
-  /** Caches `key` for the index slot that starts at `slots[from]`. Long keys are ignored. */
-  put(key: KeyBytes, slots: Uint32Array, from: number): void {
+  /** Caches `key` for the index slot that starts at `slots[slotStart]`. Long keys are ignored. */
+  put(key: KeyBytes, slots: Uint32Array, slotStart: number): void {
     const { source, keyStart, keyLength } = key;
     if (keyLength > keyBytesMax) return;
     if (2 * this.#usedSlots > this.#mask && this.#mask + 1 < this.#slotsMax) this.#grow();
-    const at = this.#chooseSlot(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
-    if (this.#words[at + 5] === 0) this.#usedSlots++;
-    this.#setVersion(at, slots, from, keyLength);
-    copyShort(source, keyStart, keyLength, this.#bytes, 4 * at + keyOffset);
+    const cacheStart =
+      this.#chooseSlot(slots[slotStart] ?? outOfRange(), slots[slotStart + 1] ?? outOfRange()) * slotWords;
+    if (this.#words[cacheStart + 5] === 0) this.#usedSlots++;
+    this.#setVersion(cacheStart, slots, slotStart, keyLength);
+    copyShort(source, keyStart, keyLength, this.#bytes, 4 * cacheStart + keyOffset);
   }
 
-  /** Whether `key` is cached as the key of the index slot that starts at `slots[from]`. False does not prove that the keys differ. */
-  isKeyOf(slots: Uint32Array, from: number, key: KeyBytes): boolean {
-    return this.#find(slots, from, key) >= 0;
+  /** Whether `key` is cached as the key of the index slot that starts at `slots[slotStart]`. False does not prove that the keys differ. */
+  matches(slots: Uint32Array, slotStart: number, key: KeyBytes): boolean {
+    return this.#find(slots, slotStart, key) >= 0;
   }
 
   /**
-   * Like `isKeyOf`, but on a hit it also reassigns the cached key to the newer version that starts at `newer[newerFrom]`. This saves a
+   * Like `matches`, but on a hit it also reassigns the cached key to the newer version that starts at `newSlots[newSlotStart]`. This saves a
    * second lookup and a copy of the key.
    */
-  reassign(slots: Uint32Array, from: number, key: KeyBytes, newer: Uint32Array, newerFrom: number): boolean {
-    const at = this.#find(slots, from, key);
-    if (at >= 0) this.#setVersion(at, newer, newerFrom, key.keyLength);
-    return at >= 0;
+  reassign(
+    slots: Uint32Array,
+    slotStart: number,
+    key: KeyBytes,
+    newSlots: Uint32Array,
+    newSlotStart: number,
+  ): boolean {
+    const cacheStart = this.#find(slots, slotStart, key);
+    if (cacheStart >= 0) this.#setVersion(cacheStart, newSlots, newSlotStart, key.keyLength);
+    return cacheStart >= 0;
   }
 
   /** The word offset of the cache slot that holds this version and key, or -1. */
-  #find(slots: Uint32Array, from: number, { source, keyStart, keyLength }: KeyBytes): number {
+  #find(slots: Uint32Array, slotStart: number, { source, keyStart, keyLength }: KeyBytes): number {
     if (keyLength > keyBytesMax) return -1;
-    const at = this.#findSlot(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
+    const cacheStart =
+      this.#findSlot(slots[slotStart] ?? outOfRange(), slots[slotStart + 1] ?? outOfRange()) * slotWords;
     const words = this.#words;
     if (
-      at < 0 ||
-      words[at + 2] !== slots[from + 2] ||
-      words[at + 3] !== slots[from + 3] ||
-      words[at + 4] !== slots[from + 4] ||
-      words[at + 5] !== lengthWord(slots[from + 5] ?? outOfRange(), keyLength)
+      cacheStart < 0 ||
+      words[cacheStart + 2] !== slots[slotStart + 2] ||
+      words[cacheStart + 3] !== slots[slotStart + 3] ||
+      words[cacheStart + 4] !== slots[slotStart + 4] ||
+      words[cacheStart + 5] !== packActorAndLength(slots[slotStart + 5] ?? outOfRange(), keyLength)
     ) {
       return -1;
     }
-    return equalRanges(this.#bytes, 4 * at + keyOffset, source, keyStart, keyLength) ? at : -1;
+    return equalRanges(this.#bytes, 4 * cacheStart + keyOffset, source, keyStart, keyLength)
+      ? cacheStart
+      : -1;
   }
 
-  #setVersion(at: number, slots: Uint32Array, from: number, keyLength: number): void {
+  #setVersion(cacheStart: number, slots: Uint32Array, slotStart: number, keyLength: number): void {
     const words = this.#words;
-    for (let word = 0; word < 5; word++) words[at + word] = slots[from + word] ?? outOfRange();
-    words[at + 5] = lengthWord(slots[from + 5] ?? outOfRange(), keyLength);
+    for (let word = 0; word < 5; word++) words[cacheStart + word] = slots[slotStart + word] ?? outOfRange();
+    words[cacheStart + 5] = packActorAndLength(slots[slotStart + 5] ?? outOfRange(), keyLength);
   }
 
   /** Reads a word of the first slot that a lookup of this token probes. `LogIndex.prefetch` uses this to prefetch the slot. */
   homeWord({ high, low }: Token): number {
-    return this.#words[((low & this.#mask & -ways) + (high & (ways - 1))) * slotWords] ?? outOfRange();
+    return (
+      this.#words[((low & this.#mask & -associativity) + (high & (associativity - 1))) * slotWords] ??
+      outOfRange()
+    );
   }
 
   /** The slot that holds a token, or -1. */
   #findSlot(high: number, low: number): number {
     const words = this.#words;
-    const first = low & this.#mask & -ways;
-    for (let way = 0; way < ways; way++) {
-      const slot = first + ((high + way) & (ways - 1));
-      const at = slot * slotWords;
-      if (words[at + 1] === low && words[at] === high && words[at + 5] !== 0) return slot;
+    const first = low & this.#mask & -associativity;
+    for (let way = 0; way < associativity; way++) {
+      const slot = first + ((high + way) & (associativity - 1));
+      const cacheStart = slot * slotWords;
+      if (words[cacheStart + 1] === low && words[cacheStart] === high && words[cacheStart + 5] !== 0)
+        return slot;
     }
     return -1;
   }
@@ -119,12 +133,12 @@ export class KeyCache {
   #chooseSlot(high: number, low: number): number {
     const existing = this.#findSlot(high, low);
     if (existing >= 0) return existing;
-    const first = low & this.#mask & -ways;
-    for (let way = 0; way < ways; way++) {
-      const slot = first + ((high + way) & (ways - 1));
+    const first = low & this.#mask & -associativity;
+    for (let way = 0; way < associativity; way++) {
+      const slot = first + ((high + way) & (associativity - 1));
       if (this.#words[slot * slotWords + 5] === 0) return slot;
     }
-    this.#nextVictim = (this.#nextVictim + 1) & (ways - 1);
+    this.#nextVictim = (this.#nextVictim + 1) & (associativity - 1);
     return first + this.#nextVictim;
   }
 
@@ -135,15 +149,15 @@ export class KeyCache {
     this.#mask = slots - 1;
     this.#words = new Uint32Array(slots * slotWords);
     this.#bytes = new Uint8Array(this.#words.buffer);
-    for (let at = 0; at < words.length; at += slotWords) {
-      if (words[at + 5] === 0) continue;
-      const slot = this.#chooseSlot(words[at] ?? outOfRange(), words[at + 1] ?? outOfRange());
-      this.#words.set(words.subarray(at, at + slotWords), slot * slotWords);
+    for (let cacheStart = 0; cacheStart < words.length; cacheStart += slotWords) {
+      if (words[cacheStart + 5] === 0) continue;
+      const slot = this.#chooseSlot(words[cacheStart] ?? outOfRange(), words[cacheStart + 1] ?? outOfRange());
+      this.#words.set(words.subarray(cacheStart, cacheStart + slotWords), slot * slotWords);
     }
   }
 }
 
 /** Packs the actor (from word 5 of an index slot) and the key length into one word. The result is never 0, since no key is empty. */
-function lengthWord(locationWord: number, keyLength: number): number {
+function packActorAndLength(locationWord: number, keyLength: number): number {
   return ((locationWord << 16) | keyLength) >>> 0;
 }

@@ -59,7 +59,7 @@ function storedWallMs(index: LogIndex, record: StoredRecord, name = ''): number 
 }
 
 function storedOffset(index: LogIndex, record: StoredRecord): number {
-  const table = index.ownSpace.table(record.token);
+  const table = index.replicaSpace.table(record.token);
   return table.offsetAt(table.find(record.token));
 }
 
@@ -68,14 +68,14 @@ function apply(index: LogIndex, record: StoredRecord, location: EntryLocation, n
   const space = index.space(name);
   const table = space.table(record.token);
   const slot = table.find(record.token);
-  index.applyRecord(space, record, location, slot < 0 ? undefined : index.locationOf(table, slot));
+  index.applyRecord(space, record, location, slot < 0 ? undefined : index.locationAt(table, slot));
 }
 
 function drop(index: LogIndex, record: StoredRecord, location: EntryLocation, name = ''): void {
   const space = index.space(name);
   const table = space.table(record.token);
   const slot = table.find(record.token);
-  index.applyDrop(space, record, location, slot < 0 ? undefined : index.locationOf(table, slot));
+  index.applyDrop(space, record, location, slot < 0 ? undefined : index.locationAt(table, slot));
 }
 
 describe('the log index', () => {
@@ -110,7 +110,7 @@ describe('the log index', () => {
     apply(index, older, at(12), 'n2');
     drop(index, newer, at(11), 'n2');
     assert.equal(storedWallMs(index, older, 'n2'), 1, 'it was placed after the drop');
-    assert.equal(index.space('n2').keys, 1);
+    assert.equal(index.space('n2').keyCount, 1);
     assert.equal(index.space('n2').bytes, length);
   });
 
@@ -127,14 +127,14 @@ describe('the log index', () => {
         if (removes) continue;
         const { segment } = at(0);
         const entry = { ...slotEntry, tokenLow: low, segmentOrdinal: segment.ordinal, offset: position };
-        locations.push({ low, location: index.locationOf(table, table.insert(entry)) });
+        locations.push({ low, location: index.locationAt(table, table.insert(entry)) });
       }
       for (const { low, location } of locations) {
         let expected = -1;
         for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
           if (table.offsetAt(slot) === location.offset) expected = slot;
         }
-        assert.equal(index.slotAt(table, { high: 1, low }, location), expected);
+        assert.equal(index.findByLocation(table, { high: 1, low }, location), expected);
       }
     });
     fc.assert(property);

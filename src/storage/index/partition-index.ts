@@ -55,10 +55,10 @@ import {
 export type { SlotEntry } from './index-slot.ts';
 
 /** The load factor above which a table grows. In a fuller table, runs of occupied slots quickly get long, which slows down inserts. */
-const loadMax = 0.85;
+const loadFactorMax = 0.85;
 /**
  * The factor by which a table grows. A small factor causes more copying, but limits memory to 52 bytes per key (40 bytes per slot /
- * `loadMax` × 1.1).
+ * `loadFactorMax` × 1.1).
  */
 const growthFactor = 1.1;
 /**
@@ -87,7 +87,7 @@ export class PartitionIndex {
   #capacity = 0;
   #count = 0;
   /** All slots below this slot number are empty. This avoids scanning the empty front of a table that is being drained. */
-  #emptyBelow = 0;
+  #emptyPrefixSlots = 0;
   readonly #hash = new RunningHash();
   /** The time bounds of each block of slots; undefined while the table has only one block. */
   #blocks: BlockTimes | undefined;
@@ -142,22 +142,24 @@ export class PartitionIndex {
     return this.isTokenAt(slot, token) ? slot : -1;
   }
 
-  /** Like `find`, but takes the token from the encoded slot at `slots[from]`. */
-  findWords(slots: Uint32Array, from: number): number {
-    const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
-    const at = this.#lowerBound(high, low);
-    return this.#hasToken(at, high, low) ? at / slotWords : -1;
+  /** Like `find`, but takes the token from the encoded slot at `slots[sourceStart]`. */
+  findWords(slots: Uint32Array, sourceStart: number): number {
+    const [high, low] = [slots[sourceStart] ?? outOfRange(), slots[sourceStart + 1] ?? outOfRange()];
+    const slotStart = this.#lowerBound(high, low);
+    return this.#hasToken(slotStart, high, low) ? slotStart / slotWords : -1;
   }
 
   /** Reads one word of a token's home slot. `LogIndex.prefetch` uses it to prefetch the slot into the CPU cache. */
   homeWord(token: Token): number {
-    return this.#word(this.#home(token.high, token.low) + 7);
+    return this.#word(this.#homeOffset(token.high, token.low) + 7);
   }
 
   /** The next slot with the same token, or -1. */
   findNext(slot: number): number {
-    const at = slot * slotWords;
-    return this.#hasToken(at + slotWords, this.#word(at), this.#word(at + 1)) ? slot + 1 : -1;
+    const slotStart = slot * slotWords;
+    return this.#hasToken(slotStart + slotWords, this.#word(slotStart), this.#word(slotStart + 1))
+      ? slot + 1
+      : -1;
   }
 
   /** Whether a slot holds this token. Returns false if `slot` is out of range. */
@@ -171,29 +173,30 @@ export class PartitionIndex {
     return this.insertWords(newSlot, 0);
   }
 
-  /** Like `insert`, but takes the encoded slot at `slots[from]`. */
-  insertWords(slots: Uint32Array, from: number): number {
-    const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
-    let at = this.#lowerBound(high, low);
-    const isSkewed = at - this.#home(high, low) > displacementMax * slotWords && this.#canEnlarge();
-    if (isSkewed || this.#count + 1 > this.#capacity * loadMax) {
+  /** Like `insert`, but takes the encoded slot at `slots[sourceStart]`. */
+  insertWords(slots: Uint32Array, sourceStart: number): number {
+    const [high, low] = [slots[sourceStart] ?? outOfRange(), slots[sourceStart + 1] ?? outOfRange()];
+    let slotStart = this.#lowerBound(high, low);
+    const isSkewed =
+      slotStart - this.#homeOffset(high, low) > displacementMax * slotWords && this.#canEnlarge();
+    if (isSkewed || this.#count + 1 > this.#capacity * loadFactorMax) {
       this.#rebuild(this.#capacityAbove(this.#capacity * Math.sqrt(growthFactor)), this.#words);
-      at = this.#lowerBound(high, low);
+      slotStart = this.#lowerBound(high, low);
     }
-    while (this.#hasToken(at, high, low)) at += slotWords;
-    let free = at;
-    while (this.#word(free + 7) !== 0) free += slotWords;
-    if (free === this.#words.length) this.#extendOverflow();
-    if (free > at) this.#words.copyWithin(at + slotWords, at, free);
-    copySlot(slots, from, this.#words, at);
-    assert(this.#word(at + flagsWord) !== 0, 'expected a new entry to be marked as occupied');
-    this.#addToHash(at);
-    this.#listener?.add(slots, from);
+    while (this.#hasToken(slotStart, high, low)) slotStart += slotWords;
+    let freeStart = slotStart;
+    while (this.#word(freeStart + 7) !== 0) freeStart += slotWords;
+    if (freeStart === this.#words.length) this.#extendOverflow();
+    if (freeStart > slotStart) this.#words.copyWithin(slotStart + slotWords, slotStart, freeStart);
+    copySlot(slots, sourceStart, this.#words, slotStart);
+    assert(this.#word(slotStart + flagsWord) !== 0, 'expected a new entry to be marked as occupied');
+    this.#addToHash(slotStart);
+    this.#listener?.add(slots, sourceStart);
     this.#count++;
-    const slot = at / slotWords;
+    const slot = slotStart / slotWords;
     this.#blocks?.widen(this.#words, slot);
-    this.#blocks?.widenAfterShift(this.#words, slot, free / slotWords);
-    if (slot < this.#emptyBelow) this.#emptyBelow = slot;
+    this.#blocks?.widenAfterShift(this.#words, slot, freeStart / slotWords);
+    if (slot < this.#emptyPrefixSlots) this.#emptyPrefixSlots = slot;
     return slot;
   }
 
@@ -203,53 +206,54 @@ export class PartitionIndex {
     this.replaceWords(slot, newSlot, 0);
   }
 
-  /** Like `replace`, but takes the encoded slot at `slots[from]`. */
-  replaceWords(slot: number, slots: Uint32Array, from: number): void {
-    const at = this.#occupiedOffset(slot);
-    const hasSameToken = this.#word(at) === slots[from] && this.#word(at + 1) === slots[from + 1];
+  /** Like `replace`, but takes the encoded slot at `slots[sourceStart]`. */
+  replaceWords(slot: number, slots: Uint32Array, sourceStart: number): void {
+    const slotStart = this.#occupiedOffset(slot);
+    const hasSameToken =
+      this.#word(slotStart) === slots[sourceStart] && this.#word(slotStart + 1) === slots[sourceStart + 1];
     assert(hasSameToken, 'expected the new entry to have the same token as the entry that it replaces');
-    this.#listener?.add(slots, from);
-    this.#listener?.remove(this.#words, at);
-    this.#removeFromHash(at);
-    copySlot(slots, from, this.#words, at);
-    this.#addToHash(at);
+    this.#listener?.add(slots, sourceStart);
+    this.#listener?.remove(this.#words, slotStart);
+    this.#removeFromHash(slotStart);
+    copySlot(slots, sourceStart, this.#words, slotStart);
+    this.#addToHash(slotStart);
     this.#blocks?.widen(this.#words, slot);
   }
 
   /** Changes only the location of an entry, after compaction has moved it. An entry that has become a stub is shorter than before. */
   relocate(slot: number, location: Pick<SlotEntry, 'segmentOrdinal' | 'offset' | 'length'>): void {
-    const at = this.#occupiedOffset(slot);
+    const slotStart = this.#occupiedOffset(slot);
     assert(location.length <= this.lengthAt(slot), 'expected compaction not to enlarge an entry');
-    this.#words[at + 7] = (this.#word(at + 7) & ~entryBytesMax) | location.length;
-    this.#words[at + 5] = (location.segmentOrdinal << 16) | (this.#word(at + 5) & 0xffff);
-    this.#words[at + 6] = location.offset;
+    this.#words[slotStart + 7] = (this.#word(slotStart + 7) & ~entryBytesMax) | location.length;
+    this.#words[slotStart + 5] = (location.segmentOrdinal << 16) | (this.#word(slotStart + 5) & 0xffff);
+    this.#words[slotStart + 6] = location.offset;
   }
 
   /** Changes only an entry's actor (writer) ordinal, which also identifies the cache that the key belongs to. */
   setActor(slot: number, actorOrdinal: number): void {
-    const at = this.#occupiedOffset(slot);
-    this.#words[at + 5] = (this.#word(at + 5) & 0xffff_0000) | actorOrdinal;
+    const slotStart = this.#occupiedOffset(slot);
+    this.#words[slotStart + 5] = (this.#word(slotStart + 5) & 0xffff_0000) | actorOrdinal;
   }
 
   /** Marks an entry as corrupt and subtracts it from the Merkle hash. */
   markCorrupt(slot: number): void {
-    const at = this.#occupiedOffset(slot);
-    this.#removeFromHash(at);
-    this.#words[at + 7] = this.#word(at + 7) | corruptFlag;
+    const slotStart = this.#occupiedOffset(slot);
+    this.#removeFromHash(slotStart);
+    this.#words[slotStart + 7] = this.#word(slotStart + 7) | corruptFlag;
     this.#corruptCount++;
   }
 
   /** Removes an entry. The array is freed only when the last entry is removed. */
   removeAt(slot: number): void {
-    const at = this.#occupiedOffset(slot);
-    this.#removeFromHash(at);
-    this.#listener?.remove(this.#words, at);
+    const slotStart = this.#occupiedOffset(slot);
+    this.#removeFromHash(slotStart);
+    this.#listener?.remove(this.#words, slotStart);
     // Shift the following entries back by one slot. Stop at an empty slot, or at an entry that is already in its home slot.
-    let end = at + slotWords;
-    while (this.#word(end + 7) !== 0 && this.#home(this.#word(end), this.#word(end + 1)) < end) {
+    let end = slotStart + slotWords;
+    while (this.#word(end + 7) !== 0 && this.#homeOffset(this.#word(end), this.#word(end + 1)) < end) {
       end += slotWords;
     }
-    this.#words.copyWithin(at, at + slotWords, end);
+    this.#words.copyWithin(slotStart, slotStart + slotWords, end);
     this.#words.fill(0, end - slotWords, end);
     this.#blocks?.widenAfterShift(this.#words, slot, end / slotWords - 1);
     this.#count--;
@@ -258,8 +262,8 @@ export class PartitionIndex {
 
   /** The slot with the lowest token, or -1 in an empty table. */
   firstSlot(): number {
-    const slot = this.slotAfter(this.#emptyBelow - 1);
-    if (slot >= 0) this.#emptyBelow = slot;
+    const slot = this.slotAfter(this.#emptyPrefixSlots - 1);
+    if (slot >= 0) this.#emptyPrefixSlots = slot;
     return slot;
   }
 
@@ -285,21 +289,22 @@ export class PartitionIndex {
     for (let slot = this.firstSlot(); slot >= 0; slot = this.slotAfter(slot)) {
       this.#listener?.remove(this.#words, slot * slotWords);
     }
-    for (let at = 0; at < packed.length; at += slotWords) this.#listener?.add(packed, at);
+    for (let slotStart = 0; slotStart < packed.length; slotStart += slotWords)
+      this.#listener?.add(packed, slotStart);
     this.#count = count;
-    this.#rebuild(count === 0 ? 0 : this.#capacityAbove(count / loadMax), packed);
+    this.#rebuild(count === 0 ? 0 : this.#capacityAbove(count / loadFactorMax), packed);
     this.recomputeHash();
   }
 
   /** Recomputes the Merkle hash from all slots. Returns whether the previous hash was correct. */
   recomputeHash(): boolean {
-    const before = this.#hash.value();
+    const previousHash = this.#hash.value();
     this.#hash.clear();
     this.#corruptCount = 0;
-    for (let at = 0; at < this.#words.length; at += slotWords) {
-      if (this.#word(at + 7) !== 0) this.#addToHash(at);
+    for (let slotStart = 0; slotStart < this.#words.length; slotStart += slotWords) {
+      if (this.#word(slotStart + 7) !== 0) this.#addToHash(slotStart);
     }
-    return equalHashes(before, this.#hash);
+    return equalHashes(previousHash, this.#hash);
   }
 
   /**
@@ -318,9 +323,9 @@ export class PartitionIndex {
     const laterHash = new RunningHash();
     for (const first of firstSlots) {
       const end = Math.min(words.length, (first + blockSlots) * slotWords);
-      for (let at = first * slotWords; at < end; at += slotWords) {
-        if (readWallMs(words, at) > upToMs && (this.#word(at + 7) & corruptFlag) === 0)
-          laterHash.addWords(words, at);
+      for (let slotStart = first * slotWords; slotStart < end; slotStart += slotWords) {
+        if (readWallMs(words, slotStart) > upToMs && (this.#word(slotStart + 7) & corruptFlag) === 0)
+          laterHash.addWords(words, slotStart);
       }
     }
     return { hash: subtractHashes(this.#hash, laterHash), slotsVisited };
@@ -333,8 +338,8 @@ export class PartitionIndex {
 
   /** Like `addSlotRange`, but with slot numbers instead of word offsets. */
   addRangeTo(hash: RunningHash, slot: number, range: SlotRange): number {
-    const at = addSlotRange(this.#words, slot * slotWords, hash, range);
-    return at < 0 ? -1 : at / slotWords;
+    const slotStart = addSlotRange(this.#words, slot * slotWords, hash, range);
+    return slotStart < 0 ? -1 : slotStart / slotWords;
   }
 
   /** A copy of all occupied slots in token order, without gaps. */
@@ -348,7 +353,7 @@ export class PartitionIndex {
   }
 
   tokenAt(slot: number): Token {
-    return { high: this.#wordOf(slot, 0), low: this.#wordOf(slot, 1) };
+    return { high: this.#slotWord(slot, 0), low: this.#slotWord(slot, 1) };
   }
 
   wallMsAt(slot: number): number {
@@ -356,36 +361,36 @@ export class PartitionIndex {
   }
 
   counterAt(slot: number): number {
-    return this.#wordOf(slot, 3) & 0xffff;
+    return this.#slotWord(slot, 3) & 0xffff;
   }
 
   checksumAt(slot: number): number {
-    return this.#wordOf(slot, 4);
+    return this.#slotWord(slot, 4);
   }
 
   actorAt(slot: number): number {
-    return this.#wordOf(slot, ordinalsWord) & 0xffff;
+    return this.#slotWord(slot, ordinalsWord) & 0xffff;
   }
 
   segmentAt(slot: number): number {
-    return this.#wordOf(slot, ordinalsWord) >>> 16;
+    return this.#slotWord(slot, ordinalsWord) >>> 16;
   }
 
   offsetAt(slot: number): number {
-    return this.#wordOf(slot, offsetWord);
+    return this.#slotWord(slot, offsetWord);
   }
 
   lengthAt(slot: number): number {
-    return this.#wordOf(slot, flagsWord) & entryBytesMax;
+    return this.#slotWord(slot, flagsWord) & entryBytesMax;
   }
 
   isTombstoneAt(slot: number): boolean {
-    return isTombstoneSlot(this.#wordOf(slot, flagsWord));
+    return isTombstoneSlot(this.#slotWord(slot, flagsWord));
   }
 
   /** Whether the version has an expiry time, regardless of whether that time has passed. */
   hasExpiryAt(slot: number): boolean {
-    const flags = this.#wordOf(slot, flagsWord);
+    const flags = this.#slotWord(slot, flagsWord);
     return (flags & expiresFlag) !== 0 && !isIntentSlot(flags);
   }
 
@@ -405,61 +410,63 @@ export class PartitionIndex {
 
   /** Whether the version was written through consensus. */
   isConsensusAt(slot: number): boolean {
-    return (this.#wordOf(slot, flagsWord) & consensusFlag) !== 0;
+    return (this.#slotWord(slot, flagsWord) & consensusFlag) !== 0;
   }
 
   /** Whether the version is a write intent: a provisional write whose value depends on the outcome of its transaction. */
   isIntentAt(slot: number): boolean {
-    return isIntentSlot(this.#wordOf(slot, flagsWord));
+    return isIntentSlot(this.#slotWord(slot, flagsWord));
   }
 
   isCorruptAt(slot: number): boolean {
-    return (this.#wordOf(slot, flagsWord) & corruptFlag) !== 0;
+    return (this.#slotWord(slot, flagsWord) & corruptFlag) !== 0;
   }
 
-  #addToHash(at: number): void {
-    if ((this.#word(at + 7) & corruptFlag) === 0) this.#hash.addWords(this.#words, at);
+  #addToHash(slotStart: number): void {
+    if ((this.#word(slotStart + 7) & corruptFlag) === 0) this.#hash.addWords(this.#words, slotStart);
     else this.#corruptCount++;
   }
 
-  #removeFromHash(at: number): void {
-    if ((this.#word(at + 7) & corruptFlag) === 0) this.#hash.subtractWords(this.#words, at);
+  #removeFromHash(slotStart: number): void {
+    if ((this.#word(slotStart + 7) & corruptFlag) === 0) this.#hash.subtractWords(this.#words, slotStart);
     else this.#corruptCount--;
   }
 
   /** A word of the array. Past the end it is zero, which reads as an empty slot. */
-  #word(at: number): number {
-    return this.#words[at] ?? 0;
+  #word(slotStart: number): number {
+    return this.#words[slotStart] ?? 0;
   }
 
   /** A word of a slot that must exist. */
-  #wordOf(slot: number, word: number): number {
+  #slotWord(slot: number, word: number): number {
     return this.#words[slot * slotWords + word] ?? outOfRange();
   }
 
   #occupiedOffset(slot: number): number {
-    const at = slot * slotWords;
-    if (this.#word(at + 7) === 0) assert(false, `expected slot ${slot} to be occupied`);
-    return at;
+    const slotStart = slot * slotWords;
+    if (this.#word(slotStart + 7) === 0) assert(false, `expected slot ${slot} to be occupied`);
+    return slotStart;
   }
 
   #nextOccupied(start: number): number {
-    for (let at = start; at < this.#words.length; at += slotWords) {
-      if (this.#word(at + 7) !== 0) return at / slotWords;
+    for (let slotStart = start; slotStart < this.#words.length; slotStart += slotWords) {
+      if (this.#word(slotStart + 7) !== 0) return slotStart / slotWords;
     }
     return -1;
   }
 
-  #hasToken(at: number, high: number, low: number): boolean {
-    return this.#word(at + 7) !== 0 && this.#word(at) === high && this.#word(at + 1) === low;
+  #hasToken(slotStart: number, high: number, low: number): boolean {
+    return (
+      this.#word(slotStart + 7) !== 0 && this.#word(slotStart) === high && this.#word(slotStart + 1) === low
+    );
   }
 
-  #home(high: number, low: number): number {
+  #homeOffset(high: number, low: number): number {
     return homeOffset(high, low, this.#partitionBits, this.#capacity);
   }
 
   #lowerBound(high: number, low: number): number {
-    return lowerBound(this.#words, this.#home(high, low), high, low);
+    return lowerBound(this.#words, this.#homeOffset(high, low), high, low);
   }
 
   /** The smallest capacity in this table's geometric growth sequence that exceeds `homeSlots`. */
@@ -484,7 +491,7 @@ export class PartitionIndex {
     // Free the old array immediately. Otherwise the old arrays of many tables would pile up until the next garbage collection.
     freeBytes(this.#words);
     this.#setWords(layout.words);
-    this.#emptyBelow = 0;
+    this.#emptyPrefixSlots = 0;
   }
 
   #layOut(source: Uint32Array): { readonly words: Uint32Array; readonly displacement: number } {

@@ -17,14 +17,15 @@ import { batchHeaderBytes, entryHeaderBytes, writeBatchHeader, writeEntryHeader 
  * A pool that reuses the buffers of settled batches, because allocating and zeroing a new buffer costs more than copying entries into it.
  */
 export class BufferPool {
-  readonly #free: Uint8Array[] = [];
+  readonly #freeBuffers: Uint8Array[] = [];
 
   acquire(): Uint8Array {
-    return this.#free.pop() ?? new Uint8Array(64 * 1024);
+    return this.#freeBuffers.pop() ?? new Uint8Array(64 * 1024);
   }
 
   release(buffer: Uint8Array): void {
-    if (buffer.length <= storageLimits.batchBufferBytesMax && this.#free.length < 3) this.#free.push(buffer);
+    if (buffer.length <= storageLimits.batchBufferBytesMax && this.#freeBuffers.length < 3)
+      this.#freeBuffers.push(buffer);
   }
 }
 
@@ -34,7 +35,7 @@ interface ChecksummedRange {
    * The piece's offset in the buffer. For a large payload that is not copied into the buffer, the offset at which it is spliced into the
    * write.
    */
-  readonly at: number;
+  readonly offset: number;
   readonly length: number;
   readonly checksum: number;
   /** The bytes of a large payload that is not copied into the buffer; undefined for any other piece. */
@@ -51,14 +52,14 @@ export class Batch<Entry = unknown, Rows = unknown> {
   readonly #waiters: ((error: Error | undefined) => void)[] = [];
   readonly #checksum: Checksum;
   #buffer: Uint8Array;
-  #used = batchHeaderBytes;
-  readonly #checksummed: ChecksummedRange[] = [];
+  #usedBytes = batchHeaderBytes;
+  readonly #checksummedRanges: ChecksummedRange[] = [];
   #externalBytes = 0;
   #count = 0;
   #arrivals = 0;
   #lastArrival: number | undefined;
   /** How many batches of small entries have been queued ahead of this batch since it was created. */
-  overtakenBy = 0;
+  overtakenCount = 0;
   /** An earlier batch that holds B+tree pages to which this batch's records refer. If the earlier batch fails, this batch must fail too. */
   dependency: Pick<Batch, 'failure'> | undefined = undefined;
   /** The error with which the batch failed; undefined if it was written or has not settled yet. */
@@ -71,7 +72,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
 
   /** The size of the whole batch, including its header. */
   get bytes(): number {
-    return this.#used + this.#externalBytes;
+    return this.#usedBytes + this.#externalBytes;
   }
 
   /** Number of entries appended. */
@@ -108,24 +109,24 @@ export class Batch<Entry = unknown, Rows = unknown> {
     const isExternal = payloadBytes > storageLimits.batchCopyBytesMax;
     const headerBytes = entryHeaderBytes + spaceName.length;
     const length = headerBytes + payloadBytes;
-    const start = this.#used;
+    const start = this.#usedBytes;
     const batchOffset = this.bytes;
     this.#reserve(isExternal ? headerBytes : length);
     const buffer = this.#buffer;
     const payloadStart = writeEntryHeader(buffer, start, { length, kind, spaceName });
     if (isExternal) {
-      this.#used = payloadStart;
-      const { source, start: from, end } = payload;
-      const checksum = payloadChecksum ?? this.#checksum(source, 0, from, end);
-      const external = source.subarray(from, end);
-      this.#checksummed.push({ at: payloadStart, length: payloadBytes, checksum, external });
+      this.#usedBytes = payloadStart;
+      const { source, start: sourceStart, end } = payload;
+      const checksum = payloadChecksum ?? this.#checksum(source, 0, sourceStart, end);
+      const external = source.subarray(sourceStart, end);
+      this.#checksummedRanges.push({ offset: payloadStart, length: payloadBytes, checksum, external });
       this.#externalBytes += payloadBytes;
       const headerChecksum = this.#checksum(buffer, 0, start + 8, payloadStart);
       writeUint32(buffer, start + 4, combineChecksums(headerChecksum, checksum, payloadBytes));
     } else {
       copyRange(payload, buffer, payloadStart);
-      this.#used = payloadStart + payloadBytes;
-      writeUint32(buffer, start + 4, this.#checksum(buffer, 0, start + 8, this.#used));
+      this.#usedBytes = payloadStart + payloadBytes;
+      writeUint32(buffer, start + 4, this.#checksum(buffer, 0, start + 8, this.#usedBytes));
     }
     this.#count++;
     return batchOffset;
@@ -137,10 +138,10 @@ export class Batch<Entry = unknown, Rows = unknown> {
     const length = run.end - run.start;
     this.#reserve(length);
     if (checksum !== undefined) {
-      this.#checksummed.push({ at: this.#used, length, checksum, external: undefined });
+      this.#checksummedRanges.push({ offset: this.#usedBytes, length, checksum, external: undefined });
     }
-    copyRange(run, this.#buffer, this.#used);
-    this.#used += length;
+    copyRange(run, this.#buffer, this.#usedBytes);
+    this.#usedBytes += length;
     this.#count += count;
     return batchOffset;
   }
@@ -160,23 +161,23 @@ export class Batch<Entry = unknown, Rows = unknown> {
     writeBatchHeader(buffer, 0, { batchMark, payloadBytes, entries: this.#count, sequence });
     const chunks: Uint8Array[] = [];
     let checksum = this.#checksum(buffer, 0, 0, 20);
-    let from = 0;
-    let checksummedTo = batchHeaderBytes;
-    for (const { at, length, external, checksum: rangeChecksum } of this.#checksummed) {
-      if (at > checksummedTo) checksum = this.#checksum(buffer, checksum, checksummedTo, at);
+    let chunkStart = 0;
+    let checksummedEnd = batchHeaderBytes;
+    for (const { offset, length, external, checksum: rangeChecksum } of this.#checksummedRanges) {
+      if (offset > checksummedEnd) checksum = this.#checksum(buffer, checksum, checksummedEnd, offset);
       checksum = combineChecksums(checksum, rangeChecksum, length);
-      checksummedTo = at;
+      checksummedEnd = offset;
       if (external === undefined) {
-        checksummedTo += length;
+        checksummedEnd += length;
       } else {
-        chunks.push(buffer.subarray(from, at), external);
-        from = at;
+        chunks.push(buffer.subarray(chunkStart, offset), external);
+        chunkStart = offset;
       }
     }
-    const end = this.#used + padding;
-    buffer.fill(0, this.#used, end);
-    if (from < end) chunks.push(buffer.subarray(from, end));
-    writeUint32(buffer, 20, this.#checksum(buffer, checksum, checksummedTo, this.#used));
+    const end = this.#usedBytes + padding;
+    buffer.fill(0, this.#usedBytes, end);
+    if (chunkStart < end) chunks.push(buffer.subarray(chunkStart, end));
+    writeUint32(buffer, 20, this.#checksum(buffer, checksum, checksummedEnd, this.#usedBytes));
     return chunks;
   }
 
@@ -193,17 +194,17 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   #reserve(bytes: number): void {
-    const needed = this.#used + bytes;
-    if (needed <= this.#buffer.length) return;
-    const grown = new Uint8Array(Math.max(needed, this.#buffer.length * 2));
-    grown.set(this.#buffer.subarray(0, this.#used));
-    this.#buffer = grown;
+    const requiredBytes = this.#usedBytes + bytes;
+    if (requiredBytes <= this.#buffer.length) return;
+    const newBuffer = new Uint8Array(Math.max(requiredBytes, this.#buffer.length * 2));
+    newBuffer.set(this.#buffer.subarray(0, this.#usedBytes));
+    this.#buffer = newBuffer;
   }
 }
 
 export interface RunOverflow<Entry, Rows> {
   readonly bytesMax: number;
-  readonly nextBatch: (full: Batch<Entry, Rows>) => Batch<Entry, Rows>;
+  readonly nextBatch: (fullBatch: Batch<Entry, Rows>) => Batch<Entry, Rows>;
 }
 
 /**

@@ -41,13 +41,13 @@ export class ByteRing {
   /** Appends `bytes`, which must not be longer than `capacity`. */
   append(bytes: Uint8Array): void {
     this.#grow(this.#end + bytes.length);
-    const at = this.#end % this.capacity;
-    const untilWrap = this.capacity - at;
-    if (bytes.length <= untilWrap) {
-      this.#ring.set(bytes, at);
+    const offset = this.#end % this.capacity;
+    const lengthBeforeWrap = this.capacity - offset;
+    if (bytes.length <= lengthBeforeWrap) {
+      this.#ring.set(bytes, offset);
     } else {
-      this.#ring.set(bytes.subarray(0, untilWrap), at);
-      this.#ring.set(bytes.subarray(untilWrap), 0);
+      this.#ring.set(bytes.subarray(0, lengthBeforeWrap), offset);
+      this.#ring.set(bytes.subarray(lengthBeforeWrap), 0);
     }
     this.#end += bytes.length;
   }
@@ -55,17 +55,18 @@ export class ByteRing {
   /** Copies `length` bytes starting at `position`; undefined if some of them have been overwritten. */
   copy(position: number, length: number): CopiedBytes | undefined {
     if (position < this.#end - this.capacity) return undefined;
-    const at = position % this.capacity;
+    const offset = position % this.capacity;
     // Copying whole words needs a quarter of the iterations, and allocates no typed-array views.
-    const misalignment = at & 3;
+    const misalignment = offset & 3;
     const count = alignToWord(misalignment + length) / 4;
     const target = this.#allocate(count);
     const [ring, slab] = [this.#words, this.#slab];
-    const from = at >>> 2;
-    const untilWrap = Math.min(count, this.capacity / 4 - from);
-    for (let index = 0; index < untilWrap; index++) slab[target + index] = ring[from + index] ?? outOfRange();
-    for (let index = untilWrap; index < count; index++)
-      slab[target + index] = ring[index - untilWrap] ?? outOfRange();
+    const firstWord = offset >>> 2;
+    const lengthBeforeWrap = Math.min(count, this.capacity / 4 - firstWord);
+    for (let index = 0; index < lengthBeforeWrap; index++)
+      slab[target + index] = ring[firstWord + index] ?? outOfRange();
+    for (let index = lengthBeforeWrap; index < count; index++)
+      slab[target + index] = ring[index - lengthBeforeWrap] ?? outOfRange();
     return { bytes: this.#slabBytes, start: 4 * target + misalignment };
   }
 
@@ -88,11 +89,11 @@ export class ByteRing {
   #grow(bytes: number): void {
     const length = this.#ring.length;
     if (bytes <= length || length === this.capacity) return;
-    const grownBytes = Math.min(this.capacity, alignToWord(Math.max(bytes, 2 * length, initialBytes)));
-    const grown = new Uint8Array(grownBytes);
-    grown.set(this.#ring);
-    this.#ring = grown;
-    this.#words = new Int32Array(grown.buffer);
+    const newCapacity = Math.min(this.capacity, alignToWord(Math.max(bytes, 2 * length, initialBytes)));
+    const newRing = new Uint8Array(newCapacity);
+    newRing.set(this.#ring);
+    this.#ring = newRing;
+    this.#words = new Int32Array(newRing.buffer);
   }
 }
 

@@ -58,14 +58,14 @@ export class EntryReader {
     key: Uint8Array,
   ): 'same' | 'different' | 'corrupt' {
     const keyStart = entryHeaderBytes + nameLength + recordKeyOffset;
-    const needed = keyStart + key.length;
-    if (needed < length) {
-      if (needed > this.#scratch.length) this.#scratch = new Uint8Array(needed * 2);
+    const keyEnd = keyStart + key.length;
+    if (keyEnd < length) {
+      if (keyEnd > this.#scratch.length) this.#scratch = new Uint8Array(keyEnd * 2);
       const head = this.#scratch;
       try {
-        const read = segment.file.readSync(head.subarray(0, needed), offset);
+        const bytesRead = segment.file.readSync(head.subarray(0, keyEnd), offset);
         if (
-          read === needed &&
+          bytesRead === keyEnd &&
           readUint16(head, keyStart - 6) === key.length &&
           startsWith(head, keyStart, key)
         ) {
@@ -134,14 +134,14 @@ export class EntryReader {
     if (location.length <= storageLimits.synchronousReadBytesMax)
       return this.readRecordSync(location, nameLength);
     const bytes = new Uint8Array(location.length);
-    let read: number;
+    let bytesRead: number;
     try {
-      read = await location.segment.file.read(bytes, location.offset);
+      bytesRead = await location.segment.file.read(bytes, location.offset);
     } catch (error) {
       this.#onCorruption(location, errorMessageOf(error));
       throw error;
     }
-    return this.#verify(location, bytes, read, nameLength);
+    return this.#verify(location, bytes, bytesRead, nameLength);
   }
 
   /**
@@ -150,19 +150,19 @@ export class EntryReader {
    */
   readRecordSync(location: EntryLocation, nameLength: number): StoredRecord {
     const bytes = allocateBytes(location.length);
-    let read: number;
+    let bytesRead: number;
     try {
-      read = location.segment.file.readSync(bytes, location.offset);
+      bytesRead = location.segment.file.readSync(bytes, location.offset);
     } catch (error) {
       this.#onCorruption(location, errorMessageOf(error));
       throw error;
     }
-    return this.#verify(location, bytes, read, nameLength);
+    return this.#verify(location, bytes, bytesRead, nameLength);
   }
 
-  #verify(location: EntryLocation, bytes: Uint8Array, read: number, nameLength: number): StoredRecord {
+  #verify(location: EntryLocation, bytes: Uint8Array, bytesRead: number, nameLength: number): StoredRecord {
     const { length } = location;
-    if (read === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);
+    if (bytesRead === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);
     this.#onCorruption(location, 'the entry does not match its checksum');
     throw corruptError(location);
   }

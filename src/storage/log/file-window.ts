@@ -13,7 +13,7 @@ export class FileWindow {
   readonly #readBytes: number;
   #bytes = new Uint8Array(0);
   #start = 0;
-  #filled = 0;
+  #filledBytes = 0;
 
   /**
    * `readBytes` is the minimum size of a read. Processing the bytes of one read blocks the event loop, so background tasks pass a smaller
@@ -36,7 +36,7 @@ export class FileWindow {
 
   /** The file offset at which the buffered bytes end. */
   get end(): number {
-    return this.#start + this.#filled;
+    return this.#start + this.#filledBytes;
   }
 
   has(offset: number, length: number): boolean {
@@ -49,20 +49,23 @@ export class FileWindow {
     const targetBytes = Math.min(Math.max(length, this.#readBytes), this.size - offset);
     // Move the bytes that are already buffered to the front, and read only the rest.
     const reusedBytes = offset >= this.#start && offset < this.end ? this.end - offset : 0;
-    const from = offset - this.#start;
+    const reusedStart = offset - this.#start;
     if (targetBytes > this.#bytes.length) {
-      const grown = new Uint8Array(targetBytes);
-      if (reusedBytes > 0) grown.set(this.#bytes.subarray(from, from + reusedBytes));
-      this.#bytes = grown;
+      const newBuffer = new Uint8Array(targetBytes);
+      if (reusedBytes > 0) newBuffer.set(this.#bytes.subarray(reusedStart, reusedStart + reusedBytes));
+      this.#bytes = newBuffer;
     } else if (reusedBytes > 0) {
-      this.#bytes.copyWithin(0, from, from + reusedBytes);
+      this.#bytes.copyWithin(0, reusedStart, reusedStart + reusedBytes);
     }
     this.#start = offset;
-    this.#filled = reusedBytes;
+    this.#filledBytes = reusedBytes;
     if (reusedBytes >= targetBytes) return;
-    const read = await this.file.read(this.#bytes.subarray(reusedBytes, targetBytes), offset + reusedBytes);
-    this.#filled = reusedBytes + read;
-    if (this.#filled < length) {
+    const bytesRead = await this.file.read(
+      this.#bytes.subarray(reusedBytes, targetBytes),
+      offset + reusedBytes,
+    );
+    this.#filledBytes = reusedBytes + bytesRead;
+    if (this.#filledBytes < length) {
       throw new StoreError(
         'DISK_READ_FAILED',
         `cannot read ${length} bytes at offset ${offset}: ${this.file.path} ends at offset ${this.end}`,

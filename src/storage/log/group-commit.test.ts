@@ -200,7 +200,7 @@ describe('group commit', () => {
     const puts = [put('first')];
     await until(() => waiting() === 1);
     puts.push(put('long 1', limits.batchBytesMax), put('long 2', limits.batchBytesMax), put('short'));
-    for (let round = 0; round <= storageLimits.largeBatchOvertakenMax; round++) {
+    for (let round = 0; round <= storageLimits.largeBatchOvertakesMax; round++) {
       release();
       await until(() => waiting() === 1);
       puts.push(put(`later ${round}`));
@@ -211,10 +211,10 @@ describe('group commit', () => {
     }
     await Promise.all(puts);
     const later = Array.from(
-      { length: storageLimits.largeBatchOvertakenMax + 1 },
+      { length: storageLimits.largeBatchOvertakesMax + 1 },
       (_, round) => `later ${round}`,
     );
-    const passed = later.slice(0, storageLimits.largeBatchOvertakenMax - 1);
+    const passed = later.slice(0, storageLimits.largeBatchOvertakesMax - 1);
     assert.deepEqual(answered, [
       'first',
       'short',
@@ -272,11 +272,11 @@ describe('group commit', () => {
     assert.throws(append, { code: 'OVERLOADED', retryable: true });
     assert.ok(commit.queuedBytes >= 3 * length);
     gate.resolve();
-    await commit.drained();
+    await commit.whenDrained();
     assert.equal(commit.queuedBytes, 0);
     assert.equal(settled, 3, 'each is longer than a batch and so goes alone');
     append();
-    await commit.drained();
+    await commit.whenDrained();
   });
 
   test('when separate arrivals share an fsync, the next batch waits a moment for more writes', async () => {

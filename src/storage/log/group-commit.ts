@@ -106,10 +106,10 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     if (run.pages === undefined && this.#firstOvertakable() < this.#queue.length) return false;
     const first = this.#batchFor(bytes, 'in-order');
     let startBytes = first.bytes;
-    const nextBatch = (full: Batch<Entry, Rows>): Batch<Entry, Rows> => {
-      this.#onAppended(full, startBytes);
+    const nextBatch = (fullBatch: Batch<Entry, Rows>): Batch<Entry, Rows> => {
+      this.#onAppended(fullBatch, startBytes);
       const next = this.#insertBatch(this.#queue.length);
-      if (run.pages !== undefined) next.dependency = full;
+      if (run.pages !== undefined) next.dependency = fullBatch;
       startBytes = next.bytes;
       return next;
     };
@@ -155,7 +155,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /** Resolves once nothing is queued or in flight. */
-  drained(): Promise<void> {
+  whenDrained(): Promise<void> {
     if (!this.#isRunning) return Promise.resolve();
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
@@ -169,36 +169,39 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #batchFor(length: number, ordering: 'in-order' | 'may-overtake'): Batch<Entry, Rows> {
-    const at =
+    const index =
       ordering === 'may-overtake' && length <= storageLimits.batchCopyBytesMax
         ? this.#firstOvertakable()
         : this.#queue.length;
     const bytesMax = Math.min(limits.batchBytesMax, this.#segmentCapacity);
-    const previous = at === 0 ? undefined : this.#queue[at - 1];
+    const previous = index === 0 ? undefined : this.#queue[index - 1];
     if (previous instanceof Batch && previous.canFit(length, bytesMax)) return previous;
-    return this.#insertBatch(at);
+    return this.#insertBatch(index);
   }
 
-  #insertBatch(at: number): Batch<Entry, Rows> {
+  #insertBatch(index: number): Batch<Entry, Rows> {
     const batch = new Batch<Entry, Rows>({
       checksum: this.#options.checksum,
       buffer: this.#buffers.acquire(),
     });
-    for (const overtaken of this.#queue.slice(at)) if (overtaken instanceof Batch) overtaken.overtakenBy++;
-    this.#queue.splice(at, 0, batch);
+    for (const queuedItem of this.#queue.slice(index))
+      if (queuedItem instanceof Batch) queuedItem.overtakenCount++;
+    this.#queue.splice(index, 0, batch);
     return batch;
   }
 
   /** The queue position of the first large batch that a small entry may still overtake; the queue's length if there is none. */
   #firstOvertakable(): number {
-    let at = this.#queue.length;
-    for (; at > 0; at--) {
-      const batch = this.#queue[at - 1];
+    let index = this.#queue.length;
+    for (; index > 0; index--) {
+      const batch = this.#queue[index - 1];
       const canOvertake =
-        batch instanceof Batch && batch.isLarge && batch.overtakenBy < storageLimits.largeBatchOvertakenMax;
+        batch instanceof Batch &&
+        batch.isLarge &&
+        batch.overtakenCount < storageLimits.largeBatchOvertakesMax;
       if (!canOvertake) break;
     }
-    return at;
+    return index;
   }
 
   #schedule(): void {
@@ -273,8 +276,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   /** Whether enough clients are writing that more writes are likely to arrive soon. False if two or more batches are already queued. */
   #hasConcurrentWriters(last: Batch<Entry, Rows>): boolean {
-    const waiting = this.#queue[0];
-    const arrivals = last.arrivals + (waiting instanceof Batch ? waiting.arrivals : 0);
+    const nextItem = this.#queue[0];
+    const arrivals = last.arrivals + (nextItem instanceof Batch ? nextItem.arrivals : 0);
     return this.#queue.length < 2 && arrivals >= storageLimits.commitDelayArrivalsMin;
   }
 }

@@ -4,7 +4,7 @@
  * reason.
  *
  * Space is released by truncating the file. The file grows again as soon as the disk has free space. Until then, the store accepts only
- * those writes that lead to space being freed (`write/space-freeing-writes.ts`). One segment's worth of the reserve is set aside for compaction,
+ * those writes that lead to space being freed (`write/space-freeing-policy.ts`). One segment's worth of the reserve is set aside for compaction,
  * and deletes don't use that part.
  */
 
@@ -16,15 +16,15 @@ const fileName = 'reserve';
 const path = `${logDirectory}/${fileName}`;
 /**
  * The space reserved for deletes, as a fraction of a segment. The fraction is `initial` for an empty log, and grows with the log until it
- * reaches `max`. For a very large log, the space is instead the fraction `deleteShareOfLog` of the log's size.
+ * reaches `max`. For a very large log, the space is instead the fraction `deleteFractionOfLog` of the log's size.
  */
-const deleteShareOfSegment = { initial: 1 / 64, max: 1 / 8 };
-const deleteShareOfLog = 1 / 64;
+const deleteFractionOfSegment = { initial: 1 / 64, max: 1 / 8 };
+const deleteFractionOfLog = 1 / 64;
 /**
  * If the reserve is undersized, this fraction of it is set aside for compaction. Deletes get only a small share, because many deletes free
  * no space on this node.
  */
-const compactionShare = 7 / 8;
+const compactionFraction = 7 / 8;
 
 /** Shrinks the reserve by `bytes` to make room for another file. Works without an open store. Returns false if the reserve was empty. */
 export async function shrinkLogReserve(disk: Disk, bytes: number): Promise<boolean> {
@@ -70,9 +70,9 @@ export class LogReserve {
   replenish(logBytes: number): Promise<boolean> {
     const segmentBytes = this.#segmentBytesMax;
     const compactionBytes = Math.min(segmentBytes, logBytes);
-    const { initial, max } = deleteShareOfSegment;
+    const { initial, max } = deleteFractionOfSegment;
     const smallLogBytes = Math.min(segmentBytes * max, segmentBytes * initial + logBytes);
-    const deleteBytes = Math.max(smallLogBytes, logBytes * deleteShareOfLog);
+    const deleteBytes = Math.max(smallLogBytes, logBytes * deleteFractionOfLog);
     const targetBytes = compactionBytes + Math.ceil(deleteBytes);
     return this.#withFile(async (file) => {
       const currentBytes = this.#bytes;
@@ -81,15 +81,15 @@ export class LogReserve {
         Math.min(storageLimits.reserveWriteBytes, Math.max(0, targetBytes - currentBytes)),
       );
       try {
-        for (let at = currentBytes; at < targetBytes; at += zeros.length) {
-          await file.write([zeros.subarray(0, targetBytes - at)], at);
+        for (let offset = currentBytes; offset < targetBytes; offset += zeros.length) {
+          await file.write([zeros.subarray(0, targetBytes - offset)], offset);
         }
       } catch (error) {
         // Recompute compaction's share only if the file is smaller than that share. Recomputing it after every failure would gradually
         // shrink the share to zero.
         const bytes = await file.size();
         if (this.#compactionBytes === 0 || bytes < this.#compactionBytes)
-          this.#compactionBytes = bytes * compactionShare;
+          this.#compactionBytes = bytes * compactionFraction;
         throw error;
       }
       this.#compactionBytes = compactionBytes;
@@ -112,7 +112,7 @@ export class LogReserve {
    * can then make a compaction possible.
    */
   shareWithDeletes(): void {
-    this.#compactionBytes = Math.min(this.#compactionBytes, this.#bytes * compactionShare);
+    this.#compactionBytes = Math.min(this.#compactionBytes, this.#bytes * compactionFraction);
   }
 
   /** Releases the whole reserve for a compaction. Returns false if the reserve was empty. */

@@ -25,17 +25,17 @@ export class LogTail {
     for (const chunk of chunks) bytes += chunk.length;
     if (bytes > Math.min(this.#ring.capacity, limits.batchBytesMax)) return;
     const base = this.#ring.end - position;
-    if (segment.tailTo !== position || segment.tailBase !== base) {
+    if (segment.tailEnd !== position || segment.tailBase !== base) {
       segment.tailBase = base;
-      segment.tailFrom = position;
+      segment.tailStart = position;
     }
-    segment.tailTo = position + bytes;
+    segment.tailEnd = position + bytes;
     for (const chunk of chunks) this.#ring.append(chunk);
   }
 
   /** Copies `length` bytes of a segment, starting at `offset`; undefined if some of them are not cached. */
   copy(segment: Segment, offset: number, length: number): CopiedBytes | undefined {
-    if (offset < segment.tailFrom || offset + length > segment.tailTo) return undefined;
+    if (offset < segment.tailStart || offset + length > segment.tailEnd) return undefined;
     return this.#ring.copy(segment.tailBase + offset, length);
   }
 }

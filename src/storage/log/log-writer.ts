@@ -32,7 +32,7 @@ import {
 import { logDirectory, segmentPath } from './segment-name.ts';
 import type { LogReserve } from './log-reserve.ts';
 import type { LogTail } from './log-tail.ts';
-import { Preallocation } from './preallocation.ts';
+import { Preallocator } from './preallocator.ts';
 import { Segment, type BatchLocation, type SegmentTable } from './segment.ts';
 import type { SpareFiles } from './spare-files.ts';
 
@@ -66,10 +66,10 @@ export class LogWriter {
   readonly #options: LogWriterOptions;
   #active: Segment | undefined;
   /** Preallocates the active segment's file by writing zeros ahead of the last batch. */
-  #preallocation: Preallocation | undefined;
+  #preallocator: Preallocator | undefined;
   readonly #zeros: Uint8Array;
   /** Segments that were abandoned after a failed write and still need an fsync. */
-  readonly #unsynced = new Set<Segment>();
+  readonly #unsyncedSegments = new Set<Segment>();
   #lastId: number;
   #sequence: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
@@ -130,7 +130,7 @@ export class LogWriter {
     const chunks = batch.seal(batchMark, this.#sequence, padding);
     if (isFirst)
       chunks.unshift(encodeSegmentHeader(toSegmentHeader(segment, batchMark), this.#options.checksum));
-    const pendingZeros = this.#preallocation?.beforeWrite(segment.end, offset + batch.bytes);
+    const pendingZeros = this.#preallocator?.beforeWrite(segment.end, offset + batch.bytes);
     if (pendingZeros !== undefined) await pendingZeros;
     try {
       await segment.file.write(chunks, segment.end);
@@ -159,28 +159,29 @@ export class LogWriter {
   /** Makes everything written so far durable. Rejects with `DISK_SYNC_FAILED`. */
   async sync(): Promise<void> {
     if (this.#state === 'failed') throw this.failedError();
-    for (const segment of [...this.#unsynced, this.#active]) {
+    for (const segment of [...this.#unsyncedSegments, this.#active]) {
       if (segment !== undefined && segment.syncedEnd < segment.end) await this.#sync(segment, segment.end);
     }
   }
 
   /**
-   * Probes whether the disk accepts writes again. Does nothing if the last failure was recent, unless `hasFreed` reports that space has
+   * Probes whether the disk accepts writes again. Does nothing if the last failure was recent, unless `hasFreedSpace` reports that space has
    * just been freed. The disk must have space for the whole reserve, plus a test file of at least twice the size of the refused batch.
    */
-  async probeDisk(hasFreed: boolean): Promise<void> {
+  async probeDisk(hasFreedSpace: boolean): Promise<void> {
     if (this.#state !== 'full' && this.#state !== 'read-only') return;
     const { disk, clock, reserve, segments, segmentBytesMax } = this.#options;
-    if (!hasFreed && clock.monotonicNow() - this.#refusedAtMs < storageLimits.diskProbeIntervalMs) return;
+    if (!hasFreedSpace && clock.monotonicNow() - this.#refusedAtMs < storageLimits.diskProbeIntervalMs)
+      return;
     const path = `${logDirectory}/trial.tmp`;
     try {
       const isReserveFull = !reserve.isInUse || (await reserve.replenish(segments.bytes));
       if (!isReserveFull) throw new StoreError('DISK_FULL', this.#reason);
       const file = await disk.open(path, 'create');
       try {
-        const margin = Math.max(storageLimits.diskMarginShare * segmentBytesMax, 2 * this.#refusedBytes);
+        const margin = Math.max(storageLimits.diskMarginFraction * segmentBytesMax, 2 * this.#refusedBytes);
         const zeros = new Uint8Array(Math.min(storageLimits.diskProbeBytes, margin));
-        for (let at = 0; at < margin; at += zeros.length) await file.write([zeros], at);
+        for (let offset = 0; offset < margin; offset += zeros.length) await file.write([zeros], offset);
         await file.sync();
       } finally {
         await file.close();
@@ -248,9 +249,12 @@ export class LogWriter {
     const header = { ...name, batchMark: random.below(2 ** 32), sequence: this.#sequence };
     let segment: Segment;
     try {
-      const reused = await spares.take(path, encodeSegmentHeader({ ...header, isReused: true }, checksum));
-      const file = reused ?? (await disk.open(path, 'create'));
-      segment = new Segment({ ...header, isReused: reused !== undefined, file, end: 0 });
+      const reusedFile = await spares.take(
+        path,
+        encodeSegmentHeader({ ...header, isReused: true }, checksum),
+      );
+      const file = reusedFile ?? (await disk.open(path, 'create'));
+      segment = new Segment({ ...header, isReused: reusedFile !== undefined, file, end: 0 });
       segments.add(segment);
     } catch (error) {
       throw this.#refuse(error);
@@ -266,7 +270,7 @@ export class LogWriter {
       throw this.#refuse(error);
     }
     this.#active = segment;
-    if (segment.isReused === true) this.#preallocation = undefined;
+    if (segment.isReused === true) this.#preallocator = undefined;
     else this.#preallocate();
     return segment;
   }
@@ -276,7 +280,7 @@ export class LogWriter {
     const segment = this.#active;
     const zeros = this.#zeros;
     if (segment === undefined || zeros.length === 0) return;
-    this.#preallocation = new Preallocation({
+    this.#preallocator = new Preallocator({
       file: segment.file,
       end: segment.end,
       zeros,
@@ -286,7 +290,7 @@ export class LogWriter {
 
   /** Truncates a sealed segment's file after its last batch, removing preallocated zeros or the stale content of a recycled file. */
   async #truncateExcess(segment: Segment): Promise<void> {
-    const hasZeros = await this.#preallocation?.extendsPast(segment.end);
+    const hasZeros = await this.#preallocator?.extendsPast(segment.end);
     if (hasZeros !== true && segment.isReused !== true) return;
     try {
       await segment.file.truncate(segment.end);
@@ -308,7 +312,7 @@ export class LogWriter {
     return segment.file.sync().then(
       () => {
         if (end > segment.syncedEnd) segment.syncedEnd = end;
-        this.#unsynced.delete(segment);
+        this.#unsyncedSegments.delete(segment);
         this.#lastSyncWallMs = this.#options.clock.wallNow();
       },
       (error: unknown) => {
@@ -336,7 +340,7 @@ export class LogWriter {
     const refusal = this.#refuse(error);
     if (refusal.code === 'DISK_FULL') await this.#options.spares.removeAll();
     let isTruncated = false;
-    await this.#preallocation?.extendsPast(0);
+    await this.#preallocator?.extendsPast(0);
     try {
       await segment.file.truncate(segment.end);
       this.#preallocate();
@@ -357,7 +361,7 @@ export class LogWriter {
     this.#active = undefined;
     if (segment.end > 0) {
       segment.sealed = true;
-      if (segment.syncedEnd < segment.end) this.#unsynced.add(segment);
+      if (segment.syncedEnd < segment.end) this.#unsyncedSegments.add(segment);
       this.#options.onSealed();
       return;
     }

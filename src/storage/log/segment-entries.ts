@@ -43,7 +43,7 @@ export interface SegmentReadOptions {
  * if the segment is corrupt.
  */
 export function readEntryChunks(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {
-  return markIfCorrupt(segment, walk(segment, options));
+  return markIfCorrupt(segment, scanAllEntries(segment, options));
 }
 
 /**
@@ -55,7 +55,7 @@ export function readEntryChunksAt(
   offsets: Uint32Array,
   options: SegmentReadOptions,
 ): AsyncGenerator<EntryChunk> {
-  return markIfCorrupt(segment, walkAt(segment, offsets, options));
+  return markIfCorrupt(segment, scanEntriesAt(segment, offsets, options));
 }
 
 async function* markIfCorrupt(
@@ -74,7 +74,7 @@ async function* markIfCorrupt(
   }
 }
 
-async function* walk(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {
+async function* scanAllEntries(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {
   const { checksum, clock } = options;
   let entriesInTick = 0;
   const window = new FileWindow(segment.file, segment.end, storageLimits.maintenanceReadBytes);
@@ -88,16 +88,19 @@ async function* walk(segment: Segment, options: SegmentReadOptions): AsyncGenera
       throw corruptSegmentError(segment, offset);
     if (!window.has(offset, length)) await window.load(offset, length);
     const { bytes, start } = window;
-    const at = offset - start;
-    if (batchChecksum(bytes, at, header.payloadBytes, checksum) !== header.checksum) {
+    const windowOffset = offset - start;
+    if (batchChecksum(bytes, windowOffset, header.payloadBytes, checksum) !== header.checksum) {
       throw corruptSegmentError(segment, offset);
     }
     let sequence = header.sequence;
     let entries: EntryView[] = [];
-    for (let entryAt = at + batchHeaderBytes; entryFits(bytes, entryAt, at + length);) {
-      const entry = readEntry(bytes, entryAt);
+    for (
+      let entryOffset = windowOffset + batchHeaderBytes;
+      entryFits(bytes, entryOffset, windowOffset + length);
+    ) {
+      const entry = readEntry(bytes, entryOffset);
       entries.push(entry);
-      entryAt += entry.length;
+      entryOffset += entry.length;
       if (++entriesInTick < storageLimits.maintenanceEntriesPerTick) continue;
       yield { sequence, bytes, fileOffset: start, entries };
       await yieldToEventLoop(clock);
@@ -110,7 +113,7 @@ async function* walk(segment: Segment, options: SegmentReadOptions): AsyncGenera
   }
 }
 
-async function* walkAt(
+async function* scanEntriesAt(
   segment: Segment,
   offsets: Uint32Array,
   { checksum, clock }: SegmentReadOptions,
@@ -118,10 +121,10 @@ async function* walkAt(
   const window = new FileWindow(segment.file, segment.end, storageLimits.maintenanceReadBytes);
   let { sequence } = segment;
   let entries: EntryView[] = [];
-  let last = -1;
+  let previousOffset = -1;
   for (const offset of offsets) {
-    if (offset === last) continue;
-    last = offset;
+    if (offset === previousOffset) continue;
+    previousOffset = offset;
     if (!hasEntry(window, offset)) {
       if (entries.length > 0) {
         yield { sequence, bytes: window.bytes, fileOffset: window.start, entries };
@@ -131,9 +134,10 @@ async function* walkAt(
       entries = [];
       await loadEntry(segment, window, offset);
     }
-    const at = offset - window.start;
-    if (!isEntryIntact(window.bytes, at, checksum)) throw corruptSegmentError(segment, offset, 'entry');
-    entries.push(readEntry(window.bytes, at));
+    const windowOffset = offset - window.start;
+    if (!isEntryIntact(window.bytes, windowOffset, checksum))
+      throw corruptSegmentError(segment, offset, 'entry');
+    entries.push(readEntry(window.bytes, windowOffset));
     if (entries.length < storageLimits.maintenanceEntriesPerTick) continue;
     yield { sequence, bytes: window.bytes, fileOffset: window.start, entries };
     await yieldToEventLoop(clock);
@@ -154,10 +158,10 @@ function hasEntry(window: FileWindow, offset: number): boolean {
 async function loadEntry(segment: Segment, window: FileWindow, offset: number): Promise<void> {
   if (offset + entryHeaderBytes > segment.end) throw corruptSegmentError(segment, offset, 'entry');
   await window.load(offset, entryHeaderBytes);
-  const at = offset - window.start;
-  if (!entryFits(window.bytes, at, at + segment.end - offset))
+  const windowOffset = offset - window.start;
+  if (!entryFits(window.bytes, windowOffset, windowOffset + segment.end - offset))
     throw corruptSegmentError(segment, offset, 'entry');
-  await window.load(offset, readUint32(window.bytes, at));
+  await window.load(offset, readUint32(window.bytes, windowOffset));
 }
 
 function corruptSegmentError(

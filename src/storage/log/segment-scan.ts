@@ -66,12 +66,12 @@ export interface SegmentScanResult {
   /** Whether there is corruption before `end`. */
   readonly isCorrupt: boolean;
   /** Whether the last batch was empty. Compaction ends its output file with an empty batch. */
-  readonly endsEmpty: boolean;
+  readonly endsWithEmptyBatch: boolean;
   readonly batchMark: number | undefined;
 }
 
 export async function scanSegment(options: SegmentScanOptions): Promise<SegmentScanResult> {
-  return await new SegmentScan(options).run();
+  return await new SegmentScanner(options).run();
 }
 
 interface FoundBatch {
@@ -79,20 +79,20 @@ interface FoundBatch {
   readonly header: BatchHeader;
 }
 
-class SegmentScan {
+class SegmentScanner {
   readonly #options: SegmentScanOptions;
   readonly #window: FileWindow;
-  #mark: number | undefined;
+  #batchMark: number | undefined;
   #offset: number;
   #sequence: number;
   #hasDataLoss = false;
   #isCorrupt = false;
-  #endsEmpty = false;
+  #endsWithEmptyBatch = false;
 
   constructor(options: SegmentScanOptions) {
     this.#options = options;
     this.#window = options.window;
-    this.#mark = options.batchMark;
+    this.#batchMark = options.batchMark;
     this.#offset = options.offset;
     this.#sequence = options.sequence;
   }
@@ -118,8 +118,8 @@ class SegmentScan {
       sequence: this.#sequence,
       hasDataLoss: this.#hasDataLoss,
       isCorrupt: this.#isCorrupt,
-      endsEmpty: this.#endsEmpty,
-      batchMark: this.#mark,
+      endsWithEmptyBatch: this.#endsWithEmptyBatch,
+      batchMark: this.#batchMark,
     };
   }
 
@@ -134,18 +134,18 @@ class SegmentScan {
       );
       this.#hasDataLoss = true;
     }
-    this.#mark = header.batchMark;
+    this.#batchMark = header.batchMark;
     const { bytes, start } = this.#window;
     const end = offset - start + batchHeaderBytes + header.payloadBytes;
-    let at = offset - start + batchHeaderBytes;
-    while (entryFits(bytes, at, end)) {
-      const entry = readEntry(bytes, at);
-      this.#options.onEntry(entry, bytes, start + at);
-      at += entry.length;
+    let entryOffset = offset - start + batchHeaderBytes;
+    while (entryFits(bytes, entryOffset, end)) {
+      const entry = readEntry(bytes, entryOffset);
+      this.#options.onEntry(entry, bytes, start + entryOffset);
+      entryOffset += entry.length;
     }
     this.#offset = offset + batchHeaderBytes + header.payloadBytes;
     this.#sequence = header.sequence + header.entries;
-    this.#endsEmpty = header.entries === 0;
+    this.#endsWithEmptyBatch = header.entries === 0;
   }
 
   /** Loads the batch at `offset` into the window and returns its header; undefined if no valid batch starts there. */
@@ -168,7 +168,7 @@ class SegmentScan {
 
   #isPlausible(header: BatchHeader, offset: number): boolean {
     return (
-      (this.#mark === undefined || header.batchMark === this.#mark) &&
+      (this.#batchMark === undefined || header.batchMark === this.#batchMark) &&
       header.sequence >= this.#sequence &&
       offset + batchHeaderBytes + header.payloadBytes <= this.#window.size &&
       // An entry has at least ten bytes, so the payload size bounds the entry count.
@@ -182,15 +182,15 @@ class SegmentScan {
     let offset = from;
     while (offset + batchHeaderBytes <= window.size) {
       if (!window.has(offset, batchHeaderBytes)) await window.load(offset, batchHeaderBytes);
-      if (this.#mark !== undefined) {
-        const at = window.bytes.indexOf(this.#mark >>> 24, offset - window.start);
+      if (this.#batchMark !== undefined) {
+        const markIndex = window.bytes.indexOf(this.#batchMark >>> 24, offset - window.start);
         // Ignore matches beyond `window.end`: that part of the buffer holds stale bytes from an earlier read.
-        const found = at < 0 ? window.end : Math.min(window.start + at, window.end);
-        if (found + batchHeaderBytes > window.end && found > offset) {
-          offset = found;
+        const candidateOffset = markIndex < 0 ? window.end : Math.min(window.start + markIndex, window.end);
+        if (candidateOffset + batchHeaderBytes > window.end && candidateOffset > offset) {
+          offset = candidateOffset;
           continue;
         }
-        offset = found;
+        offset = candidateOffset;
         if (offset + batchHeaderBytes > window.size) return undefined;
       }
       const header = await this.#batchAt(offset);
@@ -225,11 +225,13 @@ class SegmentScan {
   /** The length of a torn last batch in a recycled file, according to its header; 0 if the remaining bytes are the file's old content. */
   async #tornBatchBytes(): Promise<number> {
     const { size } = this.#window;
-    const rest = size - this.#offset;
-    if (rest < batchHeaderBytes) return 0;
+    const remainingBytes = size - this.#offset;
+    if (remainingBytes < batchHeaderBytes) return 0;
     await this.#window.load(this.#offset, batchHeaderBytes);
     const header = readBatchHeader(this.#window.bytes, this.#offset - this.#window.start);
-    return header.batchMark === this.#mark ? Math.min(rest, batchHeaderBytes + header.payloadBytes) : 0;
+    return header.batchMark === this.#batchMark
+      ? Math.min(remainingBytes, batchHeaderBytes + header.payloadBytes)
+      : 0;
   }
 
   /**
@@ -237,40 +239,44 @@ class SegmentScan {
    * many entries to expect.
    */
   async #salvage(end: number, endSequence: number | undefined): Promise<void> {
-    const from = this.#offset;
-    await this.#window.load(from, end - from);
+    const salvageStart = this.#offset;
+    await this.#window.load(salvageStart, end - salvageStart);
     const { bytes, start } = this.#window;
-    let at = from;
-    let salvaged = 0;
+    let batchOffset = salvageStart;
+    let salvagedCount = 0;
     let isComplete = true;
-    while (at < end) {
-      const payloadEnd = this.#corruptBatchEnd(at, end);
-      await this.#report(at, Math.min(batchHeaderBytes, end - at), 'a batch does not match its checksum');
-      let entryAt = Math.min(at + batchHeaderBytes, end);
-      while (this.#options.isReused === false && entryFits(bytes, entryAt - start, payloadEnd - start)) {
-        const entry = readEntry(bytes, entryAt - start);
-        if (isEntryIntact(bytes, entryAt - start, this.#options.checksum)) {
-          this.#options.onEntry(entry, bytes, entryAt);
-          salvaged++;
+    while (batchOffset < end) {
+      const payloadEnd = this.#corruptBatchEnd(batchOffset, end);
+      await this.#report(
+        batchOffset,
+        Math.min(batchHeaderBytes, end - batchOffset),
+        'a batch does not match its checksum',
+      );
+      let entryOffset = Math.min(batchOffset + batchHeaderBytes, end);
+      while (this.#options.isReused === false && entryFits(bytes, entryOffset - start, payloadEnd - start)) {
+        const entry = readEntry(bytes, entryOffset - start);
+        if (isEntryIntact(bytes, entryOffset - start, this.#options.checksum)) {
+          this.#options.onEntry(entry, bytes, entryOffset);
+          salvagedCount++;
         } else {
           isComplete = false;
-          await this.#report(entryAt, entry.length, 'an entry does not match its checksum');
+          await this.#report(entryOffset, entry.length, 'an entry does not match its checksum');
         }
-        entryAt += entry.length;
+        entryOffset += entry.length;
       }
-      if (entryAt < payloadEnd) {
+      if (entryOffset < payloadEnd) {
         isComplete = false;
         await this.#report(
-          entryAt,
-          payloadEnd - entryAt,
+          entryOffset,
+          payloadEnd - entryOffset,
           'the boundaries of these entries cannot be determined',
         );
       }
-      at = payloadEnd;
+      batchOffset = payloadEnd;
     }
-    const expected =
+    const expectedCount =
       endSequence === undefined || this.#options.hasGaps ? undefined : endSequence - this.#sequence;
-    if (expected === undefined ? !isComplete : salvaged < expected) this.#hasDataLoss = true;
+    if (expectedCount === undefined ? !isComplete : salvagedCount < expectedCount) this.#hasDataLoss = true;
     this.#sequence = endSequence ?? this.#sequence;
   }
 
@@ -284,7 +290,7 @@ class SegmentScan {
     const header = readBatchHeader(bytes, offset - start);
     const declaredEnd = offset + batchHeaderBytes + header.payloadBytes;
     if (declaredEnd >= end || declaredEnd + 4 > end) return end;
-    return readUint32(bytes, declaredEnd - start) === this.#mark ? declaredEnd : end;
+    return readUint32(bytes, declaredEnd - start) === this.#batchMark ? declaredEnd : end;
   }
 
   async #report(offset: number, bytes: number, reason: string): Promise<void> {

@@ -61,11 +61,11 @@ export class Segment implements SegmentName {
   mayHoldHints = false;
   sealed = false;
   /**
-   * The in-memory cache of the log's tail holds this file's bytes from `tailFrom` to `tailTo`. A byte's position in the cache is its file
+   * The in-memory cache of the log's tail holds this file's bytes from `tailStart` to `tailEnd`. A byte's position in the cache is its file
    * offset plus `tailBase`. The cache may already have overwritten the oldest of these bytes.
    */
-  tailFrom = 0;
-  tailTo = 0;
+  tailStart = 0;
+  tailEnd = 0;
   tailBase = 0;
   /** Whether part of the segment is unreadable. If so, compaction copies only the live entries. */
   isCorrupt = false;
@@ -93,13 +93,13 @@ export class Segment implements SegmentName {
   /** Adds an entry to the segment's counters, even if the entry is not live. */
   countEntry(
     kind: number,
-    space: { readonly isOwn: boolean; readonly isTree: boolean },
+    space: { readonly isReplicaSpace: boolean; readonly isTree: boolean },
     length: number,
   ): void {
     if (kind === dropKind) {
-      if (space.isOwn) this.collectedBytes += length;
+      if (space.isReplicaSpace) this.collectedBytes += length;
       else this.dropBytes += length;
-    } else if (!space.isOwn && !space.isTree) this.mayHoldHints = true;
+    } else if (!space.isReplicaSpace && !space.isTree) this.mayHoldHints = true;
   }
 
   /** Accounts for an entry that the index now points to or, if `bytes` is negative, no longer points to. */
@@ -158,8 +158,8 @@ export interface LogPoint {
 
 /** Whether `point` comes after `other` in the log. */
 export function isLater(point: LogPoint, other: LogPoint): boolean {
-  const first = point.segment.firstId - other.segment.firstId;
-  return first === 0 ? point.offset > other.offset : first > 0;
+  const segmentOrder = point.segment.firstId - other.segment.firstId;
+  return segmentOrder === 0 ? point.offset > other.offset : segmentOrder > 0;
 }
 
 /** Maps ordinals to segments. Ordinals are reused, so an ordinal in the index is valid only while its segment is in this table. */

@@ -47,23 +47,23 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   await disk.makeDirectory(`${path}/${logDirectory}`);
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);
   if (options.partitioner === 'redis-slots') await writeMarker(disk, `${path}/${partitionerMarkerPath}`);
-  const linked = new Set<Segment>();
-  const link = async (sealed: readonly Segment[]): Promise<void> => {
-    for (const segment of sealed) {
-      if (linked.has(segment)) continue;
-      linked.add(segment);
+  const linkedSegments = new Set<Segment>();
+  const link = async (sealedSegments: readonly Segment[]): Promise<void> => {
+    for (const segment of sealedSegments) {
+      if (linkedSegments.has(segment)) continue;
+      linkedSegments.add(segment);
       await disk.link(segment.path, `${path}/${segment.path}`);
     }
   };
-  let marked = segments();
-  let end = marked.at(-1)?.end ?? 0;
-  await link(marked.slice(0, -1));
+  let capturedSegments = segments();
+  let end = capturedSegments.at(-1)?.end ?? 0;
+  await link(capturedSegments.slice(0, -1));
   await beforeFinish?.(() => {
-    marked = segments();
-    end = marked.at(-1)?.end ?? 0;
+    capturedSegments = segments();
+    end = capturedSegments.at(-1)?.end ?? 0;
   });
-  await link(marked.slice(0, -1));
-  const last = marked.at(-1);
+  await link(capturedSegments.slice(0, -1));
+  const last = capturedSegments.at(-1);
   if (last !== undefined) await copyFile(disk, last, { to: `${path}/${last.path}`, end });
   const checkpoint = checkpointPath(checkpointNumber);
   await disk.link(checkpoint, `${path}/${checkpoint}`);
@@ -78,16 +78,16 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   }
   await disk.syncDirectory(`${path}/${logDirectory}`);
   await disk.syncDirectory(`${path}/${snapshotDirectory}`);
-  for (let folder = path; ; folder = parentOf(folder)) {
+  for (let folder = path; ; folder = parentPath(folder)) {
     await disk.syncDirectory(folder);
     if (folder === '') break;
   }
 }
 
 async function checkTarget(disk: Disk, path: string): Promise<void> {
-  const top = path.split('/')[0] ?? '';
+  const topDirectory = path.split('/')[0] ?? '';
   const reservedNames = [logDirectory, snapshotDirectory, quarantineDirectory, floorFileName, cacheFile.path];
-  if (path === '' || reservedNames.includes(top)) {
+  if (path === '' || reservedNames.includes(topDirectory)) {
     throw badRequest(`cannot write a backup to ${path}: the store keeps its own files there`);
   }
   if ((await disk.list(path)).length > 0) {
@@ -104,17 +104,17 @@ async function copyFile(
   const copy: DiskFile = await disk.open(to, 'create');
   try {
     const buffer = new Uint8Array(Math.min(end, storageLimits.segmentReadBytes));
-    for (let done = 0; done < end;) {
-      const chunk = buffer.subarray(0, Math.min(buffer.length, end - done));
-      const read = await segment.file.read(chunk, done);
-      if (read < chunk.length) {
+    for (let copiedBytes = 0; copiedBytes < end;) {
+      const chunk = buffer.subarray(0, Math.min(buffer.length, end - copiedBytes));
+      const bytesRead = await segment.file.read(chunk, copiedBytes);
+      if (bytesRead < chunk.length) {
         throw new StoreError(
           'DISK_READ_FAILED',
-          `${segment.path} is truncated: expected ${end} bytes, found ${done + read}`,
+          `${segment.path} is truncated: expected ${end} bytes, found ${copiedBytes + bytesRead}`,
         );
       }
-      await copy.write([chunk], done);
-      done += read;
+      await copy.write([chunk], copiedBytes);
+      copiedBytes += bytesRead;
     }
     await copy.sync();
   } finally {
@@ -122,6 +122,6 @@ async function copyFile(
   }
 }
 
-function parentOf(path: string): string {
+function parentPath(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')));
 }

@@ -35,18 +35,18 @@ const freedFactor = 2;
  */
 const replacedFactor = 10;
 /** When replaced files that await deletion exceed this fraction of the log, compactions that free little space are paused. */
-const replacedShareMax = 1 / 4;
+const replacedFractionMax = 1 / 4;
 
 /** The number of bytes by which the log must grow before a checkpoint is due. */
-export function dueAfterBytes(indexBytes: number, afterBytesMin: number): number {
-  return Math.max(afterBytesMin, appendedFactor * indexBytes);
+export function checkpointIntervalBytes(indexBytes: number, intervalBytesMin: number): number {
+  return Math.max(intervalBytesMin, appendedFactor * indexBytes);
 }
 
-export function isCheckpointDue(sizes: CheckpointSizes, afterBytesMin: number): boolean {
+export function isCheckpointDue(sizes: CheckpointSizes, intervalBytesMin: number): boolean {
   const { indexBytes, appendedBytes, replacedBytes, writtenBytes } = sizes;
-  if (replacedBytes === 0) return appendedBytes >= dueAfterBytes(indexBytes, afterBytesMin);
+  if (replacedBytes === 0) return appendedBytes >= checkpointIntervalBytes(indexBytes, intervalBytesMin);
   return (
-    appendedBytes >= dueAfterBytes(indexBytes, 0) ||
+    appendedBytes >= checkpointIntervalBytes(indexBytes, 0) ||
     replacedBytes - writtenBytes >= freedFactor * indexBytes ||
     replacedBytes >= replacedFactor * indexBytes
   );
@@ -56,5 +56,5 @@ export function isCheckpointDue(sizes: CheckpointSizes, afterBytesMin: number): 
  * Whether another compaction that frees little space may run now. If false, it must wait until a checkpoint has deleted the replaced files.
  */
 export function canRewriteMore({ indexBytes, replacedBytes }: CheckpointSizes, logBytes: number): boolean {
-  return replacedBytes <= Math.max(freedFactor * indexBytes, replacedShareMax * logBytes);
+  return replacedBytes <= Math.max(freedFactor * indexBytes, replacedFractionMax * logBytes);
 }

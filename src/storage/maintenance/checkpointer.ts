@@ -83,8 +83,9 @@ export class Checkpointer {
     const { index } = this.#options;
     let bytes = index.segments.count * segmentRecordBytes;
     for (const name of index.branches.names) bytes += 1 + name.length;
-    for (const { keys, name, tables } of index.spaces()) {
-      bytes += keys * slotBytes + Math.min(keys, tables.length) * partOverheadBytes({ spaceName: name });
+    for (const { keyCount, name, tables } of index.spaces()) {
+      bytes +=
+        keyCount * slotBytes + Math.min(keyCount, tables.length) * partOverheadBytes({ spaceName: name });
     }
     return bytes;
   }
@@ -109,7 +110,7 @@ export class Checkpointer {
       format: this.format,
       head: {
         number,
-        partitions: index.ownSpace.tables.length,
+        partitions: index.replicaSpace.tables.length,
         position: { segmentId, offset },
         sequence,
       },
@@ -182,8 +183,8 @@ export class Checkpointer {
     const { disk } = this.#options;
     const names = await disk.list(snapshotDirectory);
     const numbers = names.flatMap(({ name }) => parseCheckpointName(name) ?? []);
-    const old = numbers.toSorted((left, right) => right - left).slice(count);
-    for (const number of old) await disk.remove(checkpointPath(number));
-    return old.length > 0;
+    const obsoleteNumbers = numbers.toSorted((left, right) => right - left).slice(count);
+    for (const number of obsoleteNumbers) await disk.remove(checkpointPath(number));
+    return obsoleteNumbers.length > 0;
   }
 }

@@ -24,7 +24,7 @@ export class CompactionFile {
   readonly #header: SegmentHeader;
   readonly #checksum: Checksum;
   #buffer = new Uint8Array(16 * 1024);
-  #used = batchHeaderBytes;
+  #usedBytes = batchHeaderBytes;
   #entries = 0;
   #sequence = 0;
   /** File offset up to which the content has been fsynced. */
@@ -48,7 +48,7 @@ export class CompactionFile {
   }
 
   get isFull(): boolean {
-    return this.#used >= storageLimits.maintenanceReadBytes;
+    return this.#usedBytes >= storageLimits.maintenanceReadBytes;
   }
 
   async start(): Promise<void> {
@@ -58,16 +58,16 @@ export class CompactionFile {
   /** Copies an entry; returns its position in the file. */
   add(entry: Uint8Array, sequence: number): number {
     if (this.#entries === 0) this.#sequence = sequence;
-    const needed = this.#used + entry.length;
-    if (needed > this.#buffer.length) {
-      const grown = new Uint8Array(Math.max(needed, this.#buffer.length * 2));
-      grown.set(this.#buffer.subarray(0, this.#used));
+    const requiredBytes = this.#usedBytes + entry.length;
+    if (requiredBytes > this.#buffer.length) {
+      const newBuffer = new Uint8Array(Math.max(requiredBytes, this.#buffer.length * 2));
+      newBuffer.set(this.#buffer.subarray(0, this.#usedBytes));
       freeBytes(this.#buffer);
-      this.#buffer = grown;
+      this.#buffer = newBuffer;
     }
-    this.#buffer.set(entry, this.#used);
-    const offset = this.#position + this.#used;
-    this.#used = needed;
+    this.#buffer.set(entry, this.#usedBytes);
+    const offset = this.#position + this.#usedBytes;
+    this.#usedBytes = requiredBytes;
     this.#entries++;
     return offset;
   }
@@ -93,7 +93,7 @@ export class CompactionFile {
 
   async #writeBatch(): Promise<void> {
     const buffer = this.#buffer;
-    const payloadBytes = this.#used - batchHeaderBytes;
+    const payloadBytes = this.#usedBytes - batchHeaderBytes;
     writeBatchHeader(buffer, 0, {
       batchMark: this.#header.batchMark,
       payloadBytes,
@@ -101,9 +101,9 @@ export class CompactionFile {
       sequence: this.#sequence,
     });
     writeUint32(buffer, 20, batchChecksum(buffer, 0, payloadBytes, this.#checksum));
-    await this.#file.write([buffer.subarray(0, this.#used)], this.#position);
-    this.#position += this.#used;
-    this.#used = batchHeaderBytes;
+    await this.#file.write([buffer.subarray(0, this.#usedBytes)], this.#position);
+    this.#position += this.#usedBytes;
+    this.#usedBytes = batchHeaderBytes;
     this.#entries = 0;
   }
 }

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 
 import { storageLimits } from '../storage-limits.ts';
 import {
-  compactionShare,
+  compactionTimeFraction,
   planCompaction,
   type CompactionCandidate,
   type CompactionRun,
@@ -115,10 +115,10 @@ describe('a compaction plan', () => {
 });
 
 test('compaction takes a greater share of the time the further it has fallen behind, within bounds', () => {
-  const { maintenanceShare: least, maintenanceShareMax: most } = storageLimits;
+  const { maintenanceCpuFraction: least, maintenanceCpuFractionMax: most } = storageLimits;
   // 10,000 bytes are alive, and as many dead ones may gather.
   const shareOf = (dead: number): number =>
-    compactionShare([segment(10, { bytes: 10_000 + dead }), segment(0, { isEligible: false })], {
+    compactionTimeFraction([segment(10, { bytes: 10_000 + dead }), segment(0, { isEligible: false })], {
       deadBytesMin: 10_000,
     });
   assert.deepEqual([0, 20_000, 30_000].map(shareOf), [least, least, least]);
@@ -128,7 +128,10 @@ test('compaction takes a greater share of the time the further it has fallen beh
 
 test('a large store of which half is dead has not fallen behind', () => {
   const large = Array.from({ length: 1_000 }, () => segment(51));
-  assert.equal(compactionShare(large, { deadBytesMin: 400_000 }), storageLimits.maintenanceShare);
+  assert.equal(
+    compactionTimeFraction(large, { deadBytesMin: 400_000 }),
+    storageLimits.maintenanceCpuFraction,
+  );
 });
 
 describe('forgotten entries in a compaction plan', () => {

@@ -20,7 +20,7 @@ export interface CompactionCandidate {
   /** Length of the file. */
   readonly bytes: number;
   readonly liveBytes: number;
-  /** An estimate of the live bytes that compaction frees by dropping expired values (expired-values.ts). Defaults to 0. */
+  /** An estimate of the live bytes that compaction frees by dropping expired values (expired-bytes-estimator.ts). Defaults to 0. */
   readonly expiredBytes?: number;
   readonly dropBytes: number;
   /** Bytes of forgotten entries. */
@@ -52,39 +52,41 @@ export interface CompactionLimits {
   /** Minimum number of dead bytes, over all segments, before compaction starts to reclaim them. */
   readonly deadBytesMin: number;
   /** Whether too many replaced files await deletion. If so, no segment is rewritten just to remove forgotten entries. */
-  readonly isShortOfSpace?: boolean;
+  readonly isLowOnSpace?: boolean;
 }
 
-/** A run is rewritten if less than this fraction of it would be kept. `keptShareWhenFullMax` applies instead when the disk is full. */
-const keptShareMax = 0.5;
-const keptShareWhenFullMax = 63 / 64;
+/** A run is rewritten if less than this fraction of it would be kept. `fullDiskRetainedRatioMax` applies instead when the disk is full. */
+const retainedRatioMax = 0.5;
+const fullDiskRetainedRatioMax = 63 / 64;
 /** The fixed overhead of an output file. It counts as kept bytes, since an empty output would otherwise be compacted endlessly. */
 const overheadBytes = 128;
 /**
  * A run is preferred if the bytes that it frees exceed this multiple of the bytes that it keeps. This postpones compacting the newest
  * segment, which holds most live versions of frequently written keys. Those versions will soon be dead too.
  */
-const keptWeight = 4;
+const retainedWeight = 4;
 /** A segment is left out of a mostly dead run if more than this fraction of the segment would be kept. */
-const segmentKeptShareMax = 0.75;
+const segmentRetainedRatioMax = 0.75;
 /** When forgotten entries exceed this fraction of the log, old segments are rewritten so that those entries can be removed. */
-const collectedShareMax = 0.1;
+const collectedRatioMax = 0.1;
 /** Minimum number of small adjacent segments to merge. Their total size must not exceed half the maximum segment size. */
 const smallSegmentsMin = 8;
 
 /** Picks the next run to compact. `segments` must list all segments in log order. Returns undefined if no run is worthwhile. */
 export function planCompaction(
   segments: readonly CompactionCandidate[],
-  { segmentBytesMax, deadBytesMin, isShortOfSpace = false }: CompactionLimits,
+  { segmentBytesMax, deadBytesMin, isLowOnSpace = false }: CompactionLimits,
 ): CompactionRun | undefined {
   const isDueForDeadBytes = deadBytes(segments) >= deadBytesMin;
   // Try the weighted gain first, so that runs that copy much and free little come last. If `deadBytesMin` is 0, rank by freed bytes only.
-  const weights = deadBytesMin > 0 ? [keptWeight, 0] : [0];
-  const runs = weights.map((weight) => findSparsestRun(segments, { segmentBytesMax, weight, keptShareMax }));
+  const weights = deadBytesMin > 0 ? [retainedWeight, 0] : [0];
+  const runs = weights.map((weight) =>
+    findSparsestRun(segments, { segmentBytesMax, weight, retainedRatioMax }),
+  );
   return (
     (isDueForDeadBytes ? runs.find((run) => run !== undefined) : undefined) ??
     findSmallRun(segments, segmentBytesMax / 2) ??
-    (isShortOfSpace ? undefined : findPurgeRun(segments))
+    (isLowOnSpace ? undefined : findPurgeRun(segments))
   );
 }
 
@@ -93,12 +95,12 @@ export function planForFullDisk(
   segments: readonly CompactionCandidate[],
   availableBytes: number,
 ): CompactionRun | undefined {
-  const limits = { segmentBytesMax: availableBytes, keptShareMax: keptShareWhenFullMax };
+  const limits = { segmentBytesMax: availableBytes, retainedRatioMax: fullDiskRetainedRatioMax };
   const withoutEstimates = segments.map((segment) => ({ ...segment, expiredBytes: 0 }));
   // Prefer runs that copy little, because no space is freed until the copy is complete. A run that relies on the estimate of expired bytes
   // comes last, because its output may turn out not to fit.
   return (
-    findSparsestRun(withoutEstimates, { ...limits, weight: keptWeight }) ??
+    findSparsestRun(withoutEstimates, { ...limits, weight: retainedWeight }) ??
     findSparsestRun(withoutEstimates, { ...limits, weight: 0 }) ??
     findSparsestRun(segments, { ...limits, weight: 0 })
   );
@@ -109,24 +111,24 @@ export function planForFullDisk(
  * the log has three times the normal amount of dead bytes. The normal amount is `deadBytesMin` plus the number of live bytes, because a
  * segment is not compacted until half of it is dead.
  */
-export function compactionShare(
+export function compactionTimeFraction(
   segments: readonly CompactionCandidate[],
   { deadBytesMin }: Pick<CompactionLimits, 'deadBytesMin'>,
 ): number {
-  const { maintenanceShare: shareMin, maintenanceShareMax: shareMax } = storageLimits;
+  const { maintenanceCpuFraction: fractionMin, maintenanceCpuFractionMax: fractionMax } = storageLimits;
   let normalBytes = Math.max(1, deadBytesMin);
-  for (const segment of segments) normalBytes += neededBytes(segment);
+  for (const segment of segments) normalBytes += bytesToCopy(segment);
   const backlog = (deadBytes(segments) / normalBytes - 1.5) / 1.5;
-  return Math.min(shareMax, Math.max(shareMin, shareMin + backlog * (shareMax - shareMin)));
+  return Math.min(fractionMax, Math.max(fractionMin, fractionMin + backlog * (fractionMax - fractionMin)));
 }
 
 /** Finds the run with the highest gain, defined as freed bytes minus `weight` times kept bytes. */
 function findSparsestRun(
   segments: readonly CompactionCandidate[],
-  limits: { readonly segmentBytesMax: number; readonly weight: number; readonly keptShareMax: number },
+  limits: { readonly segmentBytesMax: number; readonly weight: number; readonly retainedRatioMax: number },
 ): CompactionRun | undefined {
   const { segmentBytesMax, weight } = limits;
-  const segmentShareMax = Math.max(segmentKeptShareMax, limits.keptShareMax);
+  const segmentRatioMax = Math.max(segmentRetainedRatioMax, limits.retainedRatioMax);
   let best: CompactionRun | undefined;
   let bestGain = 0;
   let keepsDrops = false;
@@ -136,24 +138,24 @@ function findSparsestRun(
     keepsDrops ||= previous?.mayHoldHints === true;
     cleanSequence = Math.min(cleanSequence, previous?.cleanSequence ?? cleanSequence);
     let bytes = 0;
-    let keptBytes = overheadBytes;
+    let retainedBytes = overheadBytes;
     let expiredTotal = 0;
     for (let to = from; to < segments.length; to++) {
       const segment = segments[to];
       if (segment?.isEligible !== true) break;
       const keepsCollected = segment.endSequence > cleanSequence;
-      const segmentKeptBytes =
-        neededBytes(segment) +
+      const segmentRetainedBytes =
+        bytesToCopy(segment) +
         (keepsDrops ? segment.dropBytes : 0) +
         (keepsCollected ? segment.collectedBytes : 0);
       bytes += segment.bytes;
-      keptBytes += segmentKeptBytes;
-      if (segmentKeptBytes > segment.bytes * segmentShareMax || keptBytes > segmentBytesMax) break;
+      retainedBytes += segmentRetainedBytes;
+      if (segmentRetainedBytes > segment.bytes * segmentRatioMax || retainedBytes > segmentBytesMax) break;
       // The estimate of expired bytes may be too high, so it must not let several segments exceed the size limit together.
-      expiredTotal += segment.liveBytes - neededBytes(segment);
-      if (to > from && keptBytes + expiredTotal > segmentBytesMax) break;
-      const gain = bytes - keptBytes - weight * keptBytes;
-      if (keptBytes < bytes * limits.keptShareMax && gain > bestGain) {
+      expiredTotal += segment.liveBytes - bytesToCopy(segment);
+      if (to > from && retainedBytes + expiredTotal > segmentBytesMax) break;
+      const gain = bytes - retainedBytes - weight * retainedBytes;
+      if (retainedBytes < bytes * limits.retainedRatioMax && gain > bestGain) {
         best = { from, to, keepsDrops, cleanSequence };
         bestGain = gain;
       }
@@ -163,13 +165,13 @@ function findSparsestRun(
 }
 
 function deadBytes(segments: readonly CompactionCandidate[]): number {
-  let dead = 0;
-  for (const segment of segments) if (segment.isEligible) dead += segment.bytes - neededBytes(segment);
-  return dead;
+  let total = 0;
+  for (const segment of segments) if (segment.isEligible) total += segment.bytes - bytesToCopy(segment);
+  return total;
 }
 
 /** The live bytes that a compaction of the segment is expected to copy. */
-function neededBytes({ liveBytes, expiredBytes = 0 }: CompactionCandidate): number {
+function bytesToCopy({ liveBytes, expiredBytes = 0 }: CompactionCandidate): number {
   return liveBytes - expiredBytes;
 }
 
@@ -193,15 +195,15 @@ function findSmallRun(segments: readonly CompactionCandidate[], bytesMax: number
  */
 function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun | undefined {
   const firstIneligible = segments.findIndex((segment) => !segment.isEligible);
-  const rewritable = firstIneligible < 0 ? segments : segments.slice(0, firstIneligible);
-  const collected = rewritable.reduce((sum, segment) => sum + segment.collectedBytes, 0);
+  const eligibleSegments = firstIneligible < 0 ? segments : segments.slice(0, firstIneligible);
+  const collectedBytes = eligibleSegments.reduce((sum, segment) => sum + segment.collectedBytes, 0);
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
-  if (collected <= bytes * collectedShareMax) return undefined;
-  const last = rewritable.findLastIndex((segment) => segment.collectedBytes > 0);
-  const endSequence = rewritable[last]?.endSequence ?? 0;
+  if (collectedBytes <= bytes * collectedRatioMax) return undefined;
+  const last = eligibleSegments.findLastIndex((segment) => segment.collectedBytes > 0);
+  const endSequence = eligibleSegments[last]?.endSequence ?? 0;
   // Forgotten entries after this sequence can't be removed until the next checkpoint.
   let cleanSequence = Number.MAX_SAFE_INTEGER;
-  for (const [position, segment] of rewritable.slice(0, last + 1).entries()) {
+  for (const [position, segment] of eligibleSegments.slice(0, last + 1).entries()) {
     if (segment.isPending) {
       cleanSequence = Math.min(cleanSequence, segment.cleanSequence);
       continue;

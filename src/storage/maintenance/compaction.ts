@@ -35,7 +35,7 @@ import { throwIfStopped, CpuThrottle } from './cpu-throttle.ts';
 import { freeBytes } from '../../core/bytes/byte-pool.ts';
 
 /** A segment is "sparse" if at most this fraction of it is live. Only its live entries are read, at offsets taken from the index. */
-const sparseShareMax = 1 / 8;
+const sparseRatioMax = 1 / 8;
 /** Scanning this many index slots costs about as much as looking up one log entry in the index. */
 const slotsPerEntryMax = 16;
 
@@ -57,7 +57,7 @@ export interface CompactionOptions {
   readonly endSequence: number;
   readonly bytesPerSecond: number;
   /** The fraction of event loop time that the compaction may use; see `CpuThrottle`. */
-  readonly share: number;
+  readonly cpuFraction: number;
   /** Fsyncs the log, so that every entry that the index points to is durable. */
   readonly syncLog: () => Promise<void>;
   /** Aborted when the store closes. */
@@ -105,7 +105,7 @@ class Compaction {
 
   async run(): Promise<CompactionResult> {
     const { disk, run, random, index } = this.#options;
-    const collectedBefore = collectedBytesOf(run);
+    const initialCollectedBytes = sumCollectedBytes(run);
     const first = run[0];
     const last = run.at(-1);
     assert(first !== undefined && last !== undefined, 'expected at least one segment to compact');
@@ -129,7 +129,7 @@ class Compaction {
       index.segments.add(segment);
       await this.#replace(segment);
       // Some entries were forgotten after they had been copied, so the output contains them too.
-      const purgedBytes = collectedBytesOf(run) - collectedBefore;
+      const purgedBytes = sumCollectedBytes(run) - initialCollectedBytes;
       const deadCopiedBytes = this.#movedBytes - segment.liveBytes;
       segment.collectedBytes += this.#collectedBytes + Math.min(purgedBytes, deadCopiedBytes);
       if (this.#dropBytes + this.#collectedBytes === 0) segment.fullyLiveBytes = this.#movedBytes;
@@ -146,12 +146,12 @@ class Compaction {
   async #copy(output: CompactionFile): Promise<void> {
     const { run, endSequence } = this.#options;
     await output.start();
-    const live = await this.#findLive();
+    const liveOffsets = await this.#findLiveOffsets();
     for (const [position, segment] of run.entries()) {
       const isNeededForReplay = this.#isNeededForReplay(position);
-      // Check again that the segment is sparse. An entry that was forgotten during the index scan is missing from `live`, but may have to
+      // Check again that the segment is sparse. An entry that was forgotten during the index scan is missing from `liveOffsets`, but may have to
       // be kept.
-      const offsets = this.#isSparse(position) ? live.get(segment) : undefined;
+      const offsets = this.#isSparse(position) ? liveOffsets.get(segment) : undefined;
       const chunks =
         offsets === undefined
           ? readEntryChunks(segment, this.#options)
@@ -174,7 +174,7 @@ class Compaction {
   #isSparse(position: number): boolean {
     const segment = this.#options.run[position];
     if (segment === undefined) return false;
-    if (!segment.isCorrupt && segment.liveBytes > segment.end * sparseShareMax) return false;
+    if (!segment.isCorrupt && segment.liveBytes > segment.end * sparseRatioMax) return false;
     if (this.#options.keepsDrops && segment.dropBytes > 0) return false;
     return !(this.#isNeededForReplay(position) && segment.collectedBytes > 0);
   }
@@ -183,25 +183,26 @@ class Compaction {
    * Scans the index for the offsets of the live entries in sparse segments. Returns an empty map if it is cheaper to read those segments in
    * full and look up each entry.
    */
-  async #findLive(): Promise<ReadonlyMap<Segment, Uint32Array>> {
+  async #findLiveOffsets(): Promise<ReadonlyMap<Segment, Uint32Array>> {
     const { run, index, clock } = this.#options;
-    let entries = 0;
-    let slots = 0;
-    const sparse = run.filter((_, position) => this.#isSparse(position));
-    for (const segment of sparse) entries += this.#endSequenceOf(run.indexOf(segment)) - segment.sequence;
-    for (const space of index.spaces()) slots += space.keys;
-    const isCheap = slots <= slotsPerEntryMax * entries;
-    if (!isCheap && !sparse.some(({ isCorrupt }) => isCorrupt)) return new Map();
-    return await findLiveOffsets(index, sparse, { throttle: this.#throttle, clock });
+    let entryCount = 0;
+    let slotCount = 0;
+    const sparseSegments = run.filter((_, position) => this.#isSparse(position));
+    for (const segment of sparseSegments)
+      entryCount += this.#endSequenceAt(run.indexOf(segment)) - segment.sequence;
+    for (const space of index.spaces()) slotCount += space.keyCount;
+    const isCheap = slotCount <= slotsPerEntryMax * entryCount;
+    if (!isCheap && !sparseSegments.some(({ isCorrupt }) => isCorrupt)) return new Map();
+    return await findLiveOffsets(index, sparseSegments, { throttle: this.#throttle, clock });
   }
 
-  #endSequenceOf(position: number): number {
+  #endSequenceAt(position: number): number {
     return this.#options.run[position + 1]?.sequence ?? this.#options.endSequence;
   }
 
   /** Whether an older segment may hold versions that entries of this segment superseded. */
   #isNeededForReplay(position: number): boolean {
-    return this.#endSequenceOf(position) > this.#options.cleanSequence;
+    return this.#endSequenceAt(position) > this.#options.cleanSequence;
   }
 
   #copyChunk(input: InputChunk, output: CompactionFile): void {
@@ -214,7 +215,7 @@ class Compaction {
         continue;
       const stub = token === undefined ? undefined : this.#stubEntry(entry, chunk.bytes);
       const bytes = stub ?? chunk.bytes.subarray(entry.start, entry.start + entry.length);
-      const to = output.add(bytes, chunk.sequence + index);
+      const outputOffset = output.add(bytes, chunk.sequence + index);
       if (token === undefined) {
         this.#collectedBytes += entry.length;
         continue;
@@ -222,7 +223,14 @@ class Compaction {
       if (entry.kind !== recordKind) continue;
       this.#movedBytes += bytes.length;
       const space = this.#spaceNumber(entry.spaceName);
-      this.#moves.add({ token, segment: position, space, length: bytes.length, from: location.offset, to });
+      this.#moves.add({
+        token,
+        segment: position,
+        space,
+        length: bytes.length,
+        sourceOffset: location.offset,
+        outputOffset,
+      });
     }
   }
 
@@ -232,7 +240,7 @@ class Compaction {
     if (entry.kind !== recordKind) return undefined;
     const expiresAtMs = encodedExpiry(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
-    const stub = createStub(decodeRecord(payloadOf(entry, bytes), index.partitioner), checksum);
+    const stub = createStub(decodeRecord(entryPayload(entry, bytes), index.partitioner), checksum);
     return stub && withPayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
   }
 
@@ -243,13 +251,14 @@ class Compaction {
       // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
       const token = encodedToken(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
       const space = index.findSpace(entry.spaceName);
-      if (space === undefined || index.slotAt(space.table(token), token, location) < 0) return undefined;
-      if (!space.isOwn && !space.isTree) this.#mayHoldHints = true;
+      if (space === undefined || index.findByLocation(space.table(token), token, location) < 0)
+        return undefined;
+      if (!space.isReplicaSpace && !space.isTree) this.#mayHoldHints = true;
       return token;
     }
-    const isOwn = entry.spaceName === '';
-    const keepsDrop = keepsDrops && !isOwn;
-    const drop = keepsDrop ? decodeDrop(payloadOf(entry, bytes)) : undefined;
+    const isReplicaSpace = entry.spaceName === '';
+    const keepsDrop = keepsDrops && !isReplicaSpace;
+    const drop = keepsDrop ? decodeDrop(entryPayload(entry, bytes)) : undefined;
     if (drop === undefined) return undefined;
     this.#dropBytes += entry.length;
     return index.partitioner.tokenOf(drop.key);
@@ -264,14 +273,14 @@ class Compaction {
     if (entry.kind !== recordKind) return true;
     if (!isEncodedDeleteOrExpiry(bytes, entry.payloadStart)) return false;
     const { index, floors } = this.#options;
-    const record = decodeRecord(payloadOf(entry, bytes), index.partitioner);
+    const record = decodeRecord(entryPayload(entry, bytes), index.partitioner);
     const { key, token, version } = record;
     // If this version was evicted from a cache, so were all versions that it superseded.
     if (index.cutoffs.isEvicted(record)) return false;
     if (!isCollectable(version, floors.tokenFloor(token))) return false;
     // The entry is not needed if the key has a newer, intact version, which supersedes everything that this entry superseded.
-    const slot = index.find(index.ownSpace, key, token);
-    return slot < 0 || index.ownSpace.table(token).isCorruptAt(slot);
+    const slot = index.find(index.replicaSpace, key, token);
+    return slot < 0 || index.replicaSpace.table(token).isCorruptAt(slot);
   }
 
   #spaceNumber(name: string): number {
@@ -302,21 +311,25 @@ class Compaction {
     segment.sealed = true;
     segment.dropBytes = this.#dropBytes;
     segment.mayHoldHints = this.#mayHoldHints;
-    for (let next = 0; next < this.#moves.count; next += storageLimits.compactionSlotsPerTick) {
+    for (
+      let moveIndex = 0;
+      moveIndex < this.#moves.count;
+      moveIndex += storageLimits.compactionSlotsPerTick
+    ) {
       // Continue even if the store is closing. A partly updated index would point to a deleted file.
-      await this.#throttle.runSliceUnabortable(() => this.#repoint(next, segment));
+      await this.#throttle.runSliceUnabortable(() => this.#relocateSlots(moveIndex, segment));
       await yieldToEventLoop(clock);
     }
     this.#moves.clear();
     for (const source of run) index.segments.remove(source);
   }
 
-  /** Points one batch of index slots to the output segment, starting at move number `from`. */
-  #repoint(from: number, segment: Segment): void {
+  /** Points one batch of index slots to the output segment, starting at move number `firstMove`. */
+  #relocateSlots(firstMove: number, segment: Segment): void {
     const { index, run } = this.#options;
-    const end = Math.min(from + storageLimits.compactionSlotsPerTick, this.#moves.count);
-    for (let next = from; next < end; next++) {
-      const move = this.#moves.at(next);
+    const end = Math.min(firstMove + storageLimits.compactionSlotsPerTick, this.#moves.count);
+    for (let moveIndex = firstMove; moveIndex < end; moveIndex++) {
+      const move = this.#moves.at(moveIndex);
       const source = run[move.segment];
       const space = this.#spaces[move.space];
       assert(
@@ -325,10 +338,14 @@ class Compaction {
       );
       const table = space.table(move.token);
       const { length } = move;
-      const slot = index.slotAt(table, move.token, { segment: source, offset: move.from, length });
+      const slot = index.findByLocation(table, move.token, {
+        segment: source,
+        offset: move.sourceOffset,
+        length,
+      });
       if (slot < 0) continue;
       const previousLength = table.lengthAt(slot);
-      table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.to, length });
+      table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.outputOffset, length });
       space.adjustCounts(0, length - previousLength);
       source.addLiveBytes(-previousLength);
       segment.addLiveBytes(length);
@@ -336,15 +353,15 @@ class Compaction {
   }
 }
 
-function payloadOf(entry: EntryView, bytes: Uint8Array): Uint8Array {
+function entryPayload(entry: EntryView, bytes: Uint8Array): Uint8Array {
   return bytes.subarray(entry.payloadStart, entry.start + entry.length);
 }
 
-function collectedBytesOf(run: readonly Segment[]): number {
+function sumCollectedBytes(run: readonly Segment[]): number {
   return run.reduce((sum, segment) => sum + segment.collectedBytes, 0);
 }
 
-/** An entry that was copied from offset `from` of an input segment to offset `to` of the output. */
+/** An entry that was copied from offset `sourceOffset` of an input segment to offset `outputOffset` of the output. */
 interface Move {
   readonly token: Token;
   /** Position of the input segment in the run. The next field, `space`, is the position of the key space in `Compaction.#spaces`. */
@@ -352,8 +369,8 @@ interface Move {
   readonly space: number;
   /** The entry's length in the output. A stub is shorter than its original. */
   readonly length: number;
-  readonly from: number;
-  readonly to: number;
+  readonly sourceOffset: number;
+  readonly outputOffset: number;
 }
 
 const moveWords = 7;
@@ -372,21 +389,21 @@ class MoveList {
   }
 
   add(move: Move): void {
-    const at = this.#count * moveWords;
-    if (at === this.#words.length) {
-      const grown = new Uint32Array(this.#words.length * 2);
-      grown.set(this.#words);
+    const start = this.#count * moveWords;
+    if (start === this.#words.length) {
+      const newWords = new Uint32Array(this.#words.length * 2);
+      newWords.set(this.#words);
       freeBytes(this.#words);
-      this.#words = grown;
+      this.#words = newWords;
     }
     const words = this.#words;
-    words[at] = move.token.high;
-    words[at + 1] = move.token.low;
-    words[at + 2] = move.from;
-    words[at + 3] = move.to;
-    words[at + 4] = move.length;
-    words[at + 5] = move.segment;
-    words[at + 6] = move.space;
+    words[start] = move.token.high;
+    words[start + 1] = move.token.low;
+    words[start + 2] = move.sourceOffset;
+    words[start + 3] = move.outputOffset;
+    words[start + 4] = move.length;
+    words[start + 5] = move.segment;
+    words[start + 6] = move.space;
     this.#count++;
   }
 
@@ -401,8 +418,8 @@ class MoveList {
     const at = index * moveWords;
     return {
       token: { high: words[at] ?? outOfRange(), low: words[at + 1] ?? outOfRange() },
-      from: words[at + 2] ?? outOfRange(),
-      to: words[at + 3] ?? outOfRange(),
+      sourceOffset: words[at + 2] ?? outOfRange(),
+      outputOffset: words[at + 3] ?? outOfRange(),
       length: words[at + 4] ?? outOfRange(),
       segment: words[at + 5] ?? outOfRange(),
       space: words[at + 6] ?? outOfRange(),

@@ -36,7 +36,7 @@ test('work takes its share of the time and no more', async () => {
   const share = new CpuThrottle({ clock, signal: never });
   for (let slice = 0; slice < 1_000; slice++) await share.runSlice(() => (clock.worked += 1));
   const taken = clock.worked / clock.monotonicNow();
-  assert.ok(Math.abs(taken - storageLimits.maintenanceShare) < 0.01, `${taken} of the time`);
+  assert.ok(Math.abs(taken - storageLimits.maintenanceCpuFraction) < 0.01, `${taken} of the time`);
 });
 
 test('short slices of work accumulate before a pause', async () => {

@@ -20,12 +20,16 @@ const sliceMsMax = 50;
 export class CpuThrottle {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
-  readonly #share: number;
+  readonly #cpuFraction: number;
   #pauseDebtMs = 0;
 
-  /** `signal` is aborted when the store closes. `share` is between 0 and 1, and defaults to `storageLimits.maintenanceShare`. */
-  constructor(options: { readonly clock: Clock; readonly signal: AbortSignal; readonly share?: number }) {
-    this.#share = options.share ?? storageLimits.maintenanceShare;
+  /** `signal` is aborted when the store closes. `cpuFraction` is between 0 and 1, and defaults to `storageLimits.maintenanceCpuFraction`. */
+  constructor(options: {
+    readonly clock: Clock;
+    readonly signal: AbortSignal;
+    readonly cpuFraction?: number;
+  }) {
+    this.#cpuFraction = options.cpuFraction ?? storageLimits.maintenanceCpuFraction;
     this.#clock = options.clock;
     this.#signal = options.signal;
   }
@@ -42,7 +46,7 @@ export class CpuThrottle {
     const startMs = this.#clock.monotonicNow();
     work();
     const workMs = Math.min(sliceMsMax, this.#clock.monotonicNow() - startMs);
-    this.#pauseDebtMs += (workMs * (1 - this.#share)) / this.#share;
+    this.#pauseDebtMs += (workMs * (1 - this.#cpuFraction)) / this.#cpuFraction;
     if (this.#pauseDebtMs < pauseMsMin) return;
     const pauseMs = this.#pauseDebtMs;
     this.#pauseDebtMs = 0;

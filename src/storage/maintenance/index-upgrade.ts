@@ -31,7 +31,7 @@ export class IndexUpgrade {
   readonly #options: IndexUpgradeOptions;
   readonly #stop = new AbortController();
   /** The upgrade task, once it has started. It never rejects. */
-  #running: Promise<void> | undefined;
+  #task: Promise<void> | undefined;
 
   constructor(options: IndexUpgradeOptions) {
     this.#options = options;
@@ -40,7 +40,7 @@ export class IndexUpgrade {
   /** Starts the upgrade in the background. Does nothing if no slot needs it, or if it has already been started. */
   start(): void {
     if (this.#options.index.branches.unknownSlots === 0) return;
-    this.#running ??= this.#run().catch((error: unknown) => {
+    this.#task ??= this.#run().catch((error: unknown) => {
       if (errorCodeOf(error) === 'STORE_CLOSED') return;
       const message = `the index upgrade failed, and may be repeated at the next start: ${errorMessageOf(error)}`;
       this.#options.observer.log('warn', 'index.upgrade-failed', message);
@@ -49,7 +49,7 @@ export class IndexUpgrade {
 
   async stop(): Promise<void> {
     this.#stop.abort();
-    await this.#running;
+    await this.#task;
   }
 
   async #run(): Promise<void> {
@@ -59,12 +59,12 @@ export class IndexUpgrade {
       keys,
     });
     const throttle = new CpuThrottle({ clock, signal: this.#stop.signal });
-    for (const table of index.ownSpace.tables) {
-      let from = table.count === 0 ? undefined : table.tokenAt(table.firstSlot());
-      while (from !== undefined) {
-        const start = from;
+    for (const table of index.replicaSpace.tables) {
+      let cursor = table.count === 0 ? undefined : table.tokenAt(table.firstSlot());
+      while (cursor !== undefined) {
+        const start = cursor;
         await throttle.runSlice(() => {
-          from = this.#upgradeSlice(table, start);
+          cursor = this.#upgradeSlice(table, start);
         });
         await yieldToEventLoop(clock);
       }
@@ -77,13 +77,13 @@ export class IndexUpgrade {
   /**
    * Upgrades as many slots as fit into one event loop tick. Returns the token to resume at, since slot numbers may change between ticks.
    */
-  #upgradeSlice(table: PartitionIndex, from: Token): Token | undefined {
-    const { sweptSlotsPerTick, sweptSlotsPerRead } = storageLimits;
-    let work = 0;
-    for (let slot = table.seek(from); slot >= 0; slot = table.slotAfter(slot)) {
-      if (work++ >= sweptSlotsPerTick && !table.isTokenAt(slot, from)) return table.tokenAt(slot);
+  #upgradeSlice(table: PartitionIndex, start: Token): Token | undefined {
+    const { sweepSlotsPerTick, sweepSlotsPerRead } = storageLimits;
+    let cost = 0;
+    for (let slot = table.seek(start); slot >= 0; slot = table.slotAfter(slot)) {
+      if (cost++ >= sweepSlotsPerTick && !table.isTokenAt(slot, start)) return table.tokenAt(slot);
       if (table.branchAt(slot) !== unknownBranch) continue;
-      work += 2 * sweptSlotsPerRead;
+      cost += 2 * sweepSlotsPerRead;
       this.#upgradeSlot(table, slot);
     }
     return undefined;
@@ -92,9 +92,9 @@ export class IndexUpgrade {
   /** Upgrades one slot. If its entry is unreadable, the slot is marked as corrupt instead; a later repair then writes a complete slot. */
   #upgradeSlot(table: PartitionIndex, slot: number): void {
     const { index, entries } = this.#options;
-    const key = entries.readKeySync(index.locationOf(table, slot), 0, table.tokenAt(slot));
+    const key = entries.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
     if (key === undefined) return table.markCorrupt(slot);
-    index.loadExpiry(index.ownSpace, table, slot);
-    table.replace(slot, { ...table.read(slot), branchOrdinal: index.branches.ordinalOf(keyBytes(key)) });
+    index.loadExpiry(index.replicaSpace, table, slot);
+    table.replace(slot, { ...table.read(slot), branchOrdinal: index.branches.intern(keyBytes(key)) });
   }
 }

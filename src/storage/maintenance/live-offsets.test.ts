@@ -40,7 +40,7 @@ async function fixture(): Promise<Fixture> {
 /** Gives a key an entry of ten bytes at a place. */
 function location(index: LogIndex, space: string, key: string, segment: Segment, offset: number): void {
   const record = createRecord({ key });
-  index.cacheKey(index.ownSpace, record);
+  index.cacheKey(index.replicaSpace, record);
   index.applyRecord(index.space(space), record, { segment, offset, length: 10 });
 }
 
@@ -73,9 +73,9 @@ test('a walk misses no remaining key, whichever keys are added and removed durin
       for (let change = 0; change < 300; change++) {
         const gone = (ticks * 300 + change) * 7;
         const { key, token } = createRecord({ key: `key ${gone}` });
-        const table = index.ownSpace.table(token);
-        const slot = index.find(index.ownSpace, key, token);
-        if (slot >= 0) index.removeSlot(index.ownSpace, table, slot);
+        const table = index.replicaSpace.table(token);
+        const slot = index.find(index.replicaSpace, key, token);
+        if (slot >= 0) index.removeSlot(index.replicaSpace, table, slot);
         staying.delete(10 * gone);
         location(index, '', `new ${ticks} ${change}`, second, 10 * change);
       }
@@ -94,7 +94,7 @@ test('a walk misses no remaining key, whichever keys are added and removed durin
 test('a walk finishes, however many keys share one token', async () => {
   const { index, segments } = await fixture();
   const [first] = segments;
-  const table = index.ownSpace.tables[0];
+  const table = index.replicaSpace.tables[0];
   assert.ok(table !== undefined);
   const one = createSlotEntry({
     tokenHigh: 5,

@@ -25,11 +25,11 @@ export async function findLiveOffsets(
   for (const space of index.spaces()) {
     for (const table of space.tables) {
       // Slots move as keys are added and removed, so the scan resumes from a token instead of a slot number.
-      let from: Token | undefined = { high: 0, low: 0 };
-      while (from !== undefined) {
-        const start: Token = from;
+      let cursor: Token | undefined = { high: 0, low: 0 };
+      while (cursor !== undefined) {
+        const start: Token = cursor;
         await throttle.runSlice(() => {
-          from = collector.scan(table, start);
+          cursor = collector.scan(table, start);
         });
         if (collector.visitedThisTick < storageLimits.compactionScanSlotsPerTick) continue;
         collector.visitedThisTick = 0;
@@ -84,9 +84,9 @@ class OffsetList {
 
   add(offset: number): void {
     if (this.#count === this.#words.length) {
-      const grown = new Uint32Array(this.#words.length * 2);
-      grown.set(this.#words);
-      this.#words = grown;
+      const newWords = new Uint32Array(this.#words.length * 2);
+      newWords.set(this.#words);
+      this.#words = newWords;
     }
     this.#words[this.#count++] = offset;
   }

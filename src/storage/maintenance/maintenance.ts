@@ -21,21 +21,21 @@ import type { Random } from '../../ports/random.ts';
 import { copyStore } from './backup.ts';
 import type { Checkpointer } from './checkpointer.ts';
 import {
-  dueAfterBytes,
+  checkpointIntervalBytes,
   isCheckpointDue,
   canRewriteMore,
   type CheckpointSizes,
 } from './checkpoint-schedule.ts';
 import { compact } from './compaction.ts';
 import {
-  compactionShare,
+  compactionTimeFraction,
   planCompaction,
   planForFullDisk,
   createRun,
   type CompactionCandidate,
   type CompactionRun,
 } from './compaction-plan.ts';
-import { ExpiredValues } from './expired-values.ts';
+import { ExpiredBytesEstimator } from './expired-bytes-estimator.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { AppliedPosition } from '../recovery/applied-position.ts';
 import type { LogReserve } from '../log/log-reserve.ts';
@@ -75,17 +75,17 @@ interface PendingResult {
 }
 
 export class Maintenance {
-  readonly expired: ExpiredValues;
+  readonly expiryEstimator: ExpiredBytesEstimator;
   readonly #options: Required<MaintenanceOptions>;
   readonly #stop = new AbortController();
   /** The last queued task; never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
   /** Segments that compaction has replaced. They are deleted after the next checkpoint. */
-  #replaced: Segment[] = [];
-  readonly #pending = new Map<Segment, PendingResult>();
+  #replacedSegments: Segment[] = [];
+  readonly #pendingOutputs = new Map<Segment, PendingResult>();
   #bytesSinceCheckpoint: number;
   /** When `#bytesSinceCheckpoint` reaches this value, a maintenance pass checks whether a checkpoint is due. */
-  #dueAfterBytes: number;
+  #checkpointIntervalBytes: number;
   #bytesSinceReserve = 0;
   /** The earliest monotonic time at which compaction may be retried after it has failed on a full disk. */
   #reclaimRetryAtMs = 0;
@@ -107,9 +107,9 @@ export class Maintenance {
       compactionDeadBytesMin:
         options.compactionDeadBytesMin ?? storageLimits.compactionDeadSegmentsDefault * segmentBytesMax,
     };
-    this.expired = new ExpiredValues(options);
+    this.expiryEstimator = new ExpiredBytesEstimator(options);
     this.#bytesSinceCheckpoint = options.bytesSinceCheckpoint;
-    this.#dueAfterBytes = this.#options.checkpointAfterBytes;
+    this.#checkpointIntervalBytes = this.#options.checkpointAfterBytes;
   }
 
   get compactions(): number {
@@ -124,11 +124,11 @@ export class Maintenance {
   onAppended(bytes: number): void {
     this.#bytesSinceCheckpoint += bytes;
     this.#bytesSinceReserve += bytes;
-    if (this.#bytesSinceReserve >= storageLimits.reserveStepShare * this.#options.segmentBytesMax) {
+    if (this.#bytesSinceReserve >= storageLimits.reserveStepFraction * this.#options.segmentBytesMax) {
       this.#bytesSinceReserve = 0;
       this.#enqueue(async () => void (await this.#replenishReserve())).catch(() => undefined);
     }
-    if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#dueAfterBytes) return;
+    if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#checkpointIntervalBytes) return;
     this.#hasSealed = false;
     this.#queuePass();
   }
@@ -139,7 +139,7 @@ export class Maintenance {
    */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
-    if (this.expired.shouldScanNow()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
+    if (this.expiryEstimator.shouldScanNow()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
     if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
@@ -147,11 +147,14 @@ export class Maintenance {
   get #deadBytes(): number {
     return this.#options.index.segments
       .inOrder()
-      .reduce((sum, segment) => sum + segment.end - segment.liveBytes + this.expired.bytesIn(segment), 0);
+      .reduce(
+        (sum, segment) => sum + segment.end - segment.liveBytes + this.expiryEstimator.expiredBytes(segment),
+        0,
+      );
   }
 
   #scanExpired(): Promise<void> {
-    return this.expired.scan(this.#stop.signal);
+    return this.expiryEstimator.scan(this.#stop.signal);
   }
 
   /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
@@ -202,26 +205,28 @@ export class Maintenance {
   async reclaimSpace(seal: () => Promise<void>): Promise<boolean> {
     const { clock, spares, reserve } = this.#options;
     if (clock.monotonicNow() < this.#reclaimRetryAtMs) return false;
-    const [before, hadReplaced] = [this.#compactions, this.#replaced.length > 0];
+    const [initialCompactions, hadReplacedSegments] = [this.#compactions, this.#replacedSegments.length > 0];
     await this.#tryTask('compaction of a full disk', async () => {
       try {
-        await this.#enqueue(() => spares.withoutSpares(() => this.#freeAll(seal)));
+        await this.#enqueue(() => spares.withoutSpares(() => this.#reclaimAll(seal)));
       } catch (error) {
         this.#reclaimRetryAtMs = clock.monotonicNow() + storageLimits.diskProbeIntervalMs;
         throw error;
       }
     });
-    const hasFreed = this.#compactions > before || (hadReplaced && this.#replaced.length === 0);
-    if (!hasFreed && reserve.isInUse) reserve.shareWithDeletes();
-    return hasFreed;
+    const hasFreedSpace =
+      this.#compactions > initialCompactions || (hadReplacedSegments && this.#replacedSegments.length === 0);
+    if (!hasFreedSpace && reserve.isInUse) reserve.shareWithDeletes();
+    return hasFreedSpace;
   }
 
-  async #freeAll(seal: () => Promise<void>): Promise<void> {
+  async #reclaimAll(seal: () => Promise<void>): Promise<void> {
     const { index, reserve, segmentBytesMax } = this.#options;
     await this.#deleteReplaced();
-    if (this.expired.shouldScanNow()) await this.#scanExpired();
+    if (this.expiryEstimator.shouldScanNow()) await this.#scanExpired();
     const last = index.segments.inOrder().at(-1);
-    if (last?.sealed === false && last.liveBytes - this.expired.bytesIn(last) < last.end / 2) await seal();
+    if (last?.sealed === false && last.liveBytes - this.expiryEstimator.expiredBytes(last) < last.end / 2)
+      await seal();
     for (;;) {
       const candidates = this.#candidates();
       // Compacting a run is sure to succeed if its output fits into the reserve. If there is no such run, try a run whose output fits into
@@ -244,35 +249,35 @@ export class Maintenance {
     await seal();
     await this.#deleteReplaced();
     await this.#scanExpired();
-    for (let doneId = 0; ;) {
-      const plan = this.#nextToClean(doneId);
+    for (let lastCompactedId = 0; ;) {
+      const plan = this.#nextFullCompactionRun(lastCompactedId);
       if (plan === undefined) return;
-      doneId = this.#options.index.segments.inOrder()[plan.to]?.lastId ?? Number.MAX_SAFE_INTEGER;
+      lastCompactedId = this.#options.index.segments.inOrder()[plan.to]?.lastId ?? Number.MAX_SAFE_INTEGER;
       await this.#compactRun(plan);
       await this.#deleteReplaced();
     }
   }
 
-  /** Finds the next run to compact after the segment with id `doneId`. The run has dead entries, and its output fits into one segment. */
-  #nextToClean(doneId: number): CompactionRun | undefined {
+  /** Finds the next run to compact after the segment with id `lastCompactedId`. The run has dead entries, and its output fits into one segment. */
+  #nextFullCompactionRun(lastCompactedId: number): CompactionRun | undefined {
     const { index, segmentBytesMax, position } = this.#options;
     const segments = index.segments.inOrder();
     const isClean = (segment: Segment): boolean =>
-      segment.isFullyLive && segment.cleanSequence > 0 && this.expired.bytesIn(segment) === 0;
+      segment.isFullyLive && segment.cleanSequence > 0 && this.expiryEstimator.expiredBytes(segment) === 0;
     // All entries of a clean segment are live, so no entry up to the current sequence supersedes any of them.
     for (const segment of segments) if (isClean(segment)) segment.cleanSequence = position().sequence;
     const candidates = this.#candidates();
     let from = -1;
-    let keptBytes = 0;
-    for (const [at, segment] of segments.entries()) {
-      if (segment.firstId <= doneId) continue;
-      keptBytes += segment.liveBytes;
-      const shouldCompact = candidates[at]?.isEligible === true && !isClean(segment);
-      if (from >= 0 && (!shouldCompact || keptBytes > segmentBytesMax))
-        return createRun(candidates, from, at - 1);
+    let retainedBytes = 0;
+    for (const [segmentIndex, segment] of segments.entries()) {
+      if (segment.firstId <= lastCompactedId) continue;
+      retainedBytes += segment.liveBytes;
+      const shouldCompact = candidates[segmentIndex]?.isEligible === true && !isClean(segment);
+      if (from >= 0 && (!shouldCompact || retainedBytes > segmentBytesMax))
+        return createRun(candidates, from, segmentIndex - 1);
       if (from >= 0 || !shouldCompact) continue;
-      from = at;
-      keptBytes = segment.liveBytes;
+      from = segmentIndex;
+      retainedBytes = segment.liveBytes;
     }
     return from < 0 ? undefined : createRun(candidates, from, segments.length - 1);
   }
@@ -285,7 +290,7 @@ export class Maintenance {
 
   /** Writes a final checkpoint, so that the next start has nothing to replay. Call it after `stop`. */
   async finish(): Promise<void> {
-    if (this.#bytesSinceCheckpoint > 0 || this.#replaced.length > 0) await this.#checkpoint();
+    if (this.#bytesSinceCheckpoint > 0 || this.#replacedSegments.length > 0) await this.#checkpoint();
   }
 
   #enqueue(task: () => Promise<void>): Promise<void> {
@@ -317,32 +322,36 @@ export class Maintenance {
     }
     this.#deadBytesLeft = this.#deadBytes;
     const { checkpointer, checkpointAfterBytes } = this.#options;
-    this.#dueAfterBytes = dueAfterBytes(checkpointer.estimateBytes(), checkpointAfterBytes);
+    this.#checkpointIntervalBytes = checkpointIntervalBytes(
+      checkpointer.estimateBytes(),
+      checkpointAfterBytes,
+    );
   }
 
   #isCheckpointDue(): boolean {
     const { reserve, checkpointAfterBytes } = this.#options;
-    if (reserve.isInUse && this.#replaced.length > 0) return true;
+    if (reserve.isInUse && this.#replacedSegments.length > 0) return true;
     return isCheckpointDue(this.#checkpointSizes(), checkpointAfterBytes);
   }
 
   #checkpointSizes(): CheckpointSizes {
-    const bytesOf = (segments: readonly Segment[]): number => segments.reduce((sum, { end }) => sum + end, 0);
+    const totalBytes = (segments: readonly Segment[]): number =>
+      segments.reduce((sum, { end }) => sum + end, 0);
     return {
       indexBytes: this.#options.checkpointer.estimateBytes(),
       appendedBytes: this.#bytesSinceCheckpoint,
-      replacedBytes: bytesOf(this.#replaced),
-      writtenBytes: bytesOf([...this.#pending.keys()]),
+      replacedBytes: totalBytes(this.#replacedSegments),
+      writtenBytes: totalBytes([...this.#pendingOutputs.keys()]),
     };
   }
 
   /** Deletes the files that compaction has replaced. This requires a new checkpoint that no longer refers to them. */
   async #deleteReplaced(): Promise<void> {
-    if (this.#replaced.length === 0) return;
+    if (this.#replacedSegments.length === 0) return;
     await this.#checkpoint().catch((error: unknown) => {
       // On a full disk, the replaced files may have been deleted although the checkpoint failed. Ignore the error then, since the missing
       // checkpoint only slows the next start.
-      if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
+      if (errorCodeOf(error) !== 'DISK_FULL' || this.#replacedSegments.length > 0) throw error;
     });
   }
 
@@ -352,7 +361,7 @@ export class Maintenance {
     this.#bytesSinceCheckpoint = 0;
     const { checkpointer, observer, reserve } = this.#options;
     if (reserve.isInUse) {
-      await this.#freeReplaced();
+      await this.#deleteReplacedAndCheckpoints();
       // A checkpoint only speeds up recovery, so it must not use the space that deletes and compaction need.
       if (!(await this.#replenishReserve()))
         throw new StoreError('DISK_FULL', 'there is not enough disk space to write a checkpoint');
@@ -363,19 +372,19 @@ export class Maintenance {
   }
 
   async #recycleReplaced(): Promise<void> {
-    await this.#options.spares.recycle(this.#replaced);
-    this.#replaced = [];
+    await this.#options.spares.recycle(this.#replacedSegments);
+    this.#replacedSegments = [];
     // Advance `cleanSequence` only now. Until this point, a crash could have brought back the replaced files and their superseded entries.
-    for (const [segment, { cleanSequence }] of this.#pending) segment.cleanSequence = cleanSequence;
-    this.#pending.clear();
+    for (const [segment, { cleanSequence }] of this.#pendingOutputs) segment.cleanSequence = cleanSequence;
+    this.#pendingOutputs.clear();
   }
 
   /**
    * Deletes the files that compaction has replaced, without writing a checkpoint. Existing checkpoints refer to these files, so all
    * checkpoints are deleted too, and the next start replays the whole log. Returns false if there are no replaced files.
    */
-  async #freeReplaced(): Promise<boolean> {
-    if (this.#replaced.length === 0) return false;
+  async #deleteReplacedAndCheckpoints(): Promise<boolean> {
+    if (this.#replacedSegments.length === 0) return false;
     await this.#options.checkpointer.removeAll();
     await this.#recycleReplaced();
     return true;
@@ -392,7 +401,7 @@ export class Maintenance {
       try {
         return await work();
       } catch (error) {
-        if (errorCodeOf(error) === 'DISK_FULL' && (await this.#freeExpendable(purpose))) continue;
+        if (errorCodeOf(error) === 'DISK_FULL' && (await this.#deleteExpendableFiles(purpose))) continue;
         if (this.#options.reserve.isInUse) await this.#replenishReserve();
         throw error;
       }
@@ -403,9 +412,13 @@ export class Maintenance {
    * Frees disk space by removing the most expendable files. If `freesSpace` is set, the caller's work will free space, so the reserve and the
    * last checkpoint may be given up too. Returns false if nothing is left to remove.
    */
-  async #freeExpendable({ freesSpace }: { readonly freesSpace: boolean }): Promise<boolean> {
+  async #deleteExpendableFiles({ freesSpace }: { readonly freesSpace: boolean }): Promise<boolean> {
     const { spares, checkpointer, reserve } = this.#options;
-    if ((await spares.removeAll()) || (await checkpointer.retainNewest(1)) || (await this.#freeReplaced()))
+    if (
+      (await spares.removeAll()) ||
+      (await checkpointer.retainNewest(1)) ||
+      (await this.#deleteReplacedAndCheckpoints())
+    )
       return true;
     return freesSpace && ((await reserve.releaseAll()) || (await checkpointer.retainNewest(0)));
   }
@@ -413,8 +426,8 @@ export class Maintenance {
   /** Compacts the best run; returns false if none is worthwhile. */
   async #compactOnce(): Promise<boolean> {
     const { index, segmentBytesMax, compactionDeadBytesMin: deadBytesMin } = this.#options;
-    const isShortOfSpace = !canRewriteMore(this.#checkpointSizes(), index.segments.bytes);
-    const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin, isShortOfSpace });
+    const isLowOnSpace = !canRewriteMore(this.#checkpointSizes(), index.segments.bytes);
+    const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin, isLowOnSpace });
     if (plan === undefined) return false;
     await this.#compactRun(plan);
     if (this.#isCheckpointDue()) await this.#deleteReplaced();
@@ -423,27 +436,27 @@ export class Maintenance {
 
   #candidates(): CompactionCandidate[] {
     const segments = this.#options.index.segments.inOrder();
-    return segments.map((segment, at) => ({
+    return segments.map((segment, segmentIndex) => ({
       bytes: segment.end,
       liveBytes: segment.liveBytes,
-      expiredBytes: this.expired.bytesIn(segment),
+      expiredBytes: this.expiryEstimator.expiredBytes(segment),
       dropBytes: segment.dropBytes,
       collectedBytes: segment.collectedBytes,
       cleanSequence: segment.cleanSequence,
-      endSequence: segments[at + 1]?.sequence ?? this.#options.position().sequence,
+      endSequence: segments[segmentIndex + 1]?.sequence ?? this.#options.position().sequence,
       mayHoldHints: this.#mayHoldHints(segment),
-      isPending: this.#pending.has(segment),
+      isPending: this.#pendingOutputs.has(segment),
       // A segment with a corrupt header has sequence 0, meaning unknown. Compaction needs the sequences of both this segment and the next.
       isEligible:
         segment.sealed &&
         segment.isReadable &&
-        (at === 0 || segment.sequence !== 0) &&
-        segments[at + 1]?.sequence !== 0,
+        (segmentIndex === 0 || segment.sequence !== 0) &&
+        segments[segmentIndex + 1]?.sequence !== 0,
     }));
   }
 
   #mayHoldHints(segment: Segment): boolean {
-    return segment.mayHoldHints || this.#pending.get(segment)?.replacesHints === true;
+    return segment.mayHoldHints || this.#pendingOutputs.get(segment)?.replacesHints === true;
   }
 
   async #compactRun(plan: CompactionRun): Promise<void> {
@@ -456,13 +469,13 @@ export class Maintenance {
       ...this.#options,
       run,
       keepsDrops: plan.keepsDrops,
-      expiryHorizonMs: this.expired.horizonMs(),
+      expiryHorizonMs: this.expiryEstimator.horizonMs(),
       cleanSequence: plan.cleanSequence,
       endSequence: this.#endSequence(last),
       bytesPerSecond: compactionBytesPerSecond,
-      share: reserve.isInUse
-        ? storageLimits.maintenanceShareMax
-        : compactionShare(this.#candidates(), { deadBytesMin: compactionDeadBytesMin }),
+      cpuFraction: reserve.isInUse
+        ? storageLimits.maintenanceCpuFractionMax
+        : compactionTimeFraction(this.#candidates(), { deadBytesMin: compactionDeadBytesMin }),
       signal: this.#stop.signal,
     };
     const result = await this.#retryOnFullDisk({ freesSpace: true }, () => compact(options)).catch(
@@ -480,11 +493,11 @@ export class Maintenance {
       run.every(({ liveBytes }) => liveBytes === 0),
       'expected compaction to move every live entry before its input is deleted',
     );
-    this.expired.onCompacted(segment, options.expiryHorizonMs);
+    this.expiryEstimator.onCompacted(segment, options.expiryHorizonMs);
     segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
-    const replacesHints = run.some((replaced) => this.#mayHoldHints(replaced));
-    this.#pending.set(segment, { cleanSequence: sequence, replacesHints });
-    this.#replaced.push(...run);
+    const replacesHints = run.some((input) => this.#mayHoldHints(input));
+    this.#pendingOutputs.set(segment, { cleanSequence: sequence, replacesHints });
+    this.#replacedSegments.push(...run);
     this.#compactions++;
     this.#compactedBytes += bytesRead;
   }

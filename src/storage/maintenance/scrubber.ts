@@ -33,7 +33,7 @@ export interface ScrubberOptions {
 
 export class Scrubber {
   readonly #options: ScrubberOptions;
-  readonly #stopping = new AbortController();
+  readonly #stop = new AbortController();
   #inFlight: Promise<ScrubReport> | undefined;
 
   constructor(options: ScrubberOptions) {
@@ -45,7 +45,7 @@ export class Scrubber {
     if (this.#inFlight !== undefined) {
       throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
-    const progress = new ScrubProgress(options, this.#options.clock, this.#stopping.signal);
+    const progress = new ScrubProgress(options, this.#options.clock, this.#stop.signal);
     this.#inFlight = this.#run(progress);
     try {
       return await this.#inFlight;
@@ -56,7 +56,7 @@ export class Scrubber {
 
   /** Stops a running scrub and waits for it. */
   async stop(): Promise<void> {
-    this.#stopping.abort();
+    this.#stop.abort();
     // The caller of `run` gets the error.
     await this.#inFlight?.catch(() => undefined);
   }
@@ -79,7 +79,7 @@ export class Scrubber {
   async #scrubTable(space: KeySpace, table: PartitionIndex, progress: ScrubProgress): Promise<void> {
     let slot = table.firstSlot();
     while (slot >= 0) {
-      const page = this.#pageFrom(table, slot);
+      const page = this.#collectPage(table, slot);
       await this.#scrubPage(space, page, progress);
       await progress.pause();
       if (progress.isStopped) return;
@@ -91,7 +91,7 @@ export class Scrubber {
    * Collects the next batch (page) of entries to verify, starting at slot `first`. Entries with the same token are never split across
    * pages.
    */
-  #pageFrom(table: PartitionIndex, first: number): readonly ScrubEntry[] {
+  #collectPage(table: PartitionIndex, first: number): readonly ScrubEntry[] {
     const page: ScrubEntry[] = [];
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.slotAfter(slot)) {
@@ -99,7 +99,7 @@ export class Scrubber {
       const last = page.at(-1)?.token;
       const isSameToken = last?.high === token.high && last.low === token.low;
       if (bytes >= storageLimits.scrubPageBytes && !isSameToken) break;
-      const location = this.#options.index.locationOf(table, slot);
+      const location = this.#options.index.locationAt(table, slot);
       page.push({ token, location, checksum: table.checksumAt(slot) });
       bytes += location.length;
     }
@@ -144,19 +144,19 @@ class ScrubProgress {
   sumMismatches = 0;
   readonly #options: ScrubOptions;
   readonly #clock: Clock;
-  readonly #stopping: AbortSignal;
+  readonly #stopSignal: AbortSignal;
   readonly #startedMs: number;
 
-  /** `stopping` is aborted when the store closes. */
-  constructor(options: ScrubOptions, clock: Clock, stopping: AbortSignal) {
+  /** `stopSignal` is aborted when the store closes. */
+  constructor(options: ScrubOptions, clock: Clock, stopSignal: AbortSignal) {
     this.#options = options;
     this.#clock = clock;
-    this.#stopping = stopping;
+    this.#stopSignal = stopSignal;
     this.#startedMs = clock.monotonicNow();
   }
 
   get isStopped(): boolean {
-    return this.#stopping.aborted || this.#options.signal?.aborted === true;
+    return this.#stopSignal.aborted || this.#options.signal?.aborted === true;
   }
 
   /** Reports progress, then sleeps as needed to stay within the rate limit. Returns early if the scrub is stopped. */
@@ -166,8 +166,8 @@ class ScrubProgress {
     const delayMs = dueMs - this.#clock.monotonicNow();
     if (delayMs < 1) return await yieldToEventLoop(this.#clock);
     const { signal } = this.#options;
-    const until = signal === undefined ? this.#stopping : AbortSignal.any([signal, this.#stopping]);
-    await sleep(this.#clock, delayMs, until);
+    const abortSignal = signal === undefined ? this.#stopSignal : AbortSignal.any([signal, this.#stopSignal]);
+    await sleep(this.#clock, delayMs, abortSignal);
   }
 
   report(): ScrubReport {

@@ -39,11 +39,11 @@ export async function readChecksummed(disk: Disk, spec: ChecksummedFile): Promis
   const format = Number(/^\{"format":(\d+)/.exec(text)?.[1] ?? spec.format);
   const { formatMin = spec.format } = spec;
   if (format < formatMin || format > spec.format) throw new CorruptFileError(`has format ${format}`, format);
-  const start = `{"format":${format},"crc":"`;
-  const middle = `","${spec.field}":`;
-  const contentAt = start.length + 8 + middle.length;
-  const content = text.slice(contentAt, text.lastIndexOf('}'));
-  if (text !== `${start}${checksumHex(content)}${middle}${content}}\n`) {
+  const prefix = `{"format":${format},"crc":"`;
+  const separator = `","${spec.field}":`;
+  const contentStart = prefix.length + 8 + separator.length;
+  const content = text.slice(contentStart, text.lastIndexOf('}'));
+  if (text !== `${prefix}${checksumHex(content)}${separator}${content}}\n`) {
     throw new CorruptFileError('does not match its checksum');
   }
   return content;

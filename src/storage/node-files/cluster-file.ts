@@ -68,8 +68,8 @@ export class ClusterFile {
   readonly #disk: Disk;
   #state: ClusterState | undefined;
   /** The most recently saved content, used to skip saves that would change nothing. */
-  #saved = '';
-  #saving: Promise<void> = Promise.resolve();
+  #savedContent = '';
+  #saveQueue: Promise<void> = Promise.resolve();
   /** Whether the file was corrupt when opened, in which case a Paxos vote may have been lost. */
   readonly isCorrupt: boolean;
 
@@ -104,27 +104,27 @@ export class ClusterFile {
   }
 
   /**
-   * Replaces the state, and resolves once the new state is durable. Concurrent calls are serialised, and each `change` receives the result
+   * Replaces the state, and resolves once the new state is durable. Concurrent calls are serialised, and each `transform` receives the result
    * of the previous call.
    */
-  update(change: (state: ClusterState) => ClusterState): Promise<void> {
+  update(transform: (state: ClusterState) => ClusterState): Promise<void> {
     const save = async (): Promise<void> => {
-      const state = change(this.#state ?? { vouched: new Set() });
+      const state = transform(this.#state ?? { vouched: new Set() });
       const content = serialize(state);
-      if (content !== this.#saved) {
+      if (content !== this.#savedContent) {
         await writeChecksummed(this.#disk, { ...clusterFile, format: requiredFormat(state) }, content);
       }
-      this.#saved = content;
+      this.#savedContent = content;
       this.#state = state;
     };
-    const saving = this.#saving.then(save, save);
-    this.#saving = saving.catch(() => undefined);
-    return saving;
+    const savePromise = this.#saveQueue.then(save, save);
+    this.#saveQueue = savePromise.catch(() => undefined);
+    return savePromise;
   }
 }
 
 /** The id of the cluster to which a data directory belongs; undefined if it has none yet. */
-export function clusterIdOf(state: ClusterState | undefined): string | undefined {
+export function getClusterId(state: ClusterState | undefined): string | undefined {
   return (state?.record ?? state?.head)?.id;
 }
 
@@ -152,10 +152,16 @@ function requiredFormat({ record, head, vote }: ClusterState): number {
   return Math.max(...levels);
 }
 
-function serialize({ vouched, record, head, vote, gone }: ClusterState): string {
+function serialize({
+  vouched: authoritativePartitions,
+  record,
+  head,
+  vote,
+  gone: departureReason,
+}: ClusterState): string {
   const accepted = vote?.accepted;
   const fields = [
-    `"vouched":"${formatRanges([...vouched].toSorted((left, right) => left - right))}"`,
+    `"vouched":"${formatRanges([...authoritativePartitions].toSorted((left, right) => left - right))}"`,
     ...(record === undefined ? [] : [`"record":${serializeClusterRecord(record)}`]),
     ...(head === undefined ? [] : [`"head":${JSON.stringify(head)}`]),
     ...(vote === undefined ? [] : [`"promised":${JSON.stringify(vote.promised)}`]),
@@ -165,7 +171,7 @@ function serialize({ vouched, record, head, vote, gone }: ClusterState): string 
           `"ballot":${JSON.stringify(accepted.ballot)}`,
           `"accepted":${serializeClusterRecord(accepted.record)}`,
         ]),
-    ...(gone === undefined ? [] : [`"gone":${JSON.stringify(gone)}`]),
+    ...(departureReason === undefined ? [] : [`"gone":${JSON.stringify(departureReason)}`]),
   ];
   return `{${fields.join(',')}}`;
 }

@@ -105,7 +105,7 @@ describe('known peers', () => {
       await settled();
       if (nowMs % 5_000 < 500) savedEntries.push((await open(disk)).get(n2)?.log.entries);
     }
-    assert.equal(storageLimits.knownPeersSaveMs, 5_000);
+    assert.equal(storageLimits.knownPeersSaveIntervalMs, 5_000);
     assert.deepEqual(savedEntries, [101, 111, 121]);
     assert.equal(saves, 3);
     await settled();
@@ -184,7 +184,7 @@ describe('known peers', () => {
         peers.recordLogLength(
           { id: n2, ...life },
           entries + beat,
-          (10 * round + beat) * storageLimits.knownPeersSaveMs,
+          (10 * round + beat) * storageLimits.knownPeersSaveIntervalMs,
         );
         await settled();
       }
@@ -192,7 +192,7 @@ describe('known peers', () => {
       peers.recordLogLength(
         { id: n2, ...life },
         entries + 3,
-        (10 * round + 3) * storageLimits.knownPeersSaveMs,
+        (10 * round + 3) * storageLimits.knownPeersSaveIntervalMs,
       );
       await settled();
     }

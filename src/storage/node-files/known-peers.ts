@@ -13,7 +13,7 @@
  * isolate this node from restarted peers.
  *
  * A peer's log length changes constantly, so the latest value is held in memory and saved in the background, at most once every
- * `knownPeersSaveMs`. The in-memory value is used immediately: the peer reports only durable lengths, so a shorter log proves a rollback.
+ * `knownPeersSaveIntervalMs`. The in-memory value is used immediately: the peer reports only durable lengths, so a shorter log proves a rollback.
  * If this node crashes, it forgets how much the peer's log grew in the last few seconds. The node may then accept a copy of the peer's disk
  * that is out of date by at most those few seconds.
  *
@@ -65,21 +65,21 @@ type PeerRow = readonly [
 export class KnownPeers {
   readonly #disk: Disk;
   readonly #observer: Observer;
-  readonly #newest: Map<NodeId, IncarnationWithLog>;
+  readonly #latestIncarnations: Map<NodeId, IncarnationWithLog>;
   /** The incarnations that are currently saved in the file. */
-  #durable: ReadonlyMap<NodeId, IncarnationWithLog>;
-  #saving: Promise<void> = Promise.resolve();
+  #savedIncarnations: ReadonlyMap<NodeId, IncarnationWithLog>;
+  #saveQueue: Promise<void> = Promise.resolve();
   /** A queued save that has not started yet. It will include every incarnation that is recorded before it starts. */
   #nextSave: Promise<void> | undefined;
   /** When the growth of a peer's log last triggered a save. */
-  #logsSavedMs = Number.NEGATIVE_INFINITY;
+  #logLengthsSavedAtMs = Number.NEGATIVE_INFINITY;
   #hasSaveFailed = false;
 
   private constructor(disk: Disk, observer: Observer, incarnations: ReadonlyMap<NodeId, IncarnationWithLog>) {
     this.#disk = disk;
     this.#observer = observer;
-    this.#newest = new Map(incarnations);
-    this.#durable = incarnations;
+    this.#latestIncarnations = new Map(incarnations);
+    this.#savedIncarnations = incarnations;
   }
 
   /** Loads the known incarnations, and marks the peers that are no longer in `members` as removed. Throws if the disk can't be read. */
@@ -107,23 +107,25 @@ export class KnownPeers {
    * discarding the oldest. The next save persists the change. If the node restarts before then, `open` marks the former members again.
    */
   setMembers(members: readonly NodeId[]): boolean {
-    const departed = [...this.#newest].filter(([id]) => !members.includes(id));
-    const unmarked = this.#findUnmarked(members);
-    for (const [id, { incarnation, life, log }] of unmarked) {
-      this.#newest.set(id, { incarnation, life, log: { ...log, entries: logEntriesMax } });
+    const formerMembers = [...this.#latestIncarnations].filter(([id]) => !members.includes(id));
+    const unmarkedMembers = this.#findUnmarked(members);
+    for (const [id, { incarnation, life: nonce, log }] of unmarkedMembers) {
+      this.#latestIncarnations.set(id, { incarnation, life: nonce, log: { ...log, entries: logEntriesMax } });
     }
-    for (const [id] of departed.slice(0, -limits.membersMax)) this.#newest.delete(id);
-    return unmarked.length > 0;
+    for (const [id] of formerMembers.slice(0, -limits.membersMax)) this.#latestIncarnations.delete(id);
+    return unmarkedMembers.length > 0;
   }
 
   /** Former members that are not yet marked as removed. */
   #findUnmarked(members: readonly NodeId[]): [NodeId, IncarnationWithLog][] {
-    return [...this.#newest].filter(([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax);
+    return [...this.#latestIncarnations].filter(
+      ([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax,
+    );
   }
 
   /** The latest known incarnation of a peer, saved or about to be saved. */
   get(peer: NodeId): IncarnationWithLog | undefined {
-    return this.#newest.get(peer);
+    return this.#latestIncarnations.get(peer);
   }
 
   /**
@@ -131,16 +133,16 @@ export class KnownPeers {
    * `Promise` that resolves once the save has succeeded or its failure has been logged.
    */
   persist(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined {
-    const newest = this.#newest.get(peer);
+    const newest = this.#latestIncarnations.get(peer);
     if (newest === undefined || incarnationId.incarnation > newest.incarnation) {
-      this.#newest.set(peer, {
+      this.#latestIncarnations.set(peer, {
         incarnation: incarnationId.incarnation,
         life: incarnationId.life,
         log: incarnationId.log,
       });
     }
-    const durable = this.#durable.get(peer);
-    if (durable !== undefined && isSameIncarnation(durable, this.#newest.get(peer) ?? incarnationId))
+    const saved = this.#savedIncarnations.get(peer);
+    if (saved !== undefined && isSameIncarnation(saved, this.#latestIncarnations.get(peer) ?? incarnationId))
       return undefined;
     return this.#scheduleSave();
   }
@@ -150,37 +152,37 @@ export class KnownPeers {
    * peer.
    */
   recordLogLength(peer: PeerIdentity, entries: number, nowMs: number): void {
-    const newest = this.#newest.get(peer.id);
+    const newest = this.#latestIncarnations.get(peer.id);
     if (newest === undefined || !isSameIncarnation(newest, peer)) return;
     const log = entries > newest.log.entries ? { ...newest.log, entries } : newest.log;
-    if (log !== newest.log) this.#newest.set(peer.id, { ...newest, log });
-    const isDue = nowMs - this.#logsSavedMs >= storageLimits.knownPeersSaveMs;
-    if (!isDue || this.#durable.get(peer.id)?.log.entries === log.entries) return;
-    this.#logsSavedMs = nowMs;
+    if (log !== newest.log) this.#latestIncarnations.set(peer.id, { ...newest, log });
+    const isDue = nowMs - this.#logLengthsSavedAtMs >= storageLimits.knownPeersSaveIntervalMs;
+    if (!isDue || this.#savedIncarnations.get(peer.id)?.log.entries === log.entries) return;
+    this.#logLengthsSavedAtMs = nowMs;
     void this.#scheduleSave();
   }
 
   /** Saves the log lengths that are not on disk yet. Never rejects; a failure is logged. */
   async close(): Promise<void> {
     const isSaved = (peer: NodeId, { log }: IncarnationWithLog): boolean =>
-      this.#durable.get(peer)?.log.entries === log.entries;
-    await this.#saving;
-    if (![...this.#newest].every(([peer, incarnationId]) => isSaved(peer, incarnationId)))
+      this.#savedIncarnations.get(peer)?.log.entries === log.entries;
+    await this.#saveQueue;
+    if (![...this.#latestIncarnations].every(([peer, incarnationId]) => isSaved(peer, incarnationId)))
       await this.#scheduleSave();
   }
 
   #scheduleSave(): Promise<void> {
-    this.#nextSave ??= this.#saving = this.#saving.then(() => this.#save());
+    this.#nextSave ??= this.#saveQueue = this.#saveQueue.then(() => this.#save());
     return this.#nextSave;
   }
 
   /** Writes the file. Never rejects; a failure is logged. */
   async #save(): Promise<void> {
     this.#nextSave = undefined;
-    const incarnations = new Map(this.#newest);
+    const incarnations = new Map(this.#latestIncarnations);
     try {
       await writeChecksummed(this.#disk, knownPeersFile, serialize(incarnations));
-      this.#durable = incarnations;
+      this.#savedIncarnations = incarnations;
       this.#hasSaveFailed = false;
     } catch (error) {
       if (this.#hasSaveFailed) return;
@@ -212,8 +214,8 @@ async function load(disk: Disk, observer: Observer): Promise<readonly PeerRow[]>
 }
 
 function serialize(incarnations: ReadonlyMap<NodeId, IncarnationWithLog>): string {
-  const rows = Array.from(incarnations, ([id, { incarnation, life, log }]): PeerRow => {
-    return [id, incarnation, life, log.generation, log.since, log.entries];
+  const rows = Array.from(incarnations, ([id, { incarnation, life: nonce, log }]): PeerRow => {
+    return [id, incarnation, nonce, log.generation, log.since, log.entries];
   });
   return JSON.stringify(rows);
 }

@@ -53,9 +53,9 @@ export class LogPages implements PageStore {
   get(tree: TreeName, id: PageId): MaybePromise<StoredRecord | undefined> {
     const space = this.#options.index.trees.get(tree);
     if (space === undefined) return undefined;
-    const found = this.#options.reader.get(space, id, this.#options.index.partitioner.tokenOf(id));
+    const record = this.#options.reader.get(space, id, this.#options.index.partitioner.tokenOf(id));
     // A failed read has already marked the page as corrupt, so the error can be ignored.
-    return found instanceof Promise ? found.catch(() => undefined) : found;
+    return record instanceof Promise ? record.catch(() => undefined) : record;
   }
 
   async put(run: EntryRun): Promise<void> {
@@ -64,7 +64,7 @@ export class LogPages implements PageStore {
   }
 
   async roots(partition: number, from: Token = { high: 0, low: 0 }): Promise<RootListing> {
-    const table = this.#options.index.ownSpace.tables[partition];
+    const table = this.#options.index.replicaSpace.tables[partition];
     const tokens: Token[] = [];
     let next: Token | undefined;
     let slotsVisited = 0;
@@ -87,41 +87,41 @@ export class LogPages implements PageStore {
   }
 
   stored(): readonly StoredTree[] {
-    return [...this.#options.index.trees].flatMap(([tree, { keys, tables }]) =>
-      keys === 0 ? [] : [{ tree, pages: keys, corruptPages: tables[0]?.corruptCount ?? 0 }],
+    return [...this.#options.index.trees].flatMap(([tree, { keyCount, tables }]) =>
+      keyCount === 0 ? [] : [{ tree, pages: keyCount, corruptPages: tables[0]?.corruptCount ?? 0 }],
     );
   }
 
   rootFingerprint(tree: TreeName): string {
     const token = parseTreeToken(tree);
-    const table = this.#options.index.ownSpace.table(token);
-    let state = '';
+    const table = this.#options.index.replicaSpace.table(token);
+    let fingerprint = '';
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-      state += ` ${table.wallMsAt(slot)} ${table.checksumAt(slot)} ${table.isCorruptAt(slot)}`;
+      fingerprint += ` ${table.wallMsAt(slot)} ${table.checksumAt(slot)} ${table.isCorruptAt(slot)}`;
     }
-    return state;
+    return fingerprint;
   }
 
   async deleteUnreferenced(
     tree: TreeName,
-    { live, until }: { readonly live: Iterable<PageId>; readonly until: Dot },
+    { liveIds, until }: { readonly liveIds: Iterable<PageId>; readonly until: Dot },
   ): Promise<number> {
     const { index, clock } = this.#options;
     const space = index.trees.get(tree);
     if (space === undefined) return 0;
     const liveTokens = new Set<number>();
-    for (const id of live) liveTokens.add(tokenToNumber(index.partitioner.tokenOf(id)));
-    let deleted = 0;
+    for (const id of liveIds) liveTokens.add(tokenToNumber(index.partitioner.tokenOf(id)));
+    let deletedCount = 0;
     // Slots move when pages are added or removed, so the scan resumes from a token instead of a slot number.
-    let from: Token | undefined = { high: 0, low: 0 };
-    while (from !== undefined) {
-      const found = this.#scanUnreferenced(space, from, liveTokens);
-      for (const token of found.tokens) deleted += this.#deletePage(space, token, until);
-      from = found.next;
+    let cursor: Token | undefined = { high: 0, low: 0 };
+    while (cursor !== undefined) {
+      const batch = this.#scanUnreferenced(space, cursor, liveTokens);
+      for (const token of batch.tokens) deletedCount += this.#deletePage(space, token, until);
+      cursor = batch.next;
       await yieldToEventLoop(clock);
     }
     index.removeEmptyTree(space);
-    return deleted;
+    return deletedCount;
   }
 
   /** Scans a limited number of slots, starting at `from`. Returns the tokens that are not in `liveTokens`, and the token at which to resume. */
@@ -147,7 +147,7 @@ export class LogPages implements PageStore {
     const { index } = this.#options;
     const table = space.table(token);
     const slot = table.find(token);
-    if (slot < 0 || compareDots(index.dotOf(table, slot), until) > 0) return 0;
+    if (slot < 0 || compareDots(index.dotAt(table, slot), until) > 0) return 0;
     index.removeSlot(space, table, slot);
     return 1;
   }

@@ -49,11 +49,11 @@ export interface PageStore {
    */
   rootFingerprint(tree: TreeName): string;
   /**
-   * Deletes a tree's pages. Keeps the pages that are in `live`, and those written by a version later than `until`. Returns the number of
+   * Deletes a tree's pages. Keeps the pages that are in `liveIds`, and those written by a version later than `until`. Returns the number of
    * deleted pages. Deleted pages may reappear after a restart, which is harmless.
    */
   deleteUnreferenced(
     tree: TreeName,
-    keep: { readonly live: Iterable<PageId>; readonly until: Dot },
+    retention: { readonly liveIds: Iterable<PageId>; readonly until: Dot },
   ): Promise<number>;
 }

@@ -28,13 +28,13 @@ interface RequestedEntry extends LocatedToken {
 }
 
 export class BatchReader {
-  readonly #entries: EntryReader;
-  readonly #reader: LogReader;
+  readonly #entryReader: EntryReader;
+  readonly #logReader: LogReader;
   readonly #clock: Clock;
 
   constructor(options: { readonly entries: EntryReader; readonly reader: LogReader; readonly clock: Clock }) {
-    this.#entries = options.entries;
-    this.#reader = options.reader;
+    this.#entryReader = options.entries;
+    this.#logReader = options.reader;
     this.#clock = options.clock;
   }
 
@@ -54,13 +54,13 @@ export class BatchReader {
     const records: (StoredRecord | undefined)[] = Array.from(locations, () => undefined);
     for (const { location } of locations) location.segment.pin();
     try {
-      let readInTick = 0;
+      let recordsThisTick = 0;
       for (const run of groupAdjacent(locations)) {
-        if (readInTick >= storageLimits.rangeRecordsPerTick) {
+        if (recordsThisTick >= storageLimits.rangeRecordsPerTick) {
           await yieldToEventLoop(this.#clock);
-          readInTick = 0;
+          recordsThisTick = 0;
         }
-        readInTick += run.length;
+        recordsThisTick += run.length;
         await this.#readRun(space, run, records);
       }
     } finally {
@@ -77,17 +77,17 @@ export class BatchReader {
     const bytes = run.length > 1 ? readSpan(run) : undefined;
     const start = run[0]?.location.offset ?? 0;
     for (const { index, token, location } of run) {
-      const from = location.offset - start;
-      const entry = bytes?.subarray(from, from + location.length);
+      const entryStart = location.offset - start;
+      const entry = bytes?.subarray(entryStart, entryStart + location.length);
       const record =
-        entry === undefined ? undefined : this.#entries.decodeIfIntact(entry, space.nameBytes.length);
+        entry === undefined ? undefined : this.#entryReader.decodeIfIntact(entry, space.nameBytes.length);
       records[index] = record ?? (await this.#readOne(space, token, location));
     }
   }
 
   async #readOne(space: KeySpace, token: Token, location: EntryLocation): Promise<StoredRecord | undefined> {
     try {
-      return await this.#reader.readRecordAt(space, token, location);
+      return await this.#logReader.readRecordAt(space, token, location);
     } catch (error) {
       const code = errorCodeOf(error);
       if (code === 'RECORD_CORRUPT' || code === 'DISK_READ_FAILED') return undefined;
@@ -114,7 +114,7 @@ function readSpan(run: readonly RequestedEntry[]): Uint8Array | undefined {
 /** Sorts entries by log position, and groups them into runs whose entries are close enough together for a single read. */
 function* groupAdjacent(locations: readonly LocatedToken[]): Generator<readonly RequestedEntry[]> {
   const sorted = locations
-    .map((located, index) => ({ ...located, index }))
+    .map((locatedToken, index) => ({ ...locatedToken, index }))
     .sort((left, right) => (isLater(left.location, right.location) ? 1 : -1));
   let run: RequestedEntry[] = [];
   for (const entry of sorted) {

@@ -7,7 +7,7 @@
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
-import { findSelected, type SlotFilter } from '../index/index-slot.ts';
+import { findMatchingSlot, type SlotFilter } from '../index/index-slot.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -23,68 +23,75 @@ export async function listFiltered(
   const { filteredSlotsPerTick, filteredSlotsMax } = storageLimits;
   const { prefixes, expiringFromMs } = filter;
   const tokens = [...filter.tokens, ...prefixes.map((prefix) => index.partitioner.tokenOf(prefix))];
-  const slotFilter = (): SlotFilter => ({ branches: index.branches.buildSelection(filter), expiringFromMs });
+  const buildSelection = (): SlotFilter => ({
+    branches: index.branches.buildSelection(filter),
+    expiringFromMs,
+  });
   const versions: ListedVersion[] = [];
-  let selected = slotFilter();
+  let selection = buildSelection();
   let [slotsVisited, visitedBeforeYield] = [0, 0];
   for (const { first, last } of ranges) {
-    const table = index.ownSpace.table(first);
-    for (let from: Token | undefined = first; from !== undefined;) {
-      if (versions.length >= limit || slotsVisited >= filteredSlotsMax) return { versions, next: from };
+    const table = index.replicaSpace.table(first);
+    for (let cursor: Token | undefined = first; cursor !== undefined;) {
+      if (versions.length >= limit || slotsVisited >= filteredSlotsMax) return { versions, next: cursor };
       if (slotsVisited - visitedBeforeYield >= filteredSlotsPerTick) {
         await yieldToEventLoop(clock);
         visitedBeforeYield = slotsVisited;
-        selected = slotFilter();
+        selection = buildSelection();
       }
-      const result = walk(table, { first: from, last }, { selected, tokens, limit: limit - versions.length });
-      for (const token of result.found) {
+      const result = scanSlice(
+        table,
+        { first: cursor, last },
+        { selection, tokens, limit: limit - versions.length },
+      );
+      for (const token of result.matchingTokens) {
         for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
           if (table.isCorruptAt(slot) || table.wallMsAt(slot) < (expiringFromMs ?? 0)) continue;
           versions.push(versionAt(index, table, slot, token));
         }
       }
       slotsVisited += result.slotsVisited;
-      from = result.next;
+      cursor = result.next;
     }
   }
   return { versions, next: undefined };
 }
 
-interface WalkResult {
+interface SliceResult {
   /** The matching tokens, ascending and without duplicates. There are at most `limit` of them. */
-  readonly found: readonly Token[];
+  readonly matchingTokens: readonly Token[];
   /** The token at which the next walk should resume; undefined at the end of the range. */
   readonly next: Token | undefined;
   readonly slotsVisited: number;
 }
 
 /** Walks a range from its start. Visits only as many slots as the budget of one event-loop tick allows. */
-function walk(
+function scanSlice(
   table: PartitionIndex,
   range: TokenRange,
-  query: { readonly selected: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
-): WalkResult {
+  query: { readonly selection: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
+): SliceResult {
   const start = table.seek(range.first);
-  if (start < 0) return { found: [], next: undefined, slotsVisited: 0 };
+  if (start < 0) return { matchingTokens: [], next: undefined, slotsVisited: 0 };
   let end = start + storageLimits.filteredSlotsPerTick;
   // Slots with the same token are never split between two calls.
   while (table.findNext(end - 1) >= 0) end++;
   const matches: Token[] = [];
-  let slot = findSelected(table.words, { from: start, to: end }, query.selected);
+  let slot = findMatchingSlot(table.words, { from: start, to: end }, query.selection);
   for (; slot >= 0 && matches.length <= query.limit;) {
     matches.push(table.tokenAt(slot));
     while (table.findNext(slot) >= 0) slot++;
-    slot = findSelected(table.words, { from: slot + 1, to: end }, query.selected);
+    slot = findMatchingSlot(table.words, { from: slot + 1, to: end }, query.selection);
   }
   const nextSlot = slot >= 0 ? slot : table.slotAfter(end - 1);
   const nextToken = nextSlot < 0 ? undefined : table.tokenAt(nextSlot);
-  const found = [...matches, ...query.tokens]
+  const matchingTokens = [...matches, ...query.tokens]
     .filter((token) => isInRange(token, range) && (!nextToken || compareTokens(token, nextToken) < 0))
     .sort(compareTokens)
-    .filter((token, at, sorted) => at === 0 || compareTokens(token, sorted[at - 1] ?? token) !== 0);
-  const next = found[query.limit] ?? nextToken;
+    .filter((token, index, sorted) => index === 0 || compareTokens(token, sorted[index - 1] ?? token) !== 0);
+  const next = matchingTokens[query.limit] ?? nextToken;
   return {
-    found: found.slice(0, query.limit),
+    matchingTokens: matchingTokens.slice(0, query.limit),
     next: next !== undefined && compareTokens(next, range.last) <= 0 ? next : undefined,
     slotsVisited: (nextSlot < 0 ? table.slotCount : nextSlot) - start,
   };

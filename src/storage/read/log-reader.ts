@@ -29,7 +29,7 @@ const { synchronousReadBytesMax } = storageLimits;
 
 export class LogReader {
   readonly #index: LogIndex;
-  readonly #reader: EntryReader;
+  readonly #entryReader: EntryReader;
   readonly #tail: LogTail;
   readonly #checksum: Checksum;
   readonly #siblingKeys: SiblingKeys;
@@ -46,7 +46,7 @@ export class LogReader {
     this.#checksum = options.checksum;
     this.#siblingKeys = options.siblingKeys;
     this.#index = options.index;
-    this.#reader = options.reader;
+    this.#entryReader = options.reader;
     this.#tail = options.tail;
   }
 
@@ -85,7 +85,7 @@ export class LogReader {
     const table = space.table(token);
     const locations: EntryLocation[] = [];
     for (let slot = first; slot >= 0; slot = this.#firstVisibleSlot(space, table, table.findNext(slot))) {
-      locations.push(this.#locationOf(table, slot));
+      locations.push(this.#locationAt(table, slot));
     }
     let failure: unknown;
     for (const location of locations) location.segment.pin();
@@ -133,9 +133,9 @@ export class LogReader {
     try {
       const slot = this.#index.find(space, key, token);
       const table = space.table(token);
-      if (slot < 0 || (space.isOwn && this.#index.isEvictedAt(table, slot))) return undefined;
+      if (slot < 0 || (space.isReplicaSpace && this.#index.isEvictedAt(table, slot))) return undefined;
       if (table.isCorruptAt(slot)) return this.#getAsync(space, key, token).then((record) => record?.version);
-      return this.#index.fingerprintOf(space, table, slot);
+      return this.#index.fingerprintAt(space, table, slot);
     } catch (error) {
       return rejectWith(error);
     }
@@ -143,16 +143,16 @@ export class LogReader {
 
   /** Returns the version fingerprints for many tokens, using only the index. */
   fingerprints(space: KeySpace, tokens: readonly number[]): Fingerprints {
-    const found = Fingerprints.withCapacity(tokens.length / tokenWords);
-    for (let at = 0; at < tokens.length; at += tokenWords) {
-      const token = { high: (tokens[at] ?? 0) >>> 0, low: (tokens[at + 1] ?? 0) >>> 0 };
+    const fingerprints = Fingerprints.withCapacity(tokens.length / tokenWords);
+    for (let offset = 0; offset < tokens.length; offset += tokenWords) {
+      const token = { high: (tokens[offset] ?? 0) >>> 0, low: (tokens[offset + 1] ?? 0) >>> 0 };
       const table = space.table(token);
       const slot = this.#firstVisibleSlot(space, table, table.find(token));
-      if (slot < 0) found.addAbsent();
-      else if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) found.addUnknown();
-      else found.addWords(table.words, slot * slotWords + 2);
+      if (slot < 0) fingerprints.addAbsent();
+      else if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) fingerprints.addUnknown();
+      else fingerprints.addWords(table.words, slot * slotWords + 2);
     }
-    return found;
+    return fingerprints;
   }
 
   /**
@@ -161,7 +161,8 @@ export class LogReader {
    */
   #firstVisibleSlot(space: KeySpace, table: PartitionIndex, first: number): number {
     let slot = first;
-    while (slot >= 0 && space.isOwn && this.#index.isEvictedAt(table, slot)) slot = table.findNext(slot);
+    while (slot >= 0 && space.isReplicaSpace && this.#index.isEvictedAt(table, slot))
+      slot = table.findNext(slot);
     return slot;
   }
 
@@ -202,7 +203,7 @@ export class LogReader {
       for (let slot = start; slot >= 0; slot = table.slotAfter(slot)) {
         const token = table.tokenAt(slot);
         if (locations.length >= limit || compareTokens(token, range.last) > 0) return locations;
-        const location = this.#index.locationOf(table, slot);
+        const location = this.#index.locationAt(table, slot);
         if (locations.length > 0 && bytes + location.length > storageLimits.hintReadBytesMax)
           return locations;
         bytes += location.length;
@@ -234,7 +235,7 @@ export class LogReader {
   }
 
   /** The newest version of a key among the hints for `target`, or among all hints if `target` is omitted. */
-  async findHinted(key: Uint8Array, token: Token, target?: NodeId): Promise<StoredRecord | undefined> {
+  async findHint(key: Uint8Array, token: Token, target?: NodeId): Promise<StoredRecord | undefined> {
     let newest: StoredRecord | undefined;
     for (const [hintTarget, space] of [...this.#index.hints]) {
       if (target !== undefined && hintTarget !== target) continue;
@@ -248,7 +249,7 @@ export class LogReader {
 
   /** The timestamp of the oldest hint for each target node. */
   oldestHints(): readonly OldestHint[] {
-    const oldest: OldestHint[] = [];
+    const oldestHints: OldestHint[] = [];
     for (const [target, { tables }] of this.#index.hints) {
       let earliestMs = Number.POSITIVE_INFINITY;
       for (const table of tables) {
@@ -256,21 +257,21 @@ export class LogReader {
           earliestMs = Math.min(earliestMs, table.wallMsAt(slot));
         }
       }
-      if (earliestMs < Number.POSITIVE_INFINITY) oldest.push({ target, wallMs: earliestMs });
+      if (earliestMs < Number.POSITIVE_INFINITY) oldestHints.push({ target, wallMs: earliestMs });
     }
-    return oldest;
+    return oldestHints;
   }
 
   #removeEntry(space: KeySpace, token: Token, location: EntryLocation): void {
     const table = space.table(token);
-    const slot = this.#index.slotAt(table, token, location);
+    const slot = this.#index.findByLocation(table, token, location);
     if (slot >= 0) this.#index.removeSlot(space, table, slot);
   }
 
-  #locationOf(table: PartitionIndex, slot: number): EntryLocation {
+  #locationAt(table: PartitionIndex, slot: number): EntryLocation {
     // A slot may also have been marked as corrupt by a merge, by a scrub, or before a restart.
     if (table.isCorruptAt(slot)) this.#hasCorruption = true;
-    return this.#index.locationOf(table, slot);
+    return this.#index.locationAt(table, slot);
   }
 
   /** Reads a slot's record from the in-memory log tail; undefined if it is not cached there or the cache is bypassed. */
@@ -283,13 +284,13 @@ export class LogReader {
     const copy = this.#tail.copy(segment, table.offsetAt(slot), length);
     if (copy === undefined) return undefined;
     const expected = { key, token, table, slot, nameLength: space.nameBytes.length };
-    return decodeCachedRecord(copy, expected, this.#reader.checksum);
+    return decodeCachedRecord(copy, expected, this.#entryReader.checksum);
   }
 
   #readFromDisk(space: KeySpace, token: Token, slot: number): StoredRecord {
-    const location = this.#locationOf(space.table(token), slot);
+    const location = this.#locationAt(space.table(token), slot);
     try {
-      const record = this.#reader.readRecordSync(location, space.nameBytes.length);
+      const record = this.#entryReader.readRecordSync(location, space.nameBytes.length);
       if (this.#hasCorruption) this.#index.markIntact(space, token, location);
       return record;
     } catch (error) {
@@ -305,7 +306,7 @@ export class LogReader {
    */
   async readRecordAt(space: KeySpace, token: Token, location: EntryLocation): Promise<StoredRecord> {
     try {
-      const record = await this.#reader.readRecord(location, space.nameBytes.length);
+      const record = await this.#entryReader.readRecord(location, space.nameBytes.length);
       if (this.#hasCorruption) this.#index.markIntact(space, token, location);
       return record;
     } catch (error) {

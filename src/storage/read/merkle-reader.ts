@@ -26,7 +26,7 @@ type TokenVisitor = (table: PartitionIndex, first: number, token: Token) => bool
 
 export class MerkleReader {
   readonly #index: LogIndex;
-  readonly #entries: Pick<EntryReader, 'readKeySync'>;
+  readonly #entryReader: Pick<EntryReader, 'readKeySync'>;
   readonly #batchReader: BatchReader;
   readonly #clock: Clock;
 
@@ -37,13 +37,13 @@ export class MerkleReader {
     readonly clock: Clock;
   }) {
     this.#index = options.index;
-    this.#entries = options.entries;
+    this.#entryReader = options.entries;
     this.#batchReader = options.batchReader;
     this.#clock = options.clock;
   }
 
   partitionHash(partition: number): RangeHash {
-    const table = this.#index.ownSpace.tables[partition];
+    const table = this.#index.replicaSpace.tables[partition];
     if (table === undefined) throw badRequest(`partition ${partition} does not exist`);
     return table.hash;
   }
@@ -64,7 +64,7 @@ export class MerkleReader {
         continue;
       }
       const hash = new RunningHash();
-      for (const { table, first } of this.#tablesOf(range)) {
+      for (const { table, first } of this.#tablesInRange(range)) {
         let slot = first;
         while (slot >= 0) {
           slot = table.addRangeTo(hash, slot, { last: range.last, upToMs, budget });
@@ -95,58 +95,58 @@ export class MerkleReader {
   }
 
   listCorrupt(range: TokenRange, limit: number): CorruptVersion[] {
-    const found: CorruptVersion[] = [];
+    const corruptVersions: CorruptVersion[] = [];
     const { recoveries } = this.#index;
-    for (const { table, first } of this.#tablesOf(range)) {
+    for (const { table, first } of this.#tablesInRange(range)) {
       if (table.corruptCount === 0) continue;
-      for (let slot = first; slot >= 0 && found.length < limit; slot = table.slotAfter(slot)) {
+      for (let slot = first; slot >= 0 && corruptVersions.length < limit; slot = table.slotAfter(slot)) {
         const token = table.tokenAt(slot);
         if (compareTokens(token, range.last) > 0) break;
         if (!table.isCorruptAt(slot)) continue;
-        const key = this.#entries.readKeySync(this.#index.locationOf(table, slot), 0, token);
-        found.push({ ...versionAt(this.#index, table, slot, token), recoveries, key });
+        const key = this.#entryReader.readKeySync(this.#index.locationAt(table, slot), 0, token);
+        corruptVersions.push({ ...versionAt(this.#index, table, slot, token), recoveries, key });
       }
     }
-    return found;
+    return corruptVersions;
   }
 
   async readRange(range: TokenRange, bytesMax: number): Promise<RecordPage> {
-    const found: LocatedToken[] = [];
+    const locations: LocatedToken[] = [];
     let bytes = 0;
     const next = this.#walk(range, (table, first, token) => {
-      const addedBytes = this.#collectToken(found, table, first, { token, bytesLeft: bytesMax - bytes });
+      const addedBytes = this.#collectToken(locations, table, first, { token, bytesLeft: bytesMax - bytes });
       bytes += addedBytes ?? 0;
       return addedBytes !== undefined;
     });
-    return { records: await this.#batchReader.read(this.#index.ownSpace, found), next };
+    return { records: await this.#batchReader.read(this.#index.replicaSpace, locations), next };
   }
 
   async readTokens(
     tokens: readonly Token[],
     bytesMax: number,
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly rest: readonly Token[] }> {
-    const found: LocatedToken[] = [];
+    const locations: LocatedToken[] = [];
     let bytes = 0;
-    let consumed = 0;
+    let tokensRead = 0;
     for (const token of tokens) {
-      const table = this.#index.ownSpace.table(token);
-      const addedBytes = this.#collectToken(found, table, table.find(token), {
+      const table = this.#index.replicaSpace.table(token);
+      const addedBytes = this.#collectToken(locations, table, table.find(token), {
         token,
         bytesLeft: bytesMax - bytes,
       });
       if (addedBytes === undefined) break;
       bytes += addedBytes;
-      consumed++;
+      tokensRead++;
     }
     return {
-      records: await this.#batchReader.read(this.#index.ownSpace, found),
-      rest: tokens.slice(consumed),
+      records: await this.#batchReader.read(this.#index.replicaSpace, locations),
+      rest: tokens.slice(tokensRead),
     };
   }
 
   /** The index table of a partition, if `range` covers exactly that partition; otherwise undefined. */
   #exactTable(range: TokenRange): PartitionIndex | undefined {
-    const { tables } = this.#index.ownSpace;
+    const { tables } = this.#index.replicaSpace;
     const partition = partitionOf(range.first, tables.length);
     const { first, last } = merkleRange(merkleRoot(partition), tables.length);
     const isExact = compareTokens(first, range.first) === 0 && compareTokens(last, range.last) === 0;
@@ -154,11 +154,11 @@ export class MerkleReader {
   }
 
   /**
-   * Appends the log locations of one token's records to `found`, and returns the records' total size. If `found` is not empty and the
+   * Appends the log locations of one token's records to `locations`, and returns the records' total size. If `locations` is not empty and the
    * records would exceed `bytesLeft` bytes or the page's record limit, appends nothing and returns undefined.
    */
   #collectToken(
-    found: LocatedToken[],
+    locations: LocatedToken[],
     table: PartitionIndex,
     first: number,
     options: { readonly token: Token; readonly bytesLeft: number },
@@ -168,20 +168,21 @@ export class MerkleReader {
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
       // Include entries that are marked as corrupt, since the read error may have been transient.
-      const location = this.#index.locationOf(table, slot);
+      const location = this.#index.locationAt(table, slot);
       tokenEntries.push({ token, location });
       bytes += location.length - entryHeaderBytes;
     }
-    const isFull = bytes > bytesLeft || found.length + tokenEntries.length > storageLimits.rangeRecordsMax;
-    if (found.length > 0 && isFull) return undefined;
-    found.push(...tokenEntries);
+    const isFull =
+      bytes > bytesLeft || locations.length + tokenEntries.length > storageLimits.rangeRecordsMax;
+    if (locations.length > 0 && isFull) return undefined;
+    locations.push(...tokenEntries);
     return bytes;
   }
 
   /** Visits the tokens of a range. Returns the token at which `visit` stopped the walk, or undefined if the range was completed. */
   #walk(range: TokenRange, visit: TokenVisitor): Token | undefined {
     const { last } = range;
-    for (const { table, first } of this.#tablesOf(range)) {
+    for (const { table, first } of this.#tablesInRange(range)) {
       let slot = first;
       while (slot >= 0) {
         const token = table.tokenAt(slot);
@@ -194,8 +195,8 @@ export class MerkleReader {
   }
 
   /** The tables that a range covers, each with its first slot in the range. */
-  *#tablesOf(range: TokenRange): Generator<{ readonly table: PartitionIndex; readonly first: number }> {
-    const { tables } = this.#index.ownSpace;
+  *#tablesInRange(range: TokenRange): Generator<{ readonly table: PartitionIndex; readonly first: number }> {
+    const { tables } = this.#index.replicaSpace;
     const firstPartition = partitionOf(range.first, tables.length);
     const lastPartition = partitionOf(range.last, tables.length);
     for (let partition = firstPartition; partition <= lastPartition; partition++) {

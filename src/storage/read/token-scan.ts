@@ -16,10 +16,10 @@ import type { PartitionIndex } from '../index/partition-index.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import type { ScanCursor, ScanEntry, ScanPage } from '../store.ts';
 
-interface Position {
+interface ScanPosition {
   readonly token: Token;
   /** Number of keys with this token that have already been visited. */
-  readonly passed: number;
+  readonly visitedKeys: number;
 }
 
 export interface ScanOptions {
@@ -30,7 +30,7 @@ export interface ScanOptions {
 
 /** Reads one page. Unreadable entries are omitted, and reported separately as corruption. */
 export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOptions): ScanPage {
-  const { tables } = index.ownSpace;
+  const { tables } = index.replicaSpace;
   const limit = Math.max(1, Math.min(options.limit, storageLimits.scanPageMax));
   const entries: ScanEntry[] = [];
   let position = options.after === undefined ? undefined : parseCursor(options.after);
@@ -40,18 +40,18 @@ export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOpti
     partition = partitionOf(position.token, tables.length);
   }
   const end = options.partition === undefined ? tables.length : partition + 1;
-  let visited = 0;
+  let visitedCount = 0;
   for (; partition < end; partition++) {
     const table = tables[partition];
     if (table === undefined) break;
     let slot = resumeFrom === undefined ? table.firstSlot() : slotAfterPosition(table, resumeFrom);
     resumeFrom = undefined;
     for (; slot >= 0; slot = table.slotAfter(slot)) {
-      if (visited === limit && position !== undefined) return { entries, next: formatCursor(position) };
-      visited++;
+      if (visitedCount === limit && position !== undefined) return { entries, next: formatCursor(position) };
+      visitedCount++;
       const token = table.tokenAt(slot);
       const isSameToken = position?.token.high === token.high && position.token.low === token.low;
-      position = { token, passed: isSameToken ? (position?.passed ?? 0) + 1 : 1 };
+      position = { token, visitedKeys: isSameToken ? (position?.visitedKeys ?? 0) + 1 : 1 };
       const entry = entryAt(index, reader, table, slot, token);
       if (entry !== undefined) entries.push(entry);
     }
@@ -66,14 +66,14 @@ function entryAt(
   slot: number,
   token: Token,
 ): ScanEntry | undefined {
-  const location = index.locationOf(table, slot);
+  const location = index.locationAt(table, slot);
   const key = reader.readKeySync(location, 0, token);
   if (key === undefined) {
     table.markCorrupt(slot);
     return undefined;
   }
   try {
-    const fingerprint = index.fingerprintOf(index.ownSpace, table, slot);
+    const fingerprint = index.fingerprintAt(index.replicaSpace, table, slot);
     return { key, token, fingerprint, recordBytes: location.length - entryHeaderBytes };
   } catch (error) {
     if (errorCodeOf(error) === 'RECORD_CORRUPT') return undefined;
@@ -81,27 +81,27 @@ function entryAt(
   }
 }
 
-function slotAfterPosition(table: PartitionIndex, position: Position): number {
+function slotAfterPosition(table: PartitionIndex, position: ScanPosition): number {
   let slot = table.seek(position.token);
-  for (let passed = 0; passed < position.passed && slot >= 0; passed++) {
+  for (let skipped = 0; skipped < position.visitedKeys && slot >= 0; skipped++) {
     if (!table.isTokenAt(slot, position.token)) break;
     slot = table.slotAfter(slot);
   }
   return slot;
 }
 
-function formatCursor(position: Position): ScanCursor {
-  const { token, passed } = position;
-  return `${token.high.toString(16)}.${token.low.toString(16)}.${passed}` as ScanCursor;
+function formatCursor(position: ScanPosition): ScanCursor {
+  const { token, visitedKeys } = position;
+  return `${token.high.toString(16)}.${token.low.toString(16)}.${visitedKeys}` as ScanCursor;
 }
 
-function parseCursor(cursor: ScanCursor): Position {
+function parseCursor(cursor: ScanCursor): ScanPosition {
   const match = /^([0-9a-f]{1,8})\.([0-9a-f]{1,8})\.(\d{1,9})$/.exec(cursor);
   if (match === null) {
     throw badRequest(`${JSON.stringify(cursor.slice(0, 64))} is not a valid scan cursor`);
   }
   return {
     token: { high: Number.parseInt(match[1] ?? '', 16), low: Number.parseInt(match[2] ?? '', 16) },
-    passed: Number(match[3]),
+    visitedKeys: Number(match[3]),
   };
 }

@@ -11,7 +11,7 @@ import {
   loadCheckpoint,
   parseCheckpointName,
   writeCheckpoint,
-  type CheckpointLoad,
+  type CheckpointLoadResult,
 } from './checkpoint-file.ts';
 import {
   headField,
@@ -86,7 +86,7 @@ async function written(
   return { disk, bytes };
 }
 
-async function load(disk: SimDisk): Promise<{ result: CheckpointLoad; tables: CheckpointTable[] }> {
+async function load(disk: SimDisk): Promise<{ result: CheckpointLoadResult; tables: CheckpointTable[] }> {
   const tables: CheckpointTable[] = [];
   const result = await loadCheckpoint(disk, {
     number: head.number,
@@ -107,7 +107,7 @@ async function crafted(fill: (writer: SectionWriter) => void): Promise<SimDisk> 
   return disk;
 }
 
-function reasonOf(result: CheckpointLoad): string {
+function reasonOf(result: CheckpointLoadResult): string {
   assert.equal(result.kind, 'rejected');
   return result.kind === 'rejected' ? result.reason : '';
 }

@@ -50,7 +50,7 @@ export interface Checkpoint extends CheckpointHead, CheckpointTail {
   readonly format: number;
 }
 
-export type CheckpointLoad =
+export type CheckpointLoadResult =
   | { readonly kind: 'loaded'; readonly checkpoint: Checkpoint }
   | { readonly kind: 'rejected'; readonly reason: string };
 
@@ -132,7 +132,7 @@ export async function writeCheckpoint(
 export async function loadCheckpoint(
   disk: Disk,
   options: { readonly number: number; readonly checksum: Checksum; readonly visit: TableVisitor },
-): Promise<CheckpointLoad> {
+): Promise<CheckpointLoadResult> {
   const path = checkpointPath(options.number);
   const reader = new CheckpointReader(options.visit);
   const sections = await readSections(disk, path, {
@@ -185,9 +185,9 @@ class CheckpointReader {
   readonly #branches: Uint8Array[] = [];
   readonly #segments: CheckpointSegment[] = [];
   #slots = 0;
-  /** The table being read. `#filled` counts the slots read into it so far. */
+  /** The table being read. `#slotsRead` counts the slots read into it so far. */
   #table: CheckpointTable | undefined;
-  #filled = 0;
+  #slotsRead = 0;
 
   constructor(visit: TableVisitor) {
     this.#visit = visit;
@@ -196,9 +196,9 @@ class CheckpointReader {
   async readSection(kind: number, payload: Uint8Array, bytesLeft: number, format: number): Promise<void> {
     this.format = format;
     if ((this.head === undefined) !== (kind === headKind) || this.tail !== undefined) {
-      throw malformed(`section kind ${kind} is out of order`);
+      throw malformedError(`section kind ${kind} is out of order`);
     }
-    const reader = new FieldReader(payload, 0, (problem) => malformed(`a section ${problem}`));
+    const reader = new FieldReader(payload, 0, (problem) => malformedError(`a section ${problem}`));
     if (kind === headKind) this.head = headField.read(reader);
     else if (kind === tailKind) this.#readTail(tailField.read(reader));
     while (reader.remainingBytes > 0) {
@@ -207,22 +207,22 @@ class CheckpointReader {
       else if (kind === actorKind) this.#actors.push(actorField.read(reader));
       else if (kind === branchKind) this.#branches.push(branchField.read(reader));
       else if (kind === segmentKind) this.#segments.push(segmentField.read(reader));
-      else throw malformed(`section kind ${kind} is unknown, or the section has trailing bytes`);
+      else throw malformedError(`section kind ${kind} is unknown, or the section has trailing bytes`);
     }
   }
 
   async #readPart(part: TablePart, bytesMax: number): Promise<void> {
     this.#table ??= this.#newTable(part, bytesMax);
     const [table, width] = [this.#table, slotWidth(this.format)];
-    const filled = this.#filled + part.slotsInPart;
+    const slotsRead = this.#slotsRead + part.slotsInPart;
     const isNext = table.spaceName === part.spaceName && table.table === part.table && part.slotsInPart > 0;
-    if (!isNext || filled * width > table.words.length) {
-      throw malformed(`a part of table ${part.table} does not follow on from the previous part`);
+    if (!isNext || slotsRead * width > table.words.length) {
+      throw malformedError(`a part of table ${part.table} does not follow on from the previous part`);
     }
-    new Uint8Array(table.words.buffer, 4 * this.#filled * width).set(part.slots);
-    this.#filled = filled;
-    if (filled * width < table.words.length) return;
-    this.#slots += filled;
+    new Uint8Array(table.words.buffer, 4 * this.#slotsRead * width).set(part.slots);
+    this.#slotsRead = slotsRead;
+    if (slotsRead * width < table.words.length) return;
+    this.#slots += slotsRead;
     this.#table = undefined;
     const words =
       width === slotWords ? table.words : resizeSlots(table.words, { from: width, to: slotWords });
@@ -234,9 +234,11 @@ class CheckpointReader {
     const { spaceName, table, slotsInTable } = part;
     const width = slotWidth(this.format);
     if (4 * slotsInTable * width > bytesMax) {
-      throw malformed(`table ${table} declares ${slotsInTable} slots, which would be longer than the file`);
+      throw malformedError(
+        `table ${table} declares ${slotsInTable} slots, which would be longer than the file`,
+      );
     }
-    this.#filled = 0;
+    this.#slotsRead = 0;
     return { spaceName, table, words: new Uint32Array(slotsInTable * width) };
   }
 
@@ -247,7 +249,7 @@ class CheckpointReader {
       counts.actors !== this.#actors.length ||
       counts.segments !== this.#segments.length
     ) {
-      throw malformed("the checkpoint's slot, actor or segment counts do not match its tail section");
+      throw malformedError("the checkpoint's slot, actor or segment counts do not match its tail section");
     }
     this.tail = {
       actors: this.#actors,
@@ -258,6 +260,6 @@ class CheckpointReader {
   }
 }
 
-function malformed(problem: string): StoreError {
+function malformedError(problem: string): StoreError {
   return new StoreError('LOG_CORRUPT', problem);
 }

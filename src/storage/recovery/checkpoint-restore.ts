@@ -46,12 +46,12 @@ export async function restoreCheckpoint(
   options: { readonly number: number; readonly checksum: Checksum; readonly index: LogIndex },
 ): Promise<RestoredCheckpoint | string> {
   const { number, checksum, index } = options;
-  const counts = new SlotCounts();
-  const visit = (table: CheckpointTable): void => loadTable(index, table, counts);
-  const load = await loadCheckpoint(disk, { number, checksum, visit });
-  if (load.kind === 'rejected') return load.reason;
-  const { checkpoint } = load;
-  const reason = restoreNames(index, checkpoint, counts);
+  const extents = new SlotExtents();
+  const visit = (table: CheckpointTable): void => loadTable(index, table, extents);
+  const result = await loadCheckpoint(disk, { number, checksum, visit });
+  if (result.kind === 'rejected') return result.reason;
+  const { checkpoint } = result;
+  const reason = restoreNames(index, checkpoint, extents);
   if (reason !== undefined) return `${checkpointPath(number)} ${reason}`;
   const segments: ListedSegment[] = [];
   for (const segment of checkpoint.segments) {
@@ -59,17 +59,17 @@ export async function restoreCheckpoint(
     if (name === undefined || segments.some((other) => other.ordinal === segment.ordinal)) {
       return `${checkpointPath(number)} lists an invalid segment ${segment.fileName}`;
     }
-    segments.push({ ...segment, name, extent: counts.take(segment.ordinal) });
+    segments.push({ ...segment, name, extent: extents.take(segment.ordinal) });
   }
-  if (counts.size > 0) return `${checkpointPath(number)} has index entries that refer to unlisted segments`;
+  if (extents.size > 0) return `${checkpointPath(number)} has index entries that refer to unlisted segments`;
   const { bytes, format, sequence, hasDataLoss } = checkpoint;
   return { number, bytes, format, position: { ...checkpoint.position, sequence }, segments, hasDataLoss };
 }
 
 /** Accumulates the `SlotExtent` of each segment, keyed by segment ordinal. */
-class SlotCounts {
+class SlotExtents {
   readonly #byOrdinal = new Map<number, SlotExtent>();
-  actorMax = -1;
+  actorOrdinalMax = -1;
 
   get size(): number {
     return this.#byOrdinal.size;
@@ -91,8 +91,8 @@ class SlotCounts {
   }
 }
 
-function restoreNames(index: LogIndex, checkpoint: Checkpoint, counts: SlotCounts): string | undefined {
-  const partitions = index.ownSpace.tables.length;
+function restoreNames(index: LogIndex, checkpoint: Checkpoint, extents: SlotExtents): string | undefined {
+  const partitions = index.replicaSpace.tables.length;
   if (checkpoint.partitions !== partitions) {
     return `has ${checkpoint.partitions} partitions, but the store has ${partitions}`;
   }
@@ -100,33 +100,33 @@ function restoreNames(index: LogIndex, checkpoint: Checkpoint, counts: SlotCount
     return 'has index entries that refer to unlisted key prefixes';
   for (const name of checkpoint.actors) index.actors.add(name);
   if (new Set(checkpoint.actors).size < checkpoint.actors.length) return 'lists a writer id twice';
-  return counts.actorMax < checkpoint.actors.length
+  return extents.actorOrdinalMax < checkpoint.actors.length
     ? undefined
     : 'has index entries that refer to unlisted writer ids';
 }
 
-function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts): void {
-  const space = index.space(loaded.spaceName);
-  const table = space.tables[loaded.table];
+function loadTable(index: LogIndex, checkpointTable: CheckpointTable, extents: SlotExtents): void {
+  const space = index.space(checkpointTable.spaceName);
+  const table = space.tables[checkpointTable.table];
   if (table === undefined || table.count > 0) {
-    throw new StoreError('LOG_CORRUPT', `the checkpoint has an unexpected table ${loaded.table}`);
+    throw new StoreError('LOG_CORRUPT', `the checkpoint has an unexpected table ${checkpointTable.table}`);
   }
-  table.loadSorted(loaded.words, loaded.words.length / slotWords);
+  table.loadSorted(checkpointTable.words, checkpointTable.words.length / slotWords);
   let bytes = 0;
   let ordinal = -1;
   let extent: SlotExtent = { liveBytes: 0, end: 0 };
   for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
     if (table.segmentAt(slot) !== ordinal) {
       ordinal = table.segmentAt(slot);
-      extent = counts.get(ordinal);
+      extent = extents.get(ordinal);
     }
     const length = table.lengthAt(slot);
     const end = table.offsetAt(slot) + length;
     bytes += length;
     extent.liveBytes += length;
     if (end > extent.end) extent.end = end;
-    if (table.actorAt(slot) > counts.actorMax) counts.actorMax = table.actorAt(slot);
+    if (table.actorAt(slot) > extents.actorOrdinalMax) extents.actorOrdinalMax = table.actorAt(slot);
   }
   space.adjustCounts(table.count, bytes);
-  freeBytes(loaded.words);
+  freeBytes(checkpointTable.words);
 }

@@ -19,7 +19,7 @@ import { nodeStateFormat, nodeStatePath } from '../node-files/node-state.ts';
 import { checkpointFormat, snapshotDirectory } from './checkpoint-file.ts';
 
 /** For each kind of file: its folder, its name suffix, and the newest format that this version can read. */
-const kinds: readonly { readonly folder: string; readonly suffix: string; readonly format: number }[] = [
+const fileKinds: readonly { readonly folder: string; readonly suffix: string; readonly format: number }[] = [
   { folder: '', suffix: nodeStatePath, format: nodeStateFormat },
   { folder: '', suffix: knownPeersPath, format: knownPeersFormat },
   { folder: '', suffix: clusterFilePath, format: clusterFileFormat },
@@ -31,12 +31,12 @@ const kinds: readonly { readonly folder: string; readonly suffix: string; readon
 
 /** Throws `FORMAT_UNSUPPORTED` if any file has a format that is too new. May also throw a disk error. */
 export async function refuseNewerFormats(disk: Disk): Promise<void> {
-  for (const { folder, suffix, format } of kinds) {
+  for (const { folder, suffix, format } of fileKinds) {
     for (const { name } of await disk.list(folder)) {
       if (!name.endsWith(suffix)) continue;
       const path = folder === '' ? name : `${folder}/${name}`;
-      const found = await readFormat(disk, path);
-      if (found > format) throw newerFormatError(path, found, format);
+      const fileFormat = await readFormat(disk, path);
+      if (fileFormat > format) throw newerFormatError(path, fileFormat, format);
     }
   }
 }
@@ -49,8 +49,8 @@ async function readFormat(disk: Disk, path: string): Promise<number> {
   const file = await disk.open(path, 'read');
   try {
     const bytes = new Uint8Array(32);
-    const read = await file.read(bytes, 0);
-    const text = String.fromCharCode(...bytes.subarray(0, read));
+    const bytesRead = await file.read(bytes, 0);
+    const text = String.fromCharCode(...bytes.subarray(0, bytesRead));
     // All magic numbers begin with MD.
     return text.startsWith('MD') ? readUint16(bytes, 4) : Number(/^\{"format":(\d+)/.exec(text)?.[1] ?? 0);
   } catch (error) {
@@ -62,10 +62,10 @@ async function readFormat(disk: Disk, path: string): Promise<number> {
   }
 }
 
-function newerFormatError(path: string, found: number, format: number): StoreError {
+function newerFormatError(path: string, fileFormat: number, format: number): StoreError {
   return new StoreError(
     'FORMAT_UNSUPPORTED',
-    `${path} has format ${found}, but this version reads only up to format ${format}. A newer version has ` +
+    `${path} has format ${fileFormat}, but this version reads only up to format ${format}. A newer version has ` +
       'written to this data directory. Start that version instead; nothing was changed.',
   );
 }

@@ -32,18 +32,18 @@ export interface LogReplayOptions {
   readonly quarantine: Quarantine;
   readonly index: LogIndex;
   /** The segments in log order. All must already be in the index's segment table. */
-  readonly opened: readonly OpenedSegment[];
+  readonly segmentFiles: readonly OpenedSegment[];
   readonly from: AppliedPosition;
 }
 
 /** Replays the log into the index, and returns the sequence number at the end of the log. */
 export async function replayLog(options: LogReplayOptions): Promise<number> {
-  const { opened, from, quarantine, index, checksum } = options;
+  const { segmentFiles, from, quarantine, index, checksum } = options;
   let { sequence } = from;
-  for (const [position, { segment, size, hasHeader }] of opened.entries()) {
+  for (const [position, { segment, size, hasHeader }] of segmentFiles.entries()) {
     if (isBefore(segment, from)) continue;
     const isResumed = segment.firstId === from.segmentId && from.offset > 0;
-    const next = opened[position + 1];
+    const next = segmentFiles[position + 1];
     if (!isResumed && hasHeader && segment.sequence > sequence) {
       const reason = `${segment.sequence - sequence} entries are missing before this segment`;
       quarantine.report({ file: segment.path, offset: 0, bytes: 0, reason });
@@ -60,7 +60,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       nextSequence: next?.hasHeader === true ? next.segment.sequence : undefined,
       // A segment counts as the last if all later files are empty, because an empty file does not prove that the segment was completely
       // written.
-      isLast: opened.slice(position + 1).every((later) => later.size === 0),
+      isLast: segmentFiles.slice(position + 1).every((laterFile) => laterFile.size === 0),
     });
     if (!isResumed && !hasHeader && size > 0) await reportCorruptHeader(options, position);
     if (result.hasDataLoss) await quarantine.tryRecordLoss('damaged');
@@ -72,11 +72,11 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
 
 /** Reports a corrupt segment header. If the segment is the last one and has no batches, the damage is reported as a torn write. */
 async function reportCorruptHeader(options: LogReplayOptions, position: number): Promise<void> {
-  const { opened, quarantine } = options;
-  const file = opened[position];
+  const { segmentFiles, quarantine } = options;
+  const file = segmentFiles[position];
   if (file === undefined) return;
   const { segment, size } = file;
-  const isTorn = position === opened.length - 1 && segment.end <= segmentHeaderBytes;
+  const isTorn = position === segmentFiles.length - 1 && segment.end <= segmentHeaderBytes;
   const reason = isTorn
     ? 'torn tail: the header and the first batch were not completely written'
     : 'the header of the segment does not match its checksum';
@@ -133,7 +133,7 @@ function skipUnreadable(
     sequence: nextSequence ?? segment.sequence,
     hasDataLoss: true,
     isCorrupt: true,
-    endsEmpty: false,
+    endsWithEmptyBatch: false,
     batchMark: segment.batchMark,
   };
 }
@@ -169,7 +169,7 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   });
   segment.end = result.end;
   segment.batchMark = result.batchMark;
-  if (isCompacted && !result.endsEmpty) {
+  if (isCompacted && !result.endsWithEmptyBatch) {
     const reason = 'the compacted segment is truncated';
     quarantine.report({ file: segment.path, offset: result.end, bytes: 0, reason });
     return { ...result, hasDataLoss: true, isCorrupt: true };
@@ -218,7 +218,7 @@ export interface OpenedSegment {
   /** Whether the segment header is intact. */
   readonly hasHeader: boolean;
   /** The checkpoint's record for this segment; undefined if no checkpoint lists it. */
-  readonly listed: ListedSegment | undefined;
+  readonly checkpointEntry: ListedSegment | undefined;
 }
 
 /** Opens a segment file and reads its header. The segment is marked as sealed until recovery decides to append to it. */
@@ -228,34 +228,35 @@ export async function openSegment(
   options: {
     readonly checksum: Checksum;
     readonly mode: 'readwrite' | 'read';
-    readonly listed: ListedSegment | undefined;
+    readonly checkpointEntry: ListedSegment | undefined;
   },
 ): Promise<OpenedSegment> {
-  const { checksum, mode, listed } = options;
+  const { checksum, mode, checkpointEntry } = options;
   const file = await disk.open(segmentPath(name), mode);
   const size = await file.size();
   const header = await readHeader(file, size, checksum);
   const validHeader = header !== undefined && matchesName(header, name) ? header : undefined;
   // A checkpoint stores 0 if the segment's batch mark (the random id in its batch headers) is unknown.
-  const listedMark = listed === undefined || listed.batchMark === 0 ? undefined : listed.batchMark;
+  const checkpointBatchMark =
+    checkpointEntry === undefined || checkpointEntry.batchMark === 0 ? undefined : checkpointEntry.batchMark;
   const segment = new Segment({
     ...name,
-    batchMark: validHeader?.batchMark ?? listedMark,
-    sequence: validHeader?.sequence ?? listed?.sequence ?? 0,
+    batchMark: validHeader?.batchMark ?? checkpointBatchMark,
+    sequence: validHeader?.sequence ?? checkpointEntry?.sequence ?? 0,
     isReused: validHeader?.isReused,
     file,
-    end: listed?.end ?? 0,
+    end: checkpointEntry?.end ?? 0,
   });
   segment.sealed = true;
-  if (listed !== undefined) {
-    segment.liveBytes = listed.extent.liveBytes;
-    segment.dropBytes = listed.dropBytes;
-    segment.collectedBytes = listed.collectedBytes;
-    segment.cleanSequence = listed.cleanSequence;
-    segment.mayHoldHints = listed.mayHoldHints;
-    segment.isCorrupt = listed.isCorrupt;
+  if (checkpointEntry !== undefined) {
+    segment.liveBytes = checkpointEntry.extent.liveBytes;
+    segment.dropBytes = checkpointEntry.dropBytes;
+    segment.collectedBytes = checkpointEntry.collectedBytes;
+    segment.cleanSequence = checkpointEntry.cleanSequence;
+    segment.mayHoldHints = checkpointEntry.mayHoldHints;
+    segment.isCorrupt = checkpointEntry.isCorrupt;
   }
-  return { segment, size, hasHeader: validHeader !== undefined, listed };
+  return { segment, size, hasHeader: validHeader !== undefined, checkpointEntry };
 }
 
 /** Reads a segment header. Returns undefined if it is corrupt or unreadable. */

@@ -36,7 +36,7 @@ export class Quarantine {
     this.#observer = options.observer;
   }
 
-  /** The latest `storageLimits.quarantinedMax` ranges, newest last. */
+  /** The latest `storageLimits.quarantinedRangesMax` ranges, newest last. */
   get ranges(): readonly QuarantinedRange[] {
     return [...this.#ranges];
   }
@@ -70,12 +70,12 @@ export class Quarantine {
   async flushDeferred(): Promise<void> {
     const writes = this.#deferredWrites ?? [];
     this.#deferredWrites = undefined;
-    for (const flushDeferred of writes) await flushDeferred();
+    for (const write of writes) await write();
   }
 
   /** Like `recordLoss`, but never rejects, so that startup succeeds even if the marker file can't be written. */
   async tryRecordLoss(reason: LossReason): Promise<void> {
-    if (this.#isKnown(reason)) return;
+    if (this.#isRecorded(reason)) return;
     this.#lossReason = reason;
     this.#isMarked = false;
     if (this.#deferredWrites === undefined) await this.#tryWriteMarker(reason);
@@ -84,7 +84,7 @@ export class Quarantine {
 
   /** Durably records why acknowledged data may be missing; see `Store.recordLoss`. */
   async recordLoss(reason: LossReason): Promise<void> {
-    if (!this.#isKnown(reason)) {
+    if (!this.#isRecorded(reason)) {
       this.#lossReason = reason;
       this.#isMarked = false;
     }
@@ -92,7 +92,7 @@ export class Quarantine {
     if (!this.#isMarked) await this.#writeMarker(this.#lossReason || reason);
   }
 
-  #isKnown(reason: LossReason): boolean {
+  #isRecorded(reason: LossReason): boolean {
     return this.hasDataLoss || this.#lossReason === reason;
   }
 
@@ -136,9 +136,10 @@ export class Quarantine {
 
   /** Adds a range to the list and logs it, unless it is already listed. */
   report(range: QuarantinedRange): void {
-    if (this.#ranges.some((known) => known.file === range.file && known.offset === range.offset)) return;
+    if (this.#ranges.some((existing) => existing.file === range.file && existing.offset === range.offset))
+      return;
     this.#ranges.push(range);
-    if (this.#ranges.length > storageLimits.quarantinedMax) this.#ranges.shift();
+    if (this.#ranges.length > storageLimits.quarantinedRangesMax) this.#ranges.shift();
     this.#observer.count('log.quarantined');
     this.#observer.log(
       'error',
@@ -162,11 +163,11 @@ export class Quarantine {
   async #tryCopy(range: QuarantinedRange, file?: DiskFile): Promise<void> {
     try {
       if (file !== undefined) return await this.#copy(file, range);
-      const opened = await this.#disk.open(range.file, 'read');
+      const sourceFile = await this.#disk.open(range.file, 'read');
       try {
-        await this.#copy(opened, range);
+        await this.#copy(sourceFile, range);
       } finally {
-        await opened.close();
+        await sourceFile.close();
       }
     } catch (error) {
       this.#observer.log(
@@ -182,8 +183,8 @@ export class Quarantine {
     const marker = await this.#disk.open(markerPath, 'read');
     try {
       const bytes = new Uint8Array(16);
-      const read = await marker.read(bytes, 0);
-      const text = String.fromCharCode(...bytes.subarray(0, read));
+      const bytesRead = await marker.read(bytes, 0);
+      const text = String.fromCharCode(...bytes.subarray(0, bytesRead));
       return lossReasons.find((reason) => reason === text) ?? 'damaged';
     } catch {
       // An unreadable marker file still means that data was lost.
@@ -199,12 +200,12 @@ export class Quarantine {
     const copy = await this.#disk.open(`${quarantineDirectory}/${name}`, 'create');
     try {
       const buffer = new Uint8Array(Math.min(range.bytes, storageLimits.segmentReadBytes));
-      for (let done = 0; done < range.bytes;) {
-        const chunk = buffer.subarray(0, Math.min(buffer.length, range.bytes - done));
-        const read = await file.read(chunk, range.offset + done);
-        if (read === 0) break;
-        await copy.write([chunk.subarray(0, read)], done);
-        done += read;
+      for (let processedBytes = 0; processedBytes < range.bytes;) {
+        const chunk = buffer.subarray(0, Math.min(buffer.length, range.bytes - processedBytes));
+        const bytesRead = await file.read(chunk, range.offset + processedBytes);
+        if (bytesRead === 0) break;
+        await copy.write([chunk.subarray(0, bytesRead)], processedBytes);
+        processedBytes += bytesRead;
       }
       await copy.sync();
     } finally {
@@ -217,11 +218,14 @@ export class Quarantine {
 /** Whether a range of a file is all zeros, as a file system may leave it after a power cut. */
 export async function isAllZeros(file: DiskFile, offset: number, bytes: number): Promise<boolean> {
   const buffer = new Uint8Array(Math.min(bytes, storageLimits.segmentReadBytes));
-  for (let done = 0; done < bytes;) {
-    const read = await file.read(buffer.subarray(0, Math.min(buffer.length, bytes - done)), offset + done);
-    if (read === 0) break;
-    if (buffer.subarray(0, read).some((byte) => byte !== 0)) return false;
-    done += read;
+  for (let processedBytes = 0; processedBytes < bytes;) {
+    const bytesRead = await file.read(
+      buffer.subarray(0, Math.min(buffer.length, bytes - processedBytes)),
+      offset + processedBytes,
+    );
+    if (bytesRead === 0) break;
+    if (buffer.subarray(0, bytesRead).some((byte) => byte !== 0)) return false;
+    processedBytes += bytesRead;
   }
   return true;
 }

@@ -18,17 +18,17 @@ export interface RecoveryPlan {
 }
 
 /** Chooses the files to keep and to remove when there is no usable checkpoint. */
-export function planWithoutCheckpoint(found: readonly SegmentName[]): RecoveryPlan {
+export function planWithoutCheckpoint(filesOnDisk: readonly SegmentName[]): RecoveryPlan {
   const keep: SegmentName[] = [];
   const remove: SegmentName[] = [];
-  const newestFirst = [...found].sort(
+  const newestFirst = [...filesOnDisk].sort(
     (left, right) => right.generation - left.generation || left.firstId - right.firstId,
   );
   for (const name of newestFirst) {
-    const isReplaced = keep.some((kept) => kept.firstId <= name.firstId && name.lastId <= kept.lastId);
+    const isReplaced = keep.some((other) => other.firstId <= name.firstId && name.lastId <= other.lastId);
     (isReplaced ? remove : keep).push(name);
   }
-  return { keep: inLogOrder(keep), remove };
+  return { keep: sortInLogOrder(keep), remove };
 }
 
 /**
@@ -36,21 +36,23 @@ export function planWithoutCheckpoint(found: readonly SegmentName[]): RecoveryPl
  * missing.
  */
 export function planWithCheckpoint(
-  found: readonly SegmentName[],
-  listed: readonly SegmentName[],
+  filesOnDisk: readonly SegmentName[],
+  checkpointSegments: readonly SegmentName[],
 ): RecoveryPlan | undefined {
-  const isFound = (name: SegmentName): boolean => found.some((other) => isSameSegment(other, name));
-  if (!listed.every(isFound)) return undefined;
-  const lastListedId = listed.reduce((last, name) => Math.max(last, name.lastId), 0);
-  const unlisted = found.filter((name) => !listed.some((other) => isSameSegment(other, name)));
-  const tail = planWithoutCheckpoint(unlisted.filter((name) => name.firstId > lastListedId));
+  const isOnDisk = (name: SegmentName): boolean => filesOnDisk.some((other) => isSameSegment(other, name));
+  if (!checkpointSegments.every(isOnDisk)) return undefined;
+  const lastListedId = checkpointSegments.reduce((last, name) => Math.max(last, name.lastId), 0);
+  const unlistedSegments = filesOnDisk.filter(
+    (name) => !checkpointSegments.some((other) => isSameSegment(other, name)),
+  );
+  const tail = planWithoutCheckpoint(unlistedSegments.filter((name) => name.firstId > lastListedId));
   return {
-    keep: inLogOrder([...listed, ...tail.keep]),
-    remove: [...unlisted.filter((name) => name.firstId <= lastListedId), ...tail.remove],
+    keep: sortInLogOrder([...checkpointSegments, ...tail.keep]),
+    remove: [...unlistedSegments.filter((name) => name.firstId <= lastListedId), ...tail.remove],
   };
 }
 
-function inLogOrder(names: readonly SegmentName[]): SegmentName[] {
+function sortInLogOrder(names: readonly SegmentName[]): SegmentName[] {
   return [...names].sort((left, right) => left.firstId - right.firstId || left.generation - right.generation);
 }
 

@@ -57,11 +57,11 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
 }
 
 /** An index that is being rebuilt, with its files. */
-interface Attempt {
+interface RecoveryAttempt {
   readonly index: LogIndex;
   readonly reader: EntryReader;
   readonly plan: RecoveryPlan;
-  readonly opened: readonly OpenedSegment[];
+  readonly segmentFiles: readonly OpenedSegment[];
   readonly checkpoint: RestoredCheckpoint | undefined;
 }
 
@@ -69,7 +69,7 @@ class Recovery {
   readonly #options: RecoveryOptions;
   #checkpointNumber = 0;
   /** Temporary and obsolete files, which are deleted at the end of recovery. */
-  readonly #leftovers: string[] = [];
+  readonly #leftoverFiles: string[] = [];
   readonly #rejectedCheckpoints: string[] = [];
   /** The log's sequence at the newest readable checkpoint. A complete log reaches at least this sequence. */
   #sequenceMin = 0;
@@ -87,24 +87,24 @@ class Recovery {
       quarantine.report({ file: cacheFile.path, offset: 0, bytes: 0, reason });
       await quarantine.tryRecordLoss('damaged');
     }
-    const found = await this.#findSegments();
+    const filesOnDisk = await this.#findSegments();
     const checkpoints = await this.#findCheckpoints();
-    if (found.length === 0 && checkpoints.length === 0) await quarantine.tryRecordLoss('fresh');
+    if (filesOnDisk.length === 0 && checkpoints.length === 0) await quarantine.tryRecordLoss('fresh');
     for (const number of checkpoints) {
-      const recovered = await this.#fromCheckpoint(number, found);
+      const recovered = await this.#recoverFromCheckpoint(number, filesOnDisk);
       if (typeof recovered !== 'string') return recovered;
       const path = checkpointPath(number);
       const message = `rejected checkpoint ${number}; rebuilding the index from an older checkpoint or the log: ${recovered}`;
       observer.log('warn', 'checkpoint.rejected', message, { file: path, reason: recovered });
       this.#rejectedCheckpoints.push(path);
     }
-    return await this.#fromLog(found);
+    return await this.#recoverFromLog(filesOnDisk);
   }
 
-  async #fromLog(found: readonly SegmentName[]): Promise<RecoveredLog> {
-    const plan = planWithoutCheckpoint(found);
-    const opened = await this.#open(plan, undefined);
-    const attempt = { ...this.#newIndex(), plan, opened, checkpoint: undefined };
+  async #recoverFromLog(filesOnDisk: readonly SegmentName[]): Promise<RecoveredLog> {
+    const plan = planWithoutCheckpoint(filesOnDisk);
+    const segmentFiles = await this.#open(plan, undefined);
+    const attempt = { ...this.#newIndex(), plan, segmentFiles, checkpoint: undefined };
     const sequence = await this.#replay(attempt);
     // If the whole last segment is missing, the only sign is that the log ends before a checkpoint's position.
     if (sequence < this.#sequenceMin) await this.#options.quarantine.tryRecordLoss('damaged');
@@ -112,30 +112,33 @@ class Recovery {
   }
 
   /** Recovers from the given checkpoint. If the checkpoint is unusable, returns the reason as a string. */
-  async #fromCheckpoint(number: number, found: readonly SegmentName[]): Promise<RecoveredLog | string> {
+  async #recoverFromCheckpoint(
+    number: number,
+    filesOnDisk: readonly SegmentName[],
+  ): Promise<RecoveredLog | string> {
     const { disk, checksum, quarantine } = this.#options;
     const { index, reader } = this.#newIndex();
     const checkpoint = await restoreCheckpoint(disk, { number, checksum, index });
     if (typeof checkpoint === 'string') return checkpoint;
     this.#sequenceMin = Math.max(this.#sequenceMin, checkpoint.position.sequence);
     const names = checkpoint.segments.map((segment) => segment.name);
-    const plan = planWithCheckpoint(found, names);
+    const plan = planWithCheckpoint(filesOnDisk, names);
     if (plan === undefined) return 'a segment listed in the checkpoint is missing';
     const { segmentId } = checkpoint.position;
     const hasUnlisted = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
     if (hasUnlisted) return "a segment before the checkpoint's log position is not listed in the checkpoint";
-    const opened = await this.#open(plan, checkpoint);
-    const attempt = { index, reader, plan, opened, checkpoint };
-    let truncated = opened.find((file) => file.size < requiredBytes(file, checkpoint));
-    if (truncated === undefined) {
+    const segmentFiles = await this.#open(plan, checkpoint);
+    const attempt = { index, reader, plan, segmentFiles, checkpoint };
+    let truncatedFile = segmentFiles.find((file) => file.size < requiredBytes(file, checkpoint));
+    if (truncatedFile === undefined) {
       const sequence = await this.#replay(attempt);
-      truncated = opened.find((file) => file.segment.end < requiredBytes(file, checkpoint));
-      if (truncated === undefined) return await this.#finish(attempt, sequence);
+      truncatedFile = segmentFiles.find((file) => file.segment.end < requiredBytes(file, checkpoint));
+      if (truncatedFile === undefined) return await this.#finish(attempt, sequence);
     }
-    for (const { segment } of opened) await segment.file.close();
+    for (const { segment } of segmentFiles) await segment.file.close();
     // A checkpoint is published only after an fsync of the log, so the missing bytes were once durable.
     await quarantine.tryRecordLoss('damaged');
-    return `the end of ${truncated.segment.path} is missing`;
+    return `the end of ${truncatedFile.segment.path} is missing`;
   }
 
   #newIndex(): { readonly index: LogIndex; readonly reader: EntryReader } {
@@ -152,7 +155,7 @@ class Recovery {
     };
   }
 
-  /** Lists the segments in the log folder, and adds temporary and obsolete files to `#leftovers`. */
+  /** Lists the segments in the log folder, and adds temporary and obsolete files to `#leftoverFiles`. */
   async #findSegments(): Promise<SegmentName[]> {
     const { disk } = this.#options;
     const names: SegmentName[] = [];
@@ -161,7 +164,7 @@ class Recovery {
       const segment = parseSegmentName(name);
       if (segment !== undefined) names.push(segment);
       // compat(0.1.0): that release kept the index entries of a finished segment in a `.hint` file.
-      if (/\.(?:tmp|hint)$/.test(name)) this.#leftovers.push(`${logDirectory}/${name}`);
+      if (/\.(?:tmp|hint)$/.test(name)) this.#leftoverFiles.push(`${logDirectory}/${name}`);
     }
     return names;
   }
@@ -173,7 +176,7 @@ class Recovery {
     for (const { name } of await disk.list(snapshotDirectory)) {
       const number = parseCheckpointName(name);
       if (number !== undefined) numbers.push(number);
-      else if (name.endsWith('.tmp')) this.#leftovers.push(`${snapshotDirectory}/${name}`);
+      else if (name.endsWith('.tmp')) this.#leftoverFiles.push(`${snapshotDirectory}/${name}`);
     }
     this.#checkpointNumber = Math.max(0, ...numbers);
     return numbers.sort((left, right) => right - left);
@@ -181,45 +184,54 @@ class Recovery {
 
   async #open(plan: RecoveryPlan, checkpoint: RestoredCheckpoint | undefined): Promise<OpenedSegment[]> {
     const { disk, checksum } = this.#options;
-    const listed = new Map(checkpoint?.segments.map((segment) => [segmentPath(segment.name), segment]));
-    const opened: OpenedSegment[] = [];
+    const entriesByPath = new Map(
+      checkpoint?.segments.map((segment) => [segmentPath(segment.name), segment]),
+    );
+    const segmentFiles: OpenedSegment[] = [];
     for (const name of plan.keep) {
-      const listedSegment = listed.get(segmentPath(name));
+      const checkpointEntry = entriesByPath.get(segmentPath(name));
       // Segments that the checkpoint does not list must be fsynced before use, and some systems can fsync only writable files.
-      const mode = listedSegment === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
-      opened.push(await openSegment(disk, name, { checksum, mode, listed: listedSegment }));
+      const mode = checkpointEntry === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
+      segmentFiles.push(await openSegment(disk, name, { checksum, mode, checkpointEntry }));
     }
-    return opened;
+    return segmentFiles;
   }
 
   /** Adds the segments to the index and replays the entries that the index lacks. Returns the sequence at the end of the log. */
-  async #replay({ index, opened, checkpoint }: Attempt): Promise<number> {
+  async #replay({ index, segmentFiles, checkpoint }: RecoveryAttempt): Promise<number> {
     // The checkpoint's index slots refer to segments by ordinal, so listed segments are added first, under their old ordinals. Unlisted
     // segments then get unused ordinals.
-    for (const { segment, listed } of opened)
-      if (listed !== undefined) index.segments.add(segment, listed.ordinal);
-    for (const { segment, listed } of opened) if (listed === undefined) index.segments.add(segment);
-    return await replayLog({ ...this.#options, index, opened, from: checkpoint?.position ?? startOfLog });
+    for (const { segment, checkpointEntry } of segmentFiles)
+      if (checkpointEntry !== undefined) index.segments.add(segment, checkpointEntry.ordinal);
+    for (const { segment, checkpointEntry } of segmentFiles)
+      if (checkpointEntry === undefined) index.segments.add(segment);
+    return await replayLog({
+      ...this.#options,
+      index,
+      segmentFiles,
+      from: checkpoint?.position ?? startOfLog,
+    });
   }
 
   /** Applies the changes to the disk, such as truncating and deleting files. Runs only after the whole log has been read. */
-  async #finish(attempt: Attempt, sequence: number): Promise<RecoveredLog> {
+  async #finish(attempt: RecoveryAttempt, sequence: number): Promise<RecoveredLog> {
     const { disk, quarantine } = this.#options;
     await disk.makeDirectory(logDirectory);
     await disk.makeDirectory(snapshotDirectory);
     await disk.syncDirectory('');
     await quarantine.flushDeferred();
-    for (const path of [...this.#leftovers, ...this.#rejectedCheckpoints]) await disk.remove(path);
+    for (const path of [...this.#leftoverFiles, ...this.#rejectedCheckpoints]) await disk.remove(path);
     // The removals must be durable before the log is truncated and grows again. Otherwise a rejected checkpoint could reappear and seem
     // valid.
     await disk.syncDirectory(snapshotDirectory);
-    const { index, reader, plan, opened, checkpoint } = attempt;
-    const last = opened.at(-1);
-    for (const { segment, listed } of opened) if (listed === undefined) await segment.file.sync();
+    const { index, reader, plan, segmentFiles, checkpoint } = attempt;
+    const last = segmentFiles.at(-1);
+    for (const { segment, checkpointEntry } of segmentFiles)
+      if (checkpointEntry === undefined) await segment.file.sync();
     const active =
       last === undefined
         ? undefined
-        : await this.#finishLast(last, index.segments, checkpoint?.position ?? startOfLog);
+        : await this.#finishLastSegment(last, index.segments, checkpoint?.position ?? startOfLog);
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
     if (checkpoint?.hasDataLoss === true) await quarantine.tryRecordLoss('damaged');
@@ -242,7 +254,7 @@ class Recovery {
   }
 
   /** Truncates the last segment after its last valid batch, and fsyncs it. Returns the segment if more batches can be appended to it. */
-  async #finishLast(
+  async #finishLastSegment(
     last: OpenedSegment,
     segments: SegmentTable,
     position: AppliedPosition,
@@ -294,10 +306,10 @@ export function replayedBytes(recovered: RecoveredLog): number {
 }
 
 /** The minimum length that a segment must have to match a checkpoint. */
-function requiredBytes({ segment, listed }: OpenedSegment, checkpoint: RestoredCheckpoint): number {
+function requiredBytes({ segment, checkpointEntry }: OpenedSegment, checkpoint: RestoredCheckpoint): number {
   const { position } = checkpoint;
   const isPartlyBefore = segment.firstId === position.segmentId && !isBefore(segment, position);
-  return Math.max(listed?.extent.end ?? 0, isPartlyBefore ? position.offset : 0);
+  return Math.max(checkpointEntry?.extent.end ?? 0, isPartlyBefore ? position.offset : 0);
 }
 
 /**

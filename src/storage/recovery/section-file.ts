@@ -39,14 +39,14 @@ export class SectionWriter {
   readonly #checksum: Checksum;
   #runningCrc: number;
   /** Chunks waiting to be written: the file header and completed sections. */
-  #pending: Uint8Array[];
+  #pendingChunks: Uint8Array[];
   #position = 0;
   /** File offset up to which the content has been fsynced. */
   #syncedEnd = 0;
-  /** The section being filled; `#used` is 0 when there is none. */
+  /** The section being filled; `#usedBytes` is 0 when there is none. */
   #section = newSection();
   #kind = endKind;
-  #used = 0;
+  #usedBytes = 0;
 
   constructor(options: {
     readonly file: Pick<DiskFile, 'write' | 'sync'>;
@@ -59,25 +59,25 @@ export class SectionWriter {
     writeUint32(header, 0, options.format.magic);
     writeUint16(header, 4, options.format.format);
     this.#runningCrc = options.checksum(header);
-    this.#pending = [header];
+    this.#pendingChunks = [header];
   }
 
   /** Bytes left in the current section for a record of this kind. */
   bytesLeftFor(kind: number): number {
-    const isSectionOpen = kind === this.#kind && this.#used > 0;
-    return storageLimits.sectionBytesMax - (isSectionOpen ? this.#used - sectionHeaderBytes : 0);
+    const isSectionOpen = kind === this.#kind && this.#usedBytes > 0;
+    return storageLimits.sectionBytesMax - (isSectionOpen ? this.#usedBytes - sectionHeaderBytes : 0);
   }
 
   /** Reserves zeroed space for one record. The caller must fill it before the next call. A record never spans two sections. */
   reserve(kind: number, bytes: number): Uint8Array {
     assert(bytes <= storageLimits.sectionBytesMax, 'a record must fit into one section');
-    if (this.#used === 0 || kind !== this.#kind || bytes > this.bytesLeftFor(kind)) {
+    if (this.#usedBytes === 0 || kind !== this.#kind || bytes > this.bytesLeftFor(kind)) {
       this.#sealIfOpen();
       this.#kind = kind;
-      this.#used = sectionHeaderBytes;
+      this.#usedBytes = sectionHeaderBytes;
     }
-    const record = this.#section.subarray(this.#used, this.#used + bytes);
-    this.#used += bytes;
+    const record = this.#section.subarray(this.#usedBytes, this.#usedBytes + bytes);
+    this.#usedBytes += bytes;
     return record;
   }
 
@@ -88,9 +88,9 @@ export class SectionWriter {
 
   /** Writes the completed sections, and fsyncs every few sections. Each fsync must be short, because it delays the fsyncs of the log. */
   async drain(): Promise<void> {
-    const chunks = this.#pending;
+    const chunks = this.#pendingChunks;
     if (chunks.length === 0) return;
-    this.#pending = [];
+    this.#pendingChunks = [];
     await this.#file.write(chunks, this.#position);
     for (const chunk of chunks) {
       this.#position += chunk.length;
@@ -106,7 +106,7 @@ export class SectionWriter {
   async finish(): Promise<number> {
     this.#sealIfOpen();
     this.#kind = endKind;
-    this.#used = sectionHeaderBytes;
+    this.#usedBytes = sectionHeaderBytes;
     this.#seal();
     await this.drain();
     freeBytes(this.#section);
@@ -115,24 +115,24 @@ export class SectionWriter {
 
   /** Seals the current section, if there is one. */
   #sealIfOpen(): void {
-    if (this.#used > 0) this.#seal();
+    if (this.#usedBytes > 0) this.#seal();
   }
 
   #seal(): void {
-    const section = this.#section.subarray(0, this.#used);
+    const section = this.#section.subarray(0, this.#usedBytes);
     writeUint32(section, 0, this.#kind);
-    writeUint32(section, 4, this.#used - sectionHeaderBytes);
+    writeUint32(section, 4, this.#usedBytes - sectionHeaderBytes);
     this.#runningCrc = continueChecksum(this.#checksum, this.#runningCrc, section);
     writeUint32(section, 8, this.#runningCrc);
-    if (this.#used > this.#section.length / 2) {
-      this.#pending.push(section);
+    if (this.#usedBytes > this.#section.length / 2) {
+      this.#pendingChunks.push(section);
       this.#section = newSection();
     } else {
       // Copy a short section, so that it does not hold on to a large buffer.
-      this.#pending.push(section.slice());
+      this.#pendingChunks.push(section.slice());
       section.fill(0);
     }
-    this.#used = 0;
+    this.#usedBytes = 0;
   }
 }
 
@@ -190,13 +190,13 @@ async function readAll(file: DiskFile, options: SectionReadOptions): Promise<Sec
   const window = new FileWindow(file, size, 2 * (sectionHeaderBytes + storageLimits.sectionBytesMax));
   let offset = 0;
   /** Reads `length` bytes at `offset`. Returns undefined if the file is too short. */
-  const next = async (length: number): Promise<Uint8Array | undefined> => {
+  const readAtOffset = async (length: number): Promise<Uint8Array | undefined> => {
     if (offset + length > size) return undefined;
     await window.load(offset, length);
     const start = offset - window.start;
     return window.bytes.subarray(start, start + length);
   };
-  const header = await next(fileHeaderBytes);
+  const header = await readAtOffset(fileHeaderBytes);
   if (header === undefined) return rejected(`${file.path} is truncated at offset ${size}, within its header`);
   const foundFormat = readUint16(header, 4);
   const isKnown = foundFormat >= formatMin && foundFormat <= format.format && readUint16(header, 6) === 0;
@@ -206,7 +206,7 @@ async function readAll(file: DiskFile, options: SectionReadOptions): Promise<Sec
   let runningCrc = checksum(header);
   offset = fileHeaderBytes;
   for (;;) {
-    const head = await next(sectionHeaderBytes);
+    const head = await readAtOffset(sectionHeaderBytes);
     if (head === undefined)
       return rejected(`${file.path} is truncated at offset ${size}, before its last section`);
     const payloadBytes = readUint32(head, 4);
@@ -215,7 +215,7 @@ async function readAll(file: DiskFile, options: SectionReadOptions): Promise<Sec
         `${file.path} has a section of ${payloadBytes} bytes at offset ${offset}, which exceeds the size limit`,
       );
     }
-    const section = await next(sectionHeaderBytes + payloadBytes);
+    const section = await readAtOffset(sectionHeaderBytes + payloadBytes);
     if (section === undefined)
       return rejected(`${file.path} is truncated at offset ${size}, within the section at offset ${offset}`);
     runningCrc = continueChecksum(checksum, runningCrc, section);

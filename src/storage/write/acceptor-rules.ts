@@ -62,7 +62,7 @@ export class AcceptorRules {
 
   /** See `Store.hasConsensusVersion`. */
   hasConsensusVersion(token: Token): boolean {
-    const table = this.#options.index.ownSpace.table(token);
+    const table = this.#options.index.replicaSpace.table(token);
     const slot = table.find(token);
     return slot >= 0 && table.isConsensusAt(slot);
   }
@@ -78,7 +78,7 @@ export class AcceptorRules {
     const partition = partitionOf(key.token, floors.partitions);
     const isRebuilding = !floors.isAuthoritative(partition);
     return {
-      stored: newestVersion(index.ownSpace, key),
+      stored: newestVersion(index.replicaSpace, key),
       promised: this.#highestPromise(key),
       lostPromisesMs: isRebuilding ? 0 : this.promises.lostPromisesMs,
       isRebuilding,
@@ -88,12 +88,12 @@ export class AcceptorRules {
   }
 
   #highestPromise(key: TokenKey): Dot | undefined {
-    const promised = this.promises.get(key.token);
-    const stored = this.hasStoredPromise(key)
+    const inMemoryBallot = this.promises.get(key.token);
+    const storedBallot = this.hasStoredPromise(key)
       ? this.#options.newestVersion(this.#options.index.storedPromises, key)?.dot
       : undefined;
-    if (promised === undefined || stored === undefined) return promised ?? stored;
-    return compareDots(promised, stored) > 0 ? promised : stored;
+    if (inMemoryBallot === undefined || storedBallot === undefined) return inMemoryBallot ?? storedBallot;
+    return compareDots(inMemoryBallot, storedBallot) > 0 ? inMemoryBallot : storedBallot;
   }
 
   /** Whether the key may have a promise, either stored or in memory. */
@@ -104,7 +104,7 @@ export class AcceptorRules {
   /** Whether the key may have a stored promise, either durable or staged. */
   hasStoredPromise(key: TokenKey): boolean {
     const { storedPromises } = this.#options.index;
-    if (storedPromises.keys === 0 && storedPromises.stagedBytes === 0) return false;
+    if (storedPromises.keyCount === 0 && storedPromises.stagedBytes === 0) return false;
     return (
       storedPromises.table(key.token).find(key.token) >= 0 || this.#options.isStaged(storedPromises, key)
     );

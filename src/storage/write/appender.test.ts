@@ -17,7 +17,7 @@ import { EntryReader } from '../log/entry-reader.ts';
 import { GroupCommit } from '../log/group-commit.ts';
 import { SegmentTable } from '../log/segment.ts';
 import { Appender } from './appender.ts';
-import { SpaceFreeingWrites } from './space-freeing-writes.ts';
+import { SpaceFreeingPolicy } from './space-freeing-policy.ts';
 import type { StagedCommit } from './staging.ts';
 
 test('a full disk leaves no state in memory for new trees that it refused', async () => {
@@ -34,7 +34,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
   });
   const appender = new Appender({
     reserve: { isInUse: false },
-    freeingWrites: new SpaceFreeingWrites({ index, entries: reader }),
+    spaceFreeingPolicy: new SpaceFreeingPolicy({ index, entries: reader }),
     diskFullError: () => new StoreError('DISK_FULL', 'no space'),
     index,
     commit,

@@ -27,8 +27,8 @@ export async function dropStrays(
   partition: number,
   strays: readonly HashedVersion[],
 ): Promise<number> {
-  const dropped = strays.map(async (stray) => await dropStray(options, partition, stray));
-  const results = await Promise.all(dropped);
+  const drops = strays.map(async (stray) => await dropStray(options, partition, stray));
+  const results = await Promise.all(drops);
   return results.filter(Boolean).length;
 }
 
@@ -38,16 +38,16 @@ async function dropStray(
   stray: HashedVersion,
 ): Promise<boolean> {
   const { token } = stray;
-  const table = index.ownSpace.table(token);
+  const table = index.replicaSpace.table(token);
   const isInPartition = partitionOf(token, floors.partitions) === partition;
   for (let slot = table.find(token); isInPartition && slot >= 0; slot = table.findNext(slot)) {
-    const dot = index.dotOf(table, slot);
-    const isSame = dot.wallMs === stray.wallMs && dot.counter === stray.counter;
-    if (!isSame || table.checksumAt(slot) !== stray.checksum) continue;
+    const dot = index.dotAt(table, slot);
+    const isSameTimestamp = dot.wallMs === stray.wallMs && dot.counter === stray.counter;
+    if (!isSameTimestamp || table.checksumAt(slot) !== stray.checksum) continue;
     if (!isBelowFloor({ dot }, floors.partitionFloor(partition))) return false;
-    const key = entries.readKeySync(index.locationOf(table, slot), 0, token);
+    const key = entries.readKeySync(index.locationAt(table, slot), 0, token);
     if (key === undefined) return false;
-    await appender.drop(index.ownSpace, { ...keyBytes(key), token, ...dot });
+    await appender.drop(index.replicaSpace, { ...keyBytes(key), token, ...dot });
     return true;
   }
   return false;

@@ -33,7 +33,7 @@ test('a store that forgot its floors accepts versions below them, and collects t
   await store.merge(value);
   assert.equal(store.status().keys, 0, 'it means no more than an absent key');
   await store.resetFloors();
-  assert.equal(store.floorOf(partition), 0);
+  assert.equal(store.partitionFloor(partition), 0);
   await store.merge(value);
   assert.equal(store.status().keys, 1);
   await store.raiseFloors([{ partition, floorMs: 9 }]);

@@ -18,11 +18,11 @@ export class MergeGroup implements MergeWaiter {
   /** Resolves to the outcomes of all merges, in order, once every merge has finished. */
   readonly outcomes: Promise<readonly Outcome[]>;
   readonly #outcomes: Outcome[];
-  #pending: number;
+  #pendingCount: number;
   #resolve: (outcomes: readonly Outcome[]) => void = () => undefined;
 
   constructor(count: number) {
-    this.#pending = count;
+    this.#pendingCount = count;
     // Prefill with `changed`, which is the outcome of nearly all merges.
     this.#outcomes = new Array<Outcome>(count).fill(changed);
     this.outcomes = new Promise((resolve) => {
@@ -38,8 +38,8 @@ export class MergeGroup implements MergeWaiter {
 
   /** Marks `count` more merges as finished, without changing their recorded outcome (`markChanged` by default). */
   markChanged(count: number): void {
-    this.#pending -= count;
-    if (this.#pending === 0) this.#resolve(this.#outcomes);
+    this.#pendingCount -= count;
+    if (this.#pendingCount === 0) this.#resolve(this.#outcomes);
   }
 }
 

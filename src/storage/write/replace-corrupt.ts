@@ -33,11 +33,11 @@ export async function replaceCorrupt(
 ): Promise<boolean> {
   const { index, reader, appender, floors } = dependencies;
   const { token } = corrupt;
-  const table = index.ownSpace.table(token);
+  const table = index.replicaSpace.table(token);
   const initialSlot = findCorruptSlot(table, corrupt);
   if (
     initialSlot < 0 ||
-    !(await reader.isCorrupt(index.ownSpace, token, index.locationOf(table, initialSlot)))
+    !(await reader.isCorrupt(index.replicaSpace, token, index.locationAt(table, initialSlot)))
   )
     return false;
   const slot = findCorruptSlot(table, corrupt);
@@ -48,21 +48,23 @@ export async function replaceCorrupt(
     (record) => compareTokens(record.token, token) === 0 && !isCollectable(record.version, floorMs),
   );
   // Other keys with this token may be intact here. Only the lost key is replaced.
-  const missing = candidates.filter((record) => index.find(index.ownSpace, record.key, token) === slot);
-  if (missing.length === 0) {
-    index.removeSlot(index.ownSpace, table, slot);
+  const replacements = candidates.filter(
+    (record) => index.find(index.replicaSpace, record.key, token) === slot,
+  );
+  if (replacements.length === 0) {
+    index.removeSlot(index.replicaSpace, table, slot);
     return true;
   }
-  const location = index.locationOf(table, slot);
-  const replaced = await Promise.all(missing.map((record) => appender.replaceCorrupt(record, location)));
-  return replaced.every(Boolean) && findCorruptSlot(table, corrupt) < 0;
+  const location = index.locationAt(table, slot);
+  const results = await Promise.all(replacements.map((record) => appender.replaceCorrupt(record, location)));
+  return results.every(Boolean) && findCorruptSlot(table, corrupt) < 0;
 }
 
 /** Finds the index slot of a version. Returns -1 if the version is gone or no longer marked as corrupt. */
 function findCorruptSlot(table: PartitionIndex, { token, wallMs, counter, checksum }: HashedVersion): number {
   for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-    const isSame = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
-    if (isSame && table.checksumAt(slot) === checksum && table.isCorruptAt(slot)) return slot;
+    const isSameTimestamp = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
+    if (isSameTimestamp && table.checksumAt(slot) === checksum && table.isCorruptAt(slot)) return slot;
   }
   return -1;
 }

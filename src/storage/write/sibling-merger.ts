@@ -58,32 +58,32 @@ export class SiblingMerger {
     const queueKey = `${space.name} ${keyToString(record)}`;
     const previous = this.#queues.get(queueKey) ?? Promise.resolve();
     const merge = (): Promise<MergeResult> =>
-      space.isOwn ? this.#mergeOwn(space, record, path) : this.#mergeHint(space, record);
-    const merged = previous.then(merge, merge);
-    this.#queues.set(queueKey, merged);
+      space.isReplicaSpace ? this.#mergeReplicaRecord(space, record, path) : this.#mergeHint(space, record);
+    const result = previous.then(merge, merge);
+    this.#queues.set(queueKey, result);
     try {
-      return await merged;
+      return await result;
     } finally {
-      if (this.#queues.get(queueKey) === merged) this.#queues.delete(queueKey);
+      if (this.#queues.get(queueKey) === result) this.#queues.delete(queueKey);
     }
   }
 
-  async #mergeOwn(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
+  async #mergeReplicaRecord(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
     const { floors, checksum, appender, keys } = this.#options;
-    const found = await this.#readStored(space, record, path);
+    const existing = await this.#readStored(space, record, path);
     const keepsSiblings = keys.has(record);
-    const hasNoStoredSiblings = found === undefined || !hasSiblings(found);
+    const hasNoStoredSiblings = existing === undefined || !hasSiblings(existing);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record, path);
     if (hasNoStoredSiblings && !keepsSiblings)
       return await appender.merge(space, this.#withJoinedDot(record), path);
     const sinceMs = keys.lwwCutoffMs(record);
     const floorMs = floors.tokenFloor(record.token);
-    const isBelowFloor = found !== undefined && found.wallMs <= floorMs;
+    const isBelowFloor = existing !== undefined && existing.wallMs <= floorMs;
     // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
     // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
     const isOutdated = isBelowFloor && !floors.isAuthoritative(partitionOf(record.token, floors.partitions));
-    const stored = isOutdated ? undefined : found;
+    const stored = isOutdated ? undefined : existing;
     // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
     if (record.isStub && stored !== undefined && compareVersions(record.version, stored.version) === 0)
       return { changed: false, stored: stored.version };
@@ -94,7 +94,7 @@ export class SiblingMerger {
       if (isLater && hasExactState(record, readSiblings(stored))) return await appender.merge(space, record);
       return { changed: false, stored: stored.version };
     }
-    if (floors.admit(record, found !== undefined, path) === 'purged') {
+    if (floors.admit(record, existing !== undefined, path) === 'purged') {
       return { changed: false, stored: record.version };
     }
     const pruneUpToMs = isBelowFloor ? floorMs : 0;
@@ -102,17 +102,17 @@ export class SiblingMerger {
       stored === undefined
         ? incoming
         : joinWithStored(readSiblings(stored), incoming, { pruneUpToMs, sinceMs });
-    if (hasTree(state, [found, record])) {
+    if (hasTree(state, [existing, record])) {
       if (path === 'write') throw treeSiblingError();
       return await appender.merge(space, this.#withJoinedDot(record), path);
     }
     // Encoding a stub's state anew would give a tombstone, whose fingerprint differs from that of the version on the other replicas.
-    const isStubLatest = record.isStub && (found === undefined || compareDots(record, found) > 0);
+    const isStubLatest = record.isStub && (existing === undefined || compareDots(record, existing) > 0);
     const joined =
       isStubLatest && hasExactState(record, state)
         ? record
-        : encodeSiblingRecord(record, state, deriveJoinedDot(state, found?.version.dot), checksum);
-    if (path === 'write') this.#checkLimits(joined, state.siblings.length, found);
+        : encodeSiblingRecord(record, state, deriveJoinedDot(state, existing?.version.dot), checksum);
+    if (path === 'write') this.#checkLimits(joined, state.siblings.length, existing);
     return await appender.merge(space, joined, keepsSiblings && path !== 'hand-back' ? 'handoff' : path);
   }
 
@@ -162,15 +162,15 @@ export class SiblingMerger {
    * Rejects a client's write if the key's siblings would exceed the count or size limit. These limits leave headroom for siblings that
    * other replicas have accepted concurrently.
    */
-  #checkLimits(joined: StoredRecord, siblings: number, stored: StoredRecord | undefined): void {
+  #checkLimits(joined: StoredRecord, siblingCount: number, stored: StoredRecord | undefined): void {
     const { siblingWritersMax } = storageLimits;
     const countMax = Math.floor(siblingsCountMax / siblingWritersMax);
     const bytesMax = Math.floor(this.#options.recordBytesMax / siblingWritersMax);
     const isTooLarge = joined.length > bytesMax && joined.length > (stored?.length ?? 0);
-    if (!isTooLarge && siblings <= countMax) return;
+    if (!isTooLarge && siblingCount <= countMax) return;
     throw new StoreError(
       'LIMIT_EXCEEDED',
-      `this key would have ${siblings} siblings totalling ${joined.length} bytes, but the limits are ${countMax} siblings and ` +
+      `this key would have ${siblingCount} siblings totalling ${joined.length} bytes, but the limits are ${countMax} siblings and ` +
         `${bytesMax} bytes: read the siblings, and write one value with the context of that read`,
     );
   }
@@ -181,8 +181,8 @@ export class SiblingMerger {
  * record of its own.
  */
 function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | undefined)[]): boolean {
-  const possible = records.flatMap((record) => (record === undefined ? [] : possibleRecords(record)));
-  const trees = possible.filter(({ isTree }) => isTree);
+  const candidates = records.flatMap((record) => (record === undefined ? [] : possibleRecords(record)));
+  const trees = candidates.filter(({ isTree }) => isTree);
   return trees.some((tree) => siblings.some(({ dot }) => compareDots(dot, tree) === 0));
 }
 

@@ -34,7 +34,7 @@ export interface StagedEntryFields {
   readonly batchOffset: number;
   readonly length: number;
   /** The entry that this write supersedes: either its location in the log, or an earlier staged entry. */
-  readonly replaces: EntryLocation | StagedEntry | undefined;
+  readonly replacedEntry: EntryLocation | StagedEntry | undefined;
   /** True if this entry replaces a newer but unreadable version. */
   readonly replacesCorrupt: boolean;
   readonly waiter: MergeWaiter;
@@ -56,7 +56,7 @@ export class StagedEntry implements StagedEntryFields {
    * The superseded entry. It is cleared once this entry is in the log, so that a frequently written key does not keep all its past entries
    * in memory.
    */
-  replaces: EntryLocation | StagedEntry | undefined;
+  replacedEntry: EntryLocation | StagedEntry | undefined;
   readonly replacesCorrupt: boolean;
   readonly waiter: MergeWaiter;
   readonly waiterIndex: number;
@@ -72,7 +72,7 @@ export class StagedEntry implements StagedEntryFields {
     this.batch = fields.batch;
     this.batchOffset = fields.batchOffset;
     this.length = fields.length;
-    this.replaces = fields.replaces;
+    this.replacedEntry = fields.replacedEntry;
     this.replacesCorrupt = fields.replacesCorrupt;
     this.waiter = fields.waiter;
     this.waiterIndex = fields.waiterIndex;
@@ -83,8 +83,8 @@ export class StagedEntry implements StagedEntryFields {
    * failed.
    */
   get replacedLocation(): EntryLocation | undefined {
-    let replaced = this.replaces;
-    while (replaced instanceof StagedEntry) replaced = replaced.location ?? replaced.replaces;
+    let replaced = this.replacedEntry;
+    while (replaced instanceof StagedEntry) replaced = replaced.location ?? replaced.replacedEntry;
     return replaced;
   }
 }
@@ -101,15 +101,15 @@ export class StagingMap {
   #count = 0;
 
   find(space: KeySpace, key: KeyBytes & { readonly token: Token }): StagedEntry | undefined {
-    let entry = this.#buckets[this.#bucketOf(key.token)];
+    let entry = this.#buckets[this.#bucketIndex(key.token)];
     while (entry !== undefined && !hasKey(entry, space, key)) entry = entry.next;
     return entry;
   }
 
   /** Adds an entry, and removes any earlier entry for the same key. */
   put(entry: StagedEntry): void {
-    const earlier = this.find(entry.space, entry.version);
-    if (earlier !== undefined) this.remove(earlier);
+    const existing = this.find(entry.space, entry.version);
+    if (existing !== undefined) this.remove(existing);
     if (this.#count >= 2 * this.#buckets.length) this.#grow();
     this.#link(entry);
     this.#count++;
@@ -117,7 +117,7 @@ export class StagingMap {
 
   /** Removes an entry whose batch has completed. Does nothing if a later entry for the same key has replaced it. */
   remove(entry: StagedEntry): void {
-    const bucket = this.#bucketOf(entry.version.token);
+    const bucket = this.#bucketIndex(entry.version.token);
     const first = this.#buckets[bucket];
     if (first === entry) {
       this.#buckets[bucket] = entry.next;
@@ -131,20 +131,20 @@ export class StagingMap {
     this.#count--;
   }
 
-  #bucketOf(token: Token): number {
+  #bucketIndex(token: Token): number {
     return token.low & (this.#buckets.length - 1);
   }
 
   #link(entry: StagedEntry): void {
-    const bucket = this.#bucketOf(entry.version.token);
+    const bucket = this.#bucketIndex(entry.version.token);
     entry.next = this.#buckets[bucket];
     this.#buckets[bucket] = entry;
   }
 
   #grow(): void {
-    const old = this.#buckets;
-    this.#buckets = emptyBuckets(old.length * 4);
-    for (let entry of old) {
+    const oldBuckets = this.#buckets;
+    this.#buckets = emptyBuckets(oldBuckets.length * 4);
+    for (let entry of oldBuckets) {
       while (entry !== undefined) {
         const { next } = entry;
         this.#link(entry);
@@ -174,7 +174,7 @@ const initialRows = 256;
 export interface StagedRun {
   readonly run: EntryRun;
   readonly group: MergeGroup;
-  rows: number;
+  rowCount: number;
 }
 
 /**
@@ -197,21 +197,21 @@ export class StagedRows {
 
   /** Reserves space for a row, and returns its offset in `words`. */
   reserve(): number {
-    const at = this.count * rowWords;
-    if (at === this.words.length) this.#grow();
-    return at;
+    const rowStart = this.count * rowWords;
+    if (rowStart === this.words.length) this.#grow();
+    return rowStart;
   }
 
   /** Adds the most recently reserved row, after the caller has filled it in. `index` is the record's position in the run. */
-  add(at: number, { run, group }: Omit<StagedRun, 'rows'>, index: number): void {
+  add(rowStart: number, { run, group }: Omit<StagedRun, 'rowCount'>, index: number): void {
     let last = this.#runs.at(-1);
     if (last?.run !== run) {
-      last = { run, group, rows: 0 };
+      last = { run, group, rowCount: 0 };
       this.#runs.push(last);
     }
-    last.rows++;
-    this.words[at + 13] = this.#runs.length - 1;
-    this.words[at + 14] = index;
+    last.rowCount++;
+    this.words[rowStart + 13] = this.#runs.length - 1;
+    this.words[rowStart + 14] = index;
     this.#link(this.count++);
   }
 
@@ -219,13 +219,13 @@ export class StagedRows {
     return this.#runs;
   }
 
-  /** The run to which the row at offset `at` belongs. */
-  runAt(at: number): StagedRun | undefined {
-    return this.#runs[this.words[at + 13] ?? outOfRange()];
+  /** The run to which the row at offset `rowStart` belongs. */
+  runAt(rowStart: number): StagedRun | undefined {
+    return this.#runs[this.words[rowStart + 13] ?? outOfRange()];
   }
 
-  recordAt(at: number): StoredRecord | undefined {
-    return this.runAt(at)?.run.records[this.words[at + 14] ?? outOfRange()];
+  recordAt(rowStart: number): StoredRecord | undefined {
+    return this.runAt(rowStart)?.run.records[this.words[rowStart + 14] ?? outOfRange()];
   }
 
   /** Returns the offset in `words` of the row with the given token, or -1. */
@@ -236,8 +236,9 @@ export class StagedRows {
     for (let bucket = low & mask; ; bucket = (bucket + 1) & mask) {
       const row = table[bucket] ?? outOfRange();
       if (row === 0) return -1;
-      const at = (row - 1) * rowWords;
-      if (words[at + 1] === low && words[at] === high && words[at + 7] !== 0) return at;
+      const rowStart = (row - 1) * rowWords;
+      if (words[rowStart + 1] === low && words[rowStart] === high && words[rowStart + 7] !== 0)
+        return rowStart;
     }
   }
 

@@ -51,7 +51,7 @@ function versionOf(key: string, fields: Omit<RecordFields, 'key'>): StoredRecord
 
 export function testFloorContract(withStore: WithStore): void {
   withStore('without a floor every record is accepted, and none is forgotten', async (store) => {
-    assert.equal(store.floorOf(3), 0);
+    assert.equal(store.partitionFloor(3), 0);
     await store.merge(createRecord({ key: 'old', tombstone: true, wallMs: 0 }));
     assert.deepEqual(await raise(store, 0), { dropped: 0, droppedBytes: 0 });
     await assertStored(store, createRecord({ key: 'old', tombstone: true, wallMs: 0 }));
@@ -69,7 +69,7 @@ export function testFloorContract(withStore: WithStore): void {
       await assertStored(opened, value);
       await assertStored(opened, above);
       assert.equal(opened.status().keys, 2);
-      assert.equal(opened.floorOf(0), 2_000);
+      assert.equal(opened.partitionFloor(0), 2_000);
     }
     assert.deepEqual([store.status().collectedKeys, store.status().expiredKeys], [1, 0]);
     assert.equal(store.status().floorMinMs, 2_000);
@@ -199,7 +199,7 @@ export function testFloorContract(withStore: WithStore): void {
     await assertStored(store, tombstone);
     for (const open of [() => store, () => harness.crash(), () => harness.reopen()]) {
       const opened = await open();
-      assert.deepEqual([opened.floorOf(partition), opened.floorOf(other)], [1_999, 9_000]);
+      assert.deepEqual([opened.partitionFloor(partition), opened.partitionFloor(other)], [1_999, 9_000]);
       assert.deepEqual([opened.status().floorMinMs, opened.status().floorMaxMs], [0, 9_000]);
     }
   });
@@ -213,7 +213,7 @@ export function testFloorContract(withStore: WithStore): void {
     ]) {
       await assert.rejects(store.raiseFloors([floor]), (error) => errorCodeOf(error) === 'BAD_REQUEST');
     }
-    assert.equal(store.floorOf(0), 0);
+    assert.equal(store.partitionFloor(0), 0);
   });
 
   withStore(
@@ -306,7 +306,7 @@ export function testFloorContract(withStore: WithStore): void {
     await store.backup('backups/one');
     const copy = await harness.openBackup('backups/one');
     try {
-      assert.equal(copy.floorOf(5), 2_000);
+      assert.equal(copy.partitionFloor(5), 2_000);
       await assertAbsent(copy, tombstone);
       await assertStale(copy.merge(versionOf('deleted', { value: 'back', wallMs: 1_000 })));
     } finally {

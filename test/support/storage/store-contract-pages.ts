@@ -122,13 +122,13 @@ export function testPageContract(withStore: WithStore): void {
       let store: Store = first;
       for (const wallMs of [1_000, 1_001, 1_002]) await write(store, wallMs);
       await store.pages.put(buildRun([], crc32, [pageOf(7, 0, other)]));
-      const live = [nameOf(1_000, 1)];
-      assert.equal(await store.pages.deleteUnreferenced(tree, { live, until: dotAt(1_001) }), 3);
+      const liveIds = [nameOf(1_000, 1)];
+      assert.equal(await store.pages.deleteUnreferenced(tree, { liveIds, until: dotAt(1_001) }), 3);
       assert.deepEqual(await readable(store, [1_000, 1_001, 1_002]), [
         formatPageName(nameOf(1_000, 1)),
         ...namesOf(1_002),
       ]);
-      assert.equal(await store.pages.deleteUnreferenced(other, { live: [], until: dotAt(1_001) }), 1);
+      assert.equal(await store.pages.deleteUnreferenced(other, { liveIds: [], until: dotAt(1_001) }), 1);
       assert.deepEqual(
         store.pages.stored().map((held) => held.tree),
         [tree],

@@ -15,39 +15,46 @@ import { entryHeaderBytes } from '../log/segment-format.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { StagedEntry, type StagedBatch, type StagedEntryFields } from './staging.ts';
 
-export class SpaceFreeingWrites {
+export class SpaceFreeingPolicy {
   readonly #index: LogIndex;
-  readonly #entries: EntryReader;
+  readonly #entryReader: EntryReader;
 
   constructor(options: { readonly index: LogIndex; readonly entries: EntryReader }) {
     this.#index = options.index;
-    this.#entries = options.entries;
+    this.#entryReader = options.entries;
   }
 
   /** Whether any write in the batch frees space. If so, the whole batch may use the reserved space. */
   batchFreesSpace({ entries, rows }: StagedBatch): boolean {
     if (entries.some((entry) => this.freesSpace(entry))) return true;
     if (rows === undefined) return false;
-    for (let at = 0; at < rows.count * rowWords; at += rowWords) {
-      if (rows.words[at + 7] !== 0 && rows.recordAt(at)?.tombstone === true) return true;
+    for (let rowStart = 0; rowStart < rows.count * rowWords; rowStart += rowWords) {
+      if (rows.words[rowStart + 7] !== 0 && rows.recordAt(rowStart)?.tombstone === true) return true;
     }
     return false;
   }
 
-  freesSpace({ space, record, replaces }: Pick<StagedEntryFields, 'space' | 'record' | 'replaces'>): boolean {
+  freesSpace({
+    space,
+    record,
+    replacedEntry,
+  }: Pick<StagedEntryFields, 'space' | 'record' | 'replacedEntry'>): boolean {
     if (record === undefined || record.tombstone || space === this.#index.storedPromises) return true;
-    if (replaces === undefined) return false;
+    if (replacedEntry === undefined) return false;
     const length = entryHeaderBytes + space.nameBytes.length + record.length;
-    if (replaces.length > storageLimits.synchronousReadBytesMax) return length < replaces.length;
-    const stored = replaces instanceof StagedEntry ? replaces.record : this.#read(space, replaces);
-    if (stored === undefined || (!stored.isTree && !record.isTree)) return length < replaces.length;
-    const [before, after] = [measureTrees(stored), measureTrees(record)];
-    return after.pages < before.pages || (after.pages === before.pages && after.entries < before.entries);
+    if (replacedEntry.length > storageLimits.synchronousReadBytesMax) return length < replacedEntry.length;
+    const stored =
+      replacedEntry instanceof StagedEntry ? replacedEntry.record : this.#read(space, replacedEntry);
+    if (stored === undefined || (!stored.isTree && !record.isTree)) return length < replacedEntry.length;
+    const [oldSize, newSize] = [measureTrees(stored), measureTrees(record)];
+    return (
+      newSize.pages < oldSize.pages || (newSize.pages === oldSize.pages && newSize.entries < oldSize.entries)
+    );
   }
 
   #read(space: KeySpace, location: EntryLocation): StoredRecord | undefined {
     try {
-      return this.#entries.readRecordSync(location, space.nameBytes.length);
+      return this.#entryReader.readRecordSync(location, space.nameBytes.length);
     } catch {
       // Ignore the error here. A later read of the key will detect the corruption.
       return undefined;

@@ -7,7 +7,7 @@ import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { PartitionIndex } from './partition-index.ts';
 
-export class SlotWalk {
+export class SlotIterator {
   readonly #clock: Clock;
   #slotsThisTick = 0;
 
@@ -17,7 +17,7 @@ export class SlotWalk {
 
   /** Charges a record read against the current tick's budget. One read takes as long as visiting many slots. */
   countRead(): void {
-    this.#slotsThisTick += storageLimits.sweptSlotsPerRead;
+    this.#slotsThisTick += storageLimits.sweepSlotsPerRead;
   }
 
   /**
@@ -33,14 +33,14 @@ export class SlotWalk {
   ): Promise<void> {
     let slot = table.firstSlot();
     while (slot >= 0 && !signal.aborted) {
-      if (this.#slotsThisTick++ >= storageLimits.sweptSlotsPerTick) {
+      if (this.#slotsThisTick++ >= storageLimits.sweepSlotsPerTick) {
         const token = table.tokenAt(slot);
         this.#slotsThisTick = 0;
         await yieldToEventLoop(this.#clock);
         slot = table.seek(token);
         continue;
       }
-      const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweptSlotsPerTick)) ?? slot;
+      const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweepSlotsPerTick)) ?? slot;
       this.#slotsThisTick += next - slot;
       // Removing a slot shifts the following entries back by one, so the same slot is examined again.
       slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);

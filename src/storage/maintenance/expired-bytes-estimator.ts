@@ -9,11 +9,11 @@ import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import { SlotWalk } from '../index/slot-walk.ts';
+import { SlotIterator } from '../index/slot-iterator.ts';
 import type { Segment } from '../log/segment.ts';
 import { storageLimits } from '../storage-limits.ts';
 
-export class ExpiredValues {
+export class ExpiredBytesEstimator {
   /** See `Store.setExpiryHorizon`. */
   horizonMs: () => number = () => 0;
   readonly #index: LogIndex;
@@ -30,7 +30,7 @@ export class ExpiredValues {
   }
 
   /** The part of the segment's live bytes that compaction is expected to free, as of the last scan. */
-  bytesIn(segment: Segment): number {
+  expiredBytes(segment: Segment): number {
     return Math.min(segment.liveBytes, this.#bytes.get(segment) ?? 0);
   }
 
@@ -42,31 +42,31 @@ export class ExpiredValues {
   /** Whether it is time for another scan. Returns true only once per interval. */
   shouldScanNow(): boolean {
     const nowMs = this.#clock.monotonicNow();
-    if (nowMs - this.#scannedAtMs < storageLimits.expiredScanMs) return false;
+    if (nowMs - this.#scannedAtMs < storageLimits.expiryScanIntervalMs) return false;
     this.#scannedAtMs = nowMs;
     return true;
   }
 
   /** Renews the estimates from the node's own records and its hints. Visits only the blocks of the index that have expired versions. */
   async scan(signal: AbortSignal): Promise<void> {
-    const { ownSpace, hints, segments } = this.#index;
+    const { replicaSpace, hints, segments } = this.#index;
     const horizonMs = this.horizonMs();
     const bytes = new WeakMap<Segment, number>();
-    const count = (table: PartitionIndex, slot: number): boolean => {
+    const countSlot = (table: PartitionIndex, slot: number): boolean => {
       const expiresAtMs = table.expiryAt(slot);
-      const freed = table.lengthAt(slot) - storageLimits.stubEntryBytesTypical;
-      if (freed <= 0 || !isExpiredBy({ expiresAtMs }, horizonMs)) return false;
+      const freedBytes = table.lengthAt(slot) - storageLimits.typicalStubEntryBytes;
+      if (freedBytes <= 0 || !isExpiredBy({ expiresAtMs }, horizonMs)) return false;
       const segment = segments.at(table.segmentAt(slot));
       if (expiresAtMs > (this.#stubbedUpToMs.get(segment) ?? 0))
-        bytes.set(segment, (bytes.get(segment) ?? 0) + freed);
+        bytes.set(segment, (bytes.get(segment) ?? 0) + freedBytes);
       return false;
     };
-    const walk = new SlotWalk(this.#clock);
+    const slotIterator = new SlotIterator(this.#clock);
     for (const table of horizonMs === 0
       ? []
-      : [ownSpace, ...hints.values()].flatMap(({ tables }) => tables)) {
+      : [replicaSpace, ...hints.values()].flatMap(({ tables }) => tables)) {
       const skip = (from: number, to: number): number => table.findCollectable(from, to, horizonMs);
-      await walk.visit(table, signal, (slot) => count(table, slot), skip);
+      await slotIterator.visit(table, signal, (slot) => countSlot(table, slot), skip);
     }
     this.#bytes = bytes;
   }

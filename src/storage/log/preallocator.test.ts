@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import { storageLimits } from '../storage-limits.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { openTestStore, type TestOptions } from '../../../test/support/storage/log-store-harness.ts';
-import { Preallocation } from './preallocation.ts';
+import { Preallocator } from './preallocator.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 /** A file whose writes finish when the test says so. */
@@ -20,9 +20,9 @@ class SlowFile {
   }
 }
 
-function preallocate(endMax = 10_000): { readonly file: SlowFile; readonly ahead: Preallocation } {
+function preallocate(endMax = 10_000): { readonly file: SlowFile; readonly ahead: Preallocator } {
   const file = new SlowFile();
-  return { file, ahead: new Preallocation({ file, end: 36, zeros: new Uint8Array(1_000), endMax }) };
+  return { file, ahead: new Preallocator({ file, end: 36, zeros: new Uint8Array(1_000), endMax }) };
 }
 
 describe('preallocated zeros', () => {

@@ -9,7 +9,7 @@
 import { storageLimits } from '../storage-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 
-export class Preallocation {
+export class Preallocator {
   readonly #file: Pick<DiskFile, 'write'>;
   readonly #zeros: Uint8Array;
   readonly #endMax: number;
@@ -38,9 +38,9 @@ export class Preallocation {
    */
   beforeWrite(start: number, end: number): Promise<void> | undefined {
     const { length } = this.#zeros;
-    const blocking = end > this.#inFlightOffset ? this.#inFlight : undefined;
+    const overlappingWrite = end > this.#inFlightOffset ? this.#inFlight : undefined;
     if (this.#inFlight !== undefined || end - start > storageLimits.preallocationBatchBytesMax)
-      return blocking;
+      return overlappingWrite;
     if (end + length / 2 <= this.#end || end + length > this.#endMax) return undefined;
     this.#inFlightOffset = Math.max(this.#end, end);
     this.#end = this.#inFlightOffset + length;
