@@ -11,7 +11,7 @@ import { assert } from '../core/errors.ts';
 import { decodeRecord, type StoredRecord } from '../core/record/record.ts';
 import type { Token } from '../core/ring/token.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
-import { keyBytes, keyOf, type TokenKey } from '../core/record/key-bytes.ts';
+import { keyBytes, keyView, type TokenKey } from '../core/record/key-bytes.ts';
 import type { RangeHash } from '../core/merkle/range-hash.ts';
 import { FieldReader } from '../core/bytes/field-io.ts';
 import { encodedLength, struct, uint32, type Field, type StructFields } from '../core/bytes/field-codecs.ts';
@@ -148,7 +148,7 @@ export const record: Field<StoredRecord> = {
 /** Like `keyField`, for a key whose token the receiver needs. */
 export const tokenKey: Field<TokenKey> = {
   bytes: ({ keyLength }) => keyLength,
-  write: (writer, value) => writer.bytes(keyOf(value)),
+  write: (writer, value) => writer.bytes(keyView(value)),
   read: (reader) => {
     const bytes = keyField.read(reader);
     return { ...keyBytes(bytes), token: partitionerOf(reader).tokenOf(bytes) };

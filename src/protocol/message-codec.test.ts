@@ -6,7 +6,7 @@ import type { NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { fingerprintWords, Fingerprints, tokenWords } from '../core/record/fingerprint.ts';
-import { keyBytes, keyOf, keyToString, type TokenKey } from '../core/record/key-bytes.ts';
+import { keyBytes, keyView, keyToString, type TokenKey } from '../core/record/key-bytes.ts';
 import { encodeRun } from '../../test/support/core/encode-run.ts';
 import { limits } from '../core/limits.ts';
 import { encodeRecord, StoredRecord } from '../core/record/record.ts';
@@ -356,7 +356,7 @@ function shape(value: unknown): string {
     if (typeof field !== 'object' || field === null || Array.isArray(field)) return field;
     if (field instanceof Set) return [...(field as Set<number>)];
     if ('keyStart' in field && 'token' in field)
-      return { key: [...keyOf(field as TokenKey)], token: field.token };
+      return { key: [...keyView(field as TokenKey)], token: field.token };
     // Equal contents may be at different places in their messages.
     if ('source' in field && 'records' in field) return { ...field, source: [], start: 0, end: 0 };
     return Object.fromEntries(Object.entries(field).sort(([left], [right]) => (left < right ? -1 : 1)));

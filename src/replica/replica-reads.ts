@@ -10,7 +10,7 @@
 
 import { copyShort } from '../core/bytes/bytes.ts';
 import { Fingerprints, tokenWords } from '../core/record/fingerprint.ts';
-import { keyOf, type KeyBytes, type TokenKey } from '../core/record/key-bytes.ts';
+import { keyView, type KeyBytes, type TokenKey } from '../core/record/key-bytes.ts';
 import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
@@ -145,7 +145,7 @@ export class ReplicaReads {
     stored: GatheredRecords,
   ): Promise<StoredRecord | undefined> {
     const { store } = this.#options;
-    const hint = await store.findHint(keyOf(key), key.token);
+    const hint = await store.findHint(keyView(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
     if (hint !== undefined && hint.wallMs > store.cutoffFor(hint)) return hint;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
@@ -221,7 +221,7 @@ class KeyBufferPool {
   /** Returns the key's bytes. They are valid only until the next call, unless `detach` is called first. */
   borrow(key: KeyBytes): Uint8Array {
     const { source, keyStart, keyLength } = key;
-    if (keyLength > pooledKeyBytesMax) return keyOf(key);
+    if (keyLength > pooledKeyBytesMax) return keyView(key);
     const copy = (this.#byLength[keyLength] ??= new Uint8Array(keyLength));
     copyShort(source, keyStart, keyLength, copy, 0);
     return copy;

@@ -8,7 +8,7 @@ import { equalBytes } from '../core/bytes/bytes.ts';
 import type { NodeId } from '../core/config.ts';
 import { formatDot } from '../core/record/dot.ts';
 import { tokenWords } from '../core/record/fingerprint.ts';
-import { keyOf } from '../core/record/key-bytes.ts';
+import { keyView } from '../core/record/key-bytes.ts';
 import type { VersionFingerprint } from '../core/record/record.ts';
 import { murmurHash } from '../core/ring/token.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
@@ -83,7 +83,7 @@ export class Narrator {
     switch (request.kind) {
       case 'get':
       case 'get-mixed':
-        return request.keys.some((key) => this.isTracked(keyOf(key))) ? 'get' : undefined;
+        return request.keys.some((key) => this.isTracked(keyView(key))) ? 'get' : undefined;
       case 'get-fingerprints': {
         // The lower half of a token is the same for all partitioners.
         const { low } = murmurHash(this.#key);

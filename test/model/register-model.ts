@@ -14,7 +14,7 @@
  */
 
 import type { Dot } from '../../src/core/record/dot.ts';
-import { baseOf } from '../../src/core/record/history.ts';
+import { getBase } from '../../src/core/record/history.ts';
 import { createInvariantChecker, valueAfter } from './register-invariants.ts';
 import { rules as allRules, type Quorums, type Rules } from './register-rules.ts';
 import {
@@ -290,7 +290,7 @@ class Steps {
     if (isOwn && !(isAwaited && replicas.some(({ granted }) => hasBit(granted, actorIndex)))) return;
     const nack =
       path === 'fast'
-        ? this.#rules.judgeFastAccept(replica, { ballot: version.dot, base: baseOf(version) })
+        ? this.#rules.judgeFastAccept(replica, { ballot: version.dot, base: getBase(version) })
         : this.#rules.judgeAccept(replica, version.dot);
     if (nack !== undefined || version.wallMs <= replica.cutoffMs) return;
     const draft = this.#draft().store(to, version);

@@ -81,8 +81,8 @@ export const repairMutations: readonly Mutation[] = [
     name: 'unclear-versions-are-fetched',
     guarantee: 'repair skips only versions that are provably older on the other replica',
     file: 'src/core/record/version-difference.ts',
-    find: '!isSameVersion(only, version) && (only.hasSiblings === true || !isOlder(version, only))',
-    replace: 'isOlder(only, version)',
+    find: '!isSameVersion(localVersion, version) &&\n        (localVersion.hasSiblings === true || !isOlder(version, localVersion))',
+    replace: 'isOlder(localVersion, version)',
     tests: ['src/core/merkle/merkle-walk.test.ts'],
   },
   {

@@ -35,9 +35,9 @@ export interface ByteRange {
   readonly end: number;
 }
 
-/** Copies a range to `target` at offset `at`; the caller has checked that it fits. */
-export function copyRange({ source, start, end }: ByteRange, target: Uint8Array, at: number): void {
-  target.set(start === 0 && end === source.length ? source : source.subarray(start, end), at);
+/** Copies a range to `target` at offset `targetStart`; the caller has checked that it fits. */
+export function copyRange({ source, start, end }: ByteRange, target: Uint8Array, targetStart: number): void {
+  target.set(start === 0 && end === source.length ? source : source.subarray(start, end), targetStart);
 }
 
 /** Copies a short range, such as a key, without creating a subarray, which would cost more than the copy. Both ranges must be in bounds. */
@@ -46,13 +46,14 @@ export function copyShort(
   start: number,
   length: number,
   target: Uint8Array,
-  at: number,
+  targetStart: number,
 ): void {
   if (length > shortBytesMax) {
-    target.set(source.subarray(start, start + length), at);
+    target.set(source.subarray(start, start + length), targetStart);
     return;
   }
-  for (let index = 0; index < length; index++) target[at + index] = source[start + index] ?? outOfRange();
+  for (let index = 0; index < length; index++)
+    target[targetStart + index] = source[start + index] ?? outOfRange();
 }
 
 const shortBytesMax = 64;

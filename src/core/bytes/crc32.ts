@@ -67,12 +67,12 @@ function updateEightBytes(low: number, high: number): number {
   );
 }
 
-function readInt32LE(bytes: Uint8Array, at: number): number {
+function readInt32LE(bytes: Uint8Array, offset: number): number {
   return (
-    (bytes[at] ?? 0) |
-    ((bytes[at + 1] ?? 0) << 8) |
-    ((bytes[at + 2] ?? 0) << 16) |
-    ((bytes[at + 3] ?? 0) << 24)
+    (bytes[offset] ?? 0) |
+    ((bytes[offset + 1] ?? 0) << 8) |
+    ((bytes[offset + 2] ?? 0) << 16) |
+    ((bytes[offset + 3] ?? 0) << 24)
   );
 }
 
@@ -136,16 +136,16 @@ function multiplyByX(polynomial: number): number {
 const factors = new Int32Array(4096);
 
 /**
- * A lookup table that multiplies a CRC by the factor for the length `productsBytes`, with one lookup per byte of the CRC. Filling the table
+ * A lookup table that multiplies a CRC by the factor for the length `productsLength`, with one lookup per byte of the CRC. Filling the table
  * costs as much as a hundred multiplications, so it is refilled for another length only after 256 misses for that length.
  */
 const products = new Int32Array(4 * 256);
-let productsBytes = -1;
+let productsLength = -1;
 const missCounts = new Uint8Array(factors.length);
 
 /** Multiplies a CRC by x^(8 × `bytes`), modulo the polynomial. */
 function shiftCrc(crc: number, bytes: number): number {
-  if (bytes === productsBytes) {
+  if (bytes === productsLength) {
     return (
       (products[crc & 0xff] ?? outOfRange()) ^
       (products[0x100 | ((crc >>> 8) & 0xff)] ?? outOfRange()) ^
@@ -174,7 +174,7 @@ function fillProducts(bytes: number, factor: number): void {
         (products[first + lowest] ?? outOfRange()) ^ (products[first + (byte ^ lowest)] ?? outOfRange());
     }
   }
-  productsBytes = bytes;
+  productsLength = bytes;
 }
 
 function computeFactor(bytes: number): number {

@@ -110,9 +110,9 @@ export function listOf<Item>(
   check: (list: readonly Item[]) => void = () => undefined,
 ): Field<readonly Item[]> {
   return {
-    bytes: (list) => list.reduce((total, each) => total + encodedLength(item, each), 0),
+    bytes: (list) => list.reduce((total, element) => total + encodedLength(item, element), 0),
     write: (writer, list) => {
-      for (const each of list) item.write(writer, each);
+      for (const element of list) item.write(writer, element);
     },
     read: (reader) => {
       const list: Item[] = [];

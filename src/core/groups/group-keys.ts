@@ -5,7 +5,7 @@
 
 import { equalBytes } from '../bytes/bytes.ts';
 import type { KeyFilter } from '../keys/key-branch.ts';
-import { keyBytes, keyOf, type KeyBytes } from '../record/key-bytes.ts';
+import { keyBytes, keyView, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
@@ -64,7 +64,7 @@ export class GroupKeys {
   /** Whether this is the key of the record that stores a group. */
   isGroupName(key: KeyBytes): boolean {
     const group = this.hasGroups ? this.groupOf(key) : undefined;
-    return group !== undefined && equalBytes(group, keyOf(key));
+    return group !== undefined && equalBytes(group, keyView(key));
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */

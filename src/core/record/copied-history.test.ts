@@ -4,7 +4,7 @@ import test from 'node:test';
 import fc from 'fast-check';
 
 import { crc32 } from '../bytes/crc32.ts';
-import { copyHistoryAfter } from './copied-history.ts';
+import { copyNextHistory } from './copied-history.ts';
 import { encodeLegacyFields } from './legacy-fields.ts';
 import { ancestorsMax, nextHistory, extendedAncestorsMax, type History } from './history.ts';
 import { encodeRecord, type StoredRecord } from './record.ts';
@@ -35,7 +35,7 @@ test('a copied history is encoded exactly like a decoded one', () => {
         encodeRecord({ key, dot, history }, crc32, murmur3);
       const limit =
         typeof drawnLimit === 'number' ? drawnLimit : { dot, isContended: drawnLimit === 'contended' };
-      const copied = base && copyHistoryAfter(base, limit);
+      const copied = base && copyNextHistory(base, limit);
       if (copied !== undefined) {
         copies++;
         assert.deepEqual(encode(copied).bytes, encode(nextHistory(base, false, limit)).bytes);

@@ -12,17 +12,17 @@ import { ancestorBytes, rewriteFlag, versionField, completeFlag, type StoredReco
  * Returns the history of a successor that changes the value. It can only be passed to `encodeRecord`. Returns undefined if `base` has no
  * ancestors, is a rewrite or has tagged fields, or if the history may have to grow. `limit` is as in `nextHistory`.
  */
-export function copyHistoryAfter(base: StoredRecord, limit: number | Proposal): History | undefined {
+export function copyNextHistory(base: StoredRecord, limit: number | Proposal): History | undefined {
   const { source, versionStart, baseStart: start } = base;
   const flags = source[versionStart + versionField.flags] ?? 0;
   const count = source[versionStart + versionField.ancestors] ?? 0;
   if (count === 0 || (flags & rewriteFlag) !== 0) return undefined;
   if (readUint16(source, versionStart + versionField.taggedLength) !== 0) return undefined;
-  for (let at = 0; at < count; at++) {
-    const wallMs = readUint48(source, start + at * ancestorBytes);
+  for (let index = 0; index < count; index++) {
+    const wallMs = readUint48(source, start + index * ancestorBytes);
     if (wallMs > realAncestorMsMax) return undefined;
     // This ancestor is the last one in a short history of the successor.
-    if (at === ancestorsMax - 2 && typeof limit !== 'number' && isRecent(wallMs, limit)) return undefined;
+    if (index === ancestorsMax - 2 && typeof limit !== 'number' && isRecent(wallMs, limit)) return undefined;
   }
   const countMax = typeof limit === 'number' ? limit : ancestorsMax;
   return {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareDots, formatDot, nodeOfActor, parseDot, type Dot } from './dot.ts';
+import { compareDots, formatDot, actorNodeId, parseDot, type Dot } from './dot.ts';
 
 const actorCharacter = fc.integer({ min: 0x21, max: 0x7e }).filter((code) => code !== 0x22);
 const anyDot: fc.Arbitrary<Dot> = fc.record({
@@ -61,7 +61,7 @@ test('invalid text is not parsed as a dot', () => {
 });
 
 test('the node of an actor is the part before the first period', () => {
-  assert.equal(nodeOfActor('n1.k3f9xa'), 'n1');
-  assert.equal(nodeOfActor('n1.a.b'), 'n1');
-  assert.equal(nodeOfActor('n1'), 'n1');
+  assert.equal(actorNodeId('n1.k3f9xa'), 'n1');
+  assert.equal(actorNodeId('n1.a.b'), 'n1');
+  assert.equal(actorNodeId('n1'), 'n1');
 });

@@ -17,13 +17,13 @@ export const noDot: Dot = { wallMs: 0, counter: 0, actor: '' };
 
 /** The total order that decides which of two versions wins: time first, then actor. */
 export function compareDots(left: Dot, right: Dot): number {
-  const byTime = compareTimes(left, right);
-  if (byTime !== 0) return byTime;
+  const timeOrder = compareTimes(left, right);
+  if (timeOrder !== 0) return timeOrder;
   return left.actor < right.actor ? -1 : left.actor > right.actor ? 1 : 0;
 }
 
 /** The node part of an actor, e.g. `n1` of `n1.k3f9xa`. */
-export function nodeOfActor(actor: string): string {
+export function actorNodeId(actor: string): string {
   const separator = actor.indexOf('.');
   return separator < 0 ? actor : actor.slice(0, separator);
 }

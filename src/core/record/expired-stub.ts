@@ -62,28 +62,33 @@ export function createStub(record: StoredRecord, checksum: Checksum): StoredReco
 
 /** Adds the stub field to a record, and fills it so that the version's checksum becomes `target`. */
 function forceChecksum(stripped: StoredRecord, target: number, checksum: Checksum): StoredRecord {
-  const versionAt = stripped.versionStart - stripped.start;
-  const fieldAt = stripped.length - valueByteLength(stripped);
-  const fillerAt = fieldAt + taggedHeaderBytes;
+  const versionOffset = stripped.versionStart - stripped.start;
+  const fieldOffset = stripped.length - valueByteLength(stripped);
+  const fillerOffset = fieldOffset + taggedHeaderBytes;
   const addedBytes = taggedHeaderBytes + fillerBytes;
   const bytes = new Uint8Array(stripped.length + addedBytes);
-  bytes.set(stripped.bytes.subarray(0, fieldAt));
-  bytes.set(stripped.version.value, fieldAt + addedBytes);
-  bytes[fieldAt] = stubTag;
-  writeUint16(bytes, fieldAt + 1, fillerBytes);
+  bytes.set(stripped.bytes.subarray(0, fieldOffset));
+  bytes.set(stripped.version.value, fieldOffset + addedBytes);
+  bytes[fieldOffset] = stubTag;
+  writeUint16(bytes, fieldOffset + 1, fillerBytes);
   writeUint32(bytes, 0, bytes.length);
-  const taggedLengthAt = versionAt + versionField.taggedLength;
-  writeUint16(bytes, taggedLengthAt, readUint16(bytes, taggedLengthAt) + addedBytes);
-  writeUint32(bytes, versionAt, target);
-  const prefixCrc = checksum(bytes, checksum(stripped.key), versionAt + versionField.valueLength, fillerAt);
-  const filler = reverseCrc(bytes.subarray(fillerAt), target) ^ prefixCrc;
-  new DataView(bytes.buffer).setInt32(fillerAt, filler, true);
+  const taggedLengthOffset = versionOffset + versionField.taggedLength;
+  writeUint16(bytes, taggedLengthOffset, readUint16(bytes, taggedLengthOffset) + addedBytes);
+  writeUint32(bytes, versionOffset, target);
+  const prefixCrc = checksum(
+    bytes,
+    checksum(stripped.key),
+    versionOffset + versionField.valueLength,
+    fillerOffset,
+  );
+  const filler = reverseCrc(bytes.subarray(fillerOffset), target) ^ prefixCrc;
+  new DataView(bytes.buffer).setInt32(fillerOffset, filler, true);
   return decodeRecord(bytes, stripped.token);
 }
 
-/** Runs CRC-32 backwards: returns the checksum that, continued over `bytes`, results in `after` (Stigge et al., "Reversing CRC", 2006). */
-function reverseCrc(bytes: Uint8Array, after: number): number {
-  let register = ~after;
+/** Runs CRC-32 backwards: returns the checksum that, continued over `bytes`, results in `finalCrc` (Stigge et al., "Reversing CRC", 2006). */
+function reverseCrc(bytes: Uint8Array, finalCrc: number): number {
+  let register = ~finalCrc;
   for (const byte of bytes.toReversed()) {
     for (let bit = 0; bit < 8; bit++)
       register = register < 0 ? ((register ^ polynomial) << 1) | 1 : register << 1;

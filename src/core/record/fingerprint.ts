@@ -32,10 +32,10 @@ export function pushToken(tokens: number[], { high, low }: Token): void {
 /** Packs the tokens of many keys into one array, with two words per token. */
 export function packTokens(keys: readonly { readonly token: Token }[]): number[] {
   const tokens = new Array<number>(tokenWords * keys.length);
-  let at = 0;
+  let offset = 0;
   for (const { token } of keys) {
-    tokens[at++] = token.high | 0;
-    tokens[at++] = token.low | 0;
+    tokens[offset++] = token.high | 0;
+    tokens[offset++] = token.low | 0;
   }
   return tokens;
 }
@@ -67,11 +67,11 @@ export class Fingerprints {
     else this.#add((wallMs / 0x1_0000) | 0, ((wallMs & 0xffff) << 16) | counter, checksum | 0);
   }
 
-  /** Adds a version's fingerprint directly from its index slot. `from` is the offset of the slot's timestamp. */
-  addWords(slots: Uint32Array, from: number): void {
-    const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
+  /** Adds a version's fingerprint directly from its index slot. `offset` is the offset of the slot's timestamp. */
+  addWords(slots: Uint32Array, offset: number): void {
+    const [high, low] = [slots[offset] ?? outOfRange(), slots[offset + 1] ?? outOfRange()];
     if (high === 0 && low < 0x1_0000) this.addUnknown();
-    else this.#add(high | 0, low | 0, (slots[from + 2] ?? outOfRange()) | 0);
+    else this.#add(high | 0, low | 0, (slots[offset + 2] ?? outOfRange()) | 0);
   }
 
   addAbsent(): void {
@@ -88,57 +88,59 @@ export class Fingerprints {
 
   /** Appends a copy of the fingerprint at `index` in another list. */
   addCopy({ words }: Fingerprints, index: number): void {
-    const at = index * fingerprintWords;
-    this.#add(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0);
+    const offset = index * fingerprintWords;
+    this.#add(words[offset] ?? 0, words[offset + 1] ?? 0, words[offset + 2] ?? 0);
   }
 
   isAuthoritative(index: number): boolean {
-    const at = index * fingerprintWords;
-    return this.words[at + 2] !== unknownMarker || this.words[at + 1] !== 0 || this.words[at] !== 0;
+    const offset = index * fingerprintWords;
+    return (
+      this.words[offset + 2] !== unknownMarker || this.words[offset + 1] !== 0 || this.words[offset] !== 0
+    );
   }
 
   /** Whether both replicas hold the same version, or both hold none. */
   equalsAt(index: number, other: Fingerprints): boolean {
-    const at = index * fingerprintWords;
+    const offset = index * fingerprintWords;
     const [words, otherWords] = [this.words, other.words];
     return (
-      words[at] === otherWords[at] &&
-      words[at + 1] === otherWords[at + 1] &&
-      words[at + 2] === otherWords[at + 2]
+      words[offset] === otherWords[offset] &&
+      words[offset + 1] === otherWords[offset + 1] &&
+      words[offset + 2] === otherWords[offset + 2]
     );
   }
 
   /** The timestamp of the version at `index`; 0 if there is no version. */
   timeAt(index: number): HlcTime {
-    const at = index * fingerprintWords;
-    const low = this.words[at + 1] ?? 0;
-    const wallMs = ((this.words[at] ?? 0) >>> 0) * 0x1_0000 + (low >>> 16);
+    const offset = index * fingerprintWords;
+    const low = this.words[offset + 1] ?? 0;
+    const wallMs = ((this.words[offset] ?? 0) >>> 0) * 0x1_0000 + (low >>> 16);
     return { wallMs, counter: low & 0xffff };
   }
 
   /** The latest timestamp in the list. */
   get newestTime(): HlcTime {
     const { words } = this;
-    let newest = 0;
+    let newestOffset = 0;
     let [newestHigh, newestLow] = [0, 0];
-    for (let at = 0; at < words.length; at += fingerprintWords) {
-      const high = (words[at] ?? 0) >>> 0;
+    for (let offset = 0; offset < words.length; offset += fingerprintWords) {
+      const high = (words[offset] ?? 0) >>> 0;
       if (high < newestHigh) continue;
-      const low = (words[at + 1] ?? 0) >>> 0;
+      const low = (words[offset + 1] ?? 0) >>> 0;
       if (high === newestHigh && low <= newestLow) continue;
-      newest = at;
+      newestOffset = offset;
       newestHigh = high;
       newestLow = low;
     }
-    return this.timeAt(newest / fingerprintWords);
+    return this.timeAt(newestOffset / fingerprintWords);
   }
 
   #add(high: number, low: number, checksum: number): void {
     const { words } = this;
-    const at = this.#end;
-    words[at] = high;
-    words[at + 1] = low;
-    words[at + 2] = checksum;
-    this.#end = at + fingerprintWords;
+    const offset = this.#end;
+    words[offset] = high;
+    words[offset + 1] = low;
+    words[offset + 2] = checksum;
+    this.#end = offset + fingerprintWords;
   }
 }

@@ -8,7 +8,7 @@ import {
   determineOutcome,
   nextHistory,
   isPlainValue,
-  hasValueOf,
+  hasSameValueAs,
   extendedAncestorsMax,
   lastWriteTime,
 } from './history.ts';
@@ -103,14 +103,14 @@ test('a rewritten value still matches the version that a client saw, however oft
   const first = buildChain([10, 20]);
   for (const stamps of [[30], [30, 40], [30, 40, 50, 60, 70, 80, 90]]) {
     const held = repeated(first, stamps);
-    assert.equal(hasValueOf(held, dotAt(20)), true);
-    assert.equal(hasValueOf(held, dotAt(stamps.at(-1) ?? 0)), true);
-    assert.equal(hasValueOf(held, dotAt(10)), false);
-    assert.equal(hasValueOf(held, dotAt(20, 'n2.b')), false);
+    assert.equal(hasSameValueAs(held, dotAt(20)), true);
+    assert.equal(hasSameValueAs(held, dotAt(stamps.at(-1) ?? 0)), true);
+    assert.equal(hasSameValueAs(held, dotAt(10)), false);
+    assert.equal(hasSameValueAs(held, dotAt(20, 'n2.b')), false);
     const changed = buildChain([100], held);
     assert.equal(changed?.history?.ancestors.length, 3);
     for (const wallMs of [20, ...stamps]) {
-      assert.equal(hasValueOf(changed ?? assert.fail(), dotAt(wallMs)), false);
+      assert.equal(hasSameValueAs(changed ?? assert.fail(), dotAt(wallMs)), false);
     }
     assert.equal(determineOutcome(dotAt(20), changed, 0), 'took-effect');
   }
@@ -118,10 +118,10 @@ test('a rewritten value still matches the version that a client saw, however oft
 
 test('a value that was read under the dot of a rewrite still matches after further rewrites', () => {
   const held = repeated(buildChain([10, 20]), [30, 40, 50, 60, 70]);
-  for (const wallMs of [20, 30, 40, 50, 60, 70]) assert.equal(hasValueOf(held, dotAt(wallMs)), true);
+  for (const wallMs of [20, 30, 40, 50, 60, 70]) assert.equal(hasSameValueAs(held, dotAt(wallMs)), true);
   // The replicas skipped these attempts, so no client ever saw this value under their dots.
   for (const wallMs of [15, 25, 35, 65]) {
-    assert.equal(hasValueOf(held, dotAt(wallMs)), false);
+    assert.equal(hasSameValueAs(held, dotAt(wallMs)), false);
     assert.equal(determineOutcome(dotAt(wallMs), held, 0), 'never');
   }
 });
@@ -143,7 +143,7 @@ test('an imported value reports when it was first written, until it is updated',
     const brought = encodeRecord({ key, dot: dotAt(30), history }, crc32, murmur3);
     assert.deepEqual(lastWriteTime(brought), written);
     assert.deepEqual(lastWriteTime(repeated(brought, [40, 50, 60])), written);
-    assert.equal(hasValueOf(repeated(brought, [40, 50]), dotAt(5)), false);
+    assert.equal(hasSameValueAs(repeated(brought, [40, 50]), dotAt(5)), false);
     const changed = buildChain([70], repeated(brought, [40, 50])) ?? assert.fail();
     assert.equal(lastWriteTime(changed).wallMs, 70);
     assert.deepEqual(

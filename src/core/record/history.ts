@@ -28,7 +28,7 @@ export interface History extends TaggedFields {
    * read the value under any of their dots. Unlike real ancestors, these rewrites have later timestamps than the first entry.
    */
   readonly ancestors: readonly Ancestor[];
-  /** Older ancestors that follow `ancestors`, still encoded. Only `copyHistoryAfter` sets them. */
+  /** Older ancestors that follow `ancestors`, still encoded. Only `copyNextHistory` sets them. */
   readonly encodedAncestors?: ByteRange;
   /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
   readonly isComplete: boolean;
@@ -51,24 +51,24 @@ export const ancestorsMax = 8;
  */
 export const extendedAncestorsMax = 64;
 /** A contended key keeps the ancestors of this period. A coordinator checks the outcome of its attempt within a few round trips. */
-const contendedMs = 250;
+const contentionWindowMs = 250;
 /** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
 const rewritesMax = 4;
 
 const encoder = new TextEncoder();
 
 /** Caches the checksums of actors. Consecutive versions of a key often come from different nodes. */
-const actorSums = new Map<string, number>();
-const actorSumsMax = 1_024;
+const actorChecksums = new Map<string, number>();
+const actorChecksumsMax = 1_024;
 
 /** The CRC-32 that represents an actor in histories. */
 export function actorChecksum(actor: string): number {
-  let sum = actorSums.get(actor);
-  if (sum === undefined) {
-    if (actorSums.size >= actorSumsMax) actorSums.clear();
-    actorSums.set(actor, (sum = crc32(encoder.encode(actor))));
+  let checksum = actorChecksums.get(actor);
+  if (checksum === undefined) {
+    if (actorChecksums.size >= actorChecksumsMax) actorChecksums.clear();
+    actorChecksums.set(actor, (checksum = crc32(encoder.encode(actor))));
   }
-  return sum;
+  return checksum;
 }
 
 export function toAncestor({ wallMs, counter, actor }: Dot): Ancestor {
@@ -122,7 +122,7 @@ export function nextHistory(
   if (newest !== undefined) {
     ancestors.push(newest);
     if (isRepeatedRewrite) ancestors.push(toAncestor(stored), ...rewrites.slice(0, rewritesMax - 1));
-    for (const earlier of chain) if (earlier !== newest) ancestors.push(earlier);
+    for (const ancestor of chain) if (ancestor !== newest) ancestors.push(ancestor);
   }
   const countMax = typeof limit === 'number' ? limit : countToKeep(ancestors, limit);
   const isComplete = history?.isComplete === true && ancestors.length <= countMax;
@@ -146,7 +146,7 @@ export interface Proposal {
 
 /** Whether an ancestor with this timestamp is recent enough to be kept under contention. */
 export function isRecent(wallMs: number, { dot }: Proposal): boolean {
-  return wallMs >= dot.wallMs - contendedMs;
+  return wallMs >= dot.wallMs - contentionWindowMs;
 }
 
 /** Under contention, keeps all recent ancestors and the one before them. A key that only one node updates keeps a short history. */
@@ -170,7 +170,7 @@ function splitAncestors(history: History | undefined): Record<'rewrites' | 'chai
 }
 
 /** Returns the base of a version: its immediate predecessor, or undefined if it has none. */
-export function baseOf({ history }: VersionWithHistory): Ancestor | undefined {
+export function getBase({ history }: VersionWithHistory): Ancestor | undefined {
   const { rewrites, chain } = splitAncestors(history);
   return rewrites[0] ?? chain[0];
 }
@@ -197,7 +197,7 @@ export function valueTime(stored: VersionWithHistory): HlcTime {
 }
 
 /** Whether `dot` identifies `stored` itself, or an earlier version whose value `stored` has rewritten unchanged. */
-export function hasValueOf(stored: VersionWithHistory, dot: Dot): boolean {
+export function hasSameValueAs(stored: VersionWithHistory, dot: Dot): boolean {
   if (compareDots(stored, dot) === 0) return true;
   if (stored.history?.isRewrite !== true) return false;
   const { rewrites, chain } = splitAncestors(stored.history);
@@ -229,10 +229,10 @@ export function determineOutcome(
   const { history } = stored;
   // A non-consensus version does not record its predecessor.
   if (history === undefined) return 'unknown';
-  const attempted = toAncestor(attempt);
+  const attemptAncestor = toAncestor(attempt);
   const { chain } = splitAncestors(history);
-  if (chain.some((ancestor) => isSameAncestor(ancestor, attempted))) return 'took-effect';
+  if (chain.some((ancestor) => isSameAncestor(ancestor, attemptAncestor))) return 'took-effect';
   const oldest = chain.at(-1);
-  if (oldest !== undefined && compareTimes(attempted, oldest) >= 0) return 'never';
+  if (oldest !== undefined && compareTimes(attemptAncestor, oldest) >= 0) return 'never';
   return history.isComplete ? outcomeIfOldest : 'unknown';
 }

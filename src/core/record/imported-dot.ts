@@ -18,9 +18,9 @@ import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from './dot.ts';
 
 const blockMs = 1_024;
-const ageCodes = 2 ** 26;
+const ageCodeCount = 2 ** 26;
 /** The number of mantissa values per exponent in the age encoding. Ages below twice this number are encoded exactly. */
-const mantissas = 2 ** 21;
+const mantissaCount = 2 ** 21;
 /**
  * Write times below this limit are stored directly in the low 26 bits. An encoded age never sets those bits to a value below this limit.
  */
@@ -83,7 +83,7 @@ export function originalWriteTime(dot: Dot): HlcTime {
   if (!isImported(dot)) return { wallMs: dot.wallMs, counter: dot.counter };
   const blockStartMs = blockStart(dot.wallMs);
   const bits = (dot.wallMs - blockStartMs) * 2 ** 16 + dot.counter;
-  const wallMs = bits < directMsMax ? bits : blockStartMs + blockMs - decodeAge(ageCodes - 1 - bits);
+  const wallMs = bits < directMsMax ? bits : blockStartMs + blockMs - decodeAge(ageCodeCount - 1 - bits);
   return { wallMs, counter: 0 };
 }
 
@@ -97,7 +97,7 @@ function blockStart(wallMs: number): number {
 
 function encodeInBlock(blockStartMs: number, writtenMs: number): HlcTime {
   const bits =
-    writtenMs < directMsMax ? writtenMs : ageCodes - 1 - encodeAge(blockStartMs + blockMs - writtenMs);
+    writtenMs < directMsMax ? writtenMs : ageCodeCount - 1 - encodeAge(blockStartMs + blockMs - writtenMs);
   return { wallMs: blockStartMs + Math.floor(bits / 2 ** 16), counter: bits % 2 ** 16 };
 }
 
@@ -107,11 +107,11 @@ function nextTime({ wallMs, counter }: HlcTime): HlcTime {
 
 /** Encodes an age, rounding it up. A greater age never gets a smaller code. */
 function encodeAge(ageMs: number): number {
-  const exponent = Math.max(0, Math.floor(Math.log2(ageMs / mantissas)));
-  return exponent * mantissas + Math.ceil(ageMs / 2 ** exponent);
+  const exponent = Math.max(0, Math.floor(Math.log2(ageMs / mantissaCount)));
+  return exponent * mantissaCount + Math.ceil(ageMs / 2 ** exponent);
 }
 
 function decodeAge(code: number): number {
-  const exponent = Math.max(0, Math.floor(code / mantissas) - 1);
-  return (code - exponent * mantissas) * 2 ** exponent;
+  const exponent = Math.max(0, Math.floor(code / mantissaCount) - 1);
+  return (code - exponent * mantissaCount) * 2 ** exponent;
 }

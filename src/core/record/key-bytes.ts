@@ -32,10 +32,11 @@ export function startsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0):
 export function keyToString({ source, keyStart, keyLength }: KeyBytes): string {
   // Appending single characters would build a rope, which the next `Map` lookup has to flatten.
   let text = '';
-  for (let from = 0; from < keyLength; from += charactersPerCall) {
-    const length = Math.min(charactersPerCall, keyLength - from);
+  for (let chunkStart = 0; chunkStart < keyLength; chunkStart += charactersPerCall) {
+    const length = Math.min(charactersPerCall, keyLength - chunkStart);
     const codes = (codesByLength[length] ??= new Array<number>(length).fill(0));
-    for (let at = 0; at < length; at++) codes[at] = source[keyStart + from + at] ?? outOfRange();
+    for (let index = 0; index < length; index++)
+      codes[index] = source[keyStart + chunkStart + index] ?? outOfRange();
     text += String.fromCharCode(...codes);
   }
   return text;
@@ -46,7 +47,7 @@ const charactersPerCall = 128;
 const codesByLength = new Array<number[] | undefined>(charactersPerCall + 1).fill(undefined);
 
 /** Returns the key as a `Uint8Array`, without copying it. */
-export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {
+export function keyView({ source, keyStart, keyLength }: KeyBytes): Uint8Array {
   return keyLength === source.length ? source : source.subarray(keyStart, keyStart + keyLength);
 }
 

@@ -38,7 +38,9 @@ export function decodeLegacyFields(history: History): History {
   if (history.ancestors.every(isRealAncestor)) return history;
   const ancestors = history.ancestors.filter(isRealAncestor);
   const findField = (marker: number): HlcTime | undefined => {
-    const entry = history.ancestors.find((each) => !isRealAncestor(each) && each.actorSum === marker);
+    const entry = history.ancestors.find(
+      (ancestor) => !isRealAncestor(ancestor) && ancestor.actorSum === marker,
+    );
     return entry && invertTime(entry);
   };
   return {

@@ -53,39 +53,45 @@ export function taggedBytes({ written, valueWritten, lastTransaction }: TaggedFi
   return count * (taggedHeaderBytes + timeBytes);
 }
 
-export function writeTagged(fields: TaggedFields, target: Uint8Array, start: number): void {
-  let at = start;
+export function writeTaggedFields(fields: TaggedFields, target: Uint8Array, start: number): void {
+  let offset = start;
   for (const [index, name] of fieldNames.entries()) {
     const time = fields[name];
     if (time === undefined) continue;
-    target[at] = index + 1;
-    writeUint16(target, at + 1, timeBytes);
-    writeUint48(target, at + taggedHeaderBytes, time.wallMs);
-    writeUint16(target, at + taggedHeaderBytes + 6, time.counter);
-    at += taggedHeaderBytes + timeBytes;
+    target[offset] = index + 1;
+    writeUint16(target, offset + 1, timeBytes);
+    writeUint48(target, offset + taggedHeaderBytes, time.wallMs);
+    writeUint16(target, offset + taggedHeaderBytes + 6, time.counter);
+    offset += taggedHeaderBytes + timeBytes;
   }
 }
 
 /** Reads the fields from `start` to `end` (exclusive). Throws `RECORD_INVALID` unless they fill the range exactly. */
-export function readTagged(source: Uint8Array, start: number, end: number): TaggedFields {
+export function readTaggedFields(source: Uint8Array, start: number, end: number): TaggedFields {
   const fields: { -readonly [Name in keyof TaggedFields]: HlcTime } = {};
-  for (let at = start; at < end;) {
-    const content = at + taggedHeaderBytes;
-    const next = content > end ? content : content + readUint16(source, at + 1);
-    const name = fieldNames[(source[at] ?? 0) - 1];
-    if (next > end || (name !== undefined && next - content !== timeBytes))
-      throw new StoreError('RECORD_INVALID', `the record field with tag ${source[at]} has an invalid length`);
+  for (let offset = start; offset < end;) {
+    const contentStart = offset + taggedHeaderBytes;
+    const contentEnd = contentStart > end ? contentStart : contentStart + readUint16(source, offset + 1);
+    const name = fieldNames[(source[offset] ?? 0) - 1];
+    if (contentEnd > end || (name !== undefined && contentEnd - contentStart !== timeBytes))
+      throw new StoreError(
+        'RECORD_INVALID',
+        `the record field with tag ${source[offset]} has an invalid length`,
+      );
     if (name !== undefined)
-      fields[name] = { wallMs: readUint48(source, content), counter: readUint16(source, content + 6) };
-    at = next;
+      fields[name] = {
+        wallMs: readUint48(source, contentStart),
+        counter: readUint16(source, contentStart + 6),
+      };
+    offset = contentEnd;
   }
   return fields;
 }
 
-/** Whether one of the fields from `start` to `end` (exclusive) has this tag. `readTagged` must have validated the fields. */
+/** Whether one of the fields from `start` to `end` (exclusive) has this tag. `readTaggedFields` must have validated the fields. */
 export function hasTag(source: Uint8Array, start: number, end: number, tag: number): boolean {
-  for (let at = start; at < end; at += taggedHeaderBytes + readUint16(source, at + 1)) {
-    if (source[at] === tag) return true;
+  for (let offset = start; offset < end; offset += taggedHeaderBytes + readUint16(source, offset + 1)) {
+    if (source[offset] === tag) return true;
   }
   return false;
 }

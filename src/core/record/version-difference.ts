@@ -25,12 +25,12 @@ export function tokensToFetch(lists: {
   let localIndex = 0;
   for (let index = 0; index < remote.length;) {
     const token = remote[index]?.token ?? noToken;
-    const remoteEnd = endOfToken(remote, index, token);
+    const remoteEnd = skipToken(remote, index, token);
     while (localIndex < local.length && compareTokens(local[localIndex]?.token ?? noToken, token) < 0)
       localIndex++;
-    const localEnd = endOfToken(local, localIndex, token);
-    const settled = remote.slice(index, remoteEnd).filter((version) => version.wallMs <= upToMs);
-    if (lacksAny(local.slice(localIndex, localEnd), settled)) tokens.push(token);
+    const localEnd = skipToken(local, localIndex, token);
+    const eligibleVersions = remote.slice(index, remoteEnd).filter((version) => version.wallMs <= upToMs);
+    if (lacksAny(local.slice(localIndex, localEnd), eligibleVersions)) tokens.push(token);
     index = remoteEnd;
     localIndex = localEnd;
   }
@@ -40,7 +40,7 @@ export function tokensToFetch(lists: {
 const noToken: Token = { high: 0, low: 0 };
 
 /** Skips the consecutive versions with `token`, starting at `index`. Returns the index of the first version that was not skipped. */
-function endOfToken(versions: readonly HashedVersion[], index: number, token: Token): number {
+function skipToken(versions: readonly HashedVersion[], index: number, token: Token): number {
   let end = index;
   for (; end < versions.length; end++) {
     const version = versions[end];
@@ -50,18 +50,20 @@ function endOfToken(versions: readonly HashedVersion[], index: number, token: To
 }
 
 function lacksAny(local: readonly HashedVersion[], remote: readonly HashedVersion[]): boolean {
-  const [only] = local;
+  const [localVersion] = local;
   // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings.
-  if (only !== undefined && local.length === 1 && remote.length === 1) {
+  if (localVersion !== undefined && local.length === 1 && remote.length === 1) {
     return remote.some(
-      (version) => !isSameVersion(only, version) && (only.hasSiblings === true || !isOlder(version, only)),
+      (version) =>
+        !isSameVersion(localVersion, version) &&
+        (localVersion.hasSiblings === true || !isOlder(version, localVersion)),
     );
   }
   const unmatched = [...local];
   return remote.some((version) => {
-    const found = unmatched.findIndex((candidate) => isSameVersion(candidate, version));
-    if (found >= 0) unmatched.splice(found, 1);
-    return found < 0;
+    const matchIndex = unmatched.findIndex((candidate) => isSameVersion(candidate, version));
+    if (matchIndex >= 0) unmatched.splice(matchIndex, 1);
+    return matchIndex < 0;
   });
 }
 

@@ -77,5 +77,5 @@ export function decodeIntent({ token, version: { value } }: StoredRecord): Write
 export function possibleRecords(record: StoredRecord): readonly StoredRecord[] {
   if (!record.isIntent) return [record];
   const { before, after } = decodeIntent(record);
-  return [...new Set([before, after])].flatMap((each) => each ?? []);
+  return [...new Set([before, after])].flatMap((image) => image ?? []);
 }

@@ -7,7 +7,7 @@
  */
 
 import type { NodeId } from '../config.ts';
-import { nodeOfActor } from '../record/dot.ts';
+import { actorNodeId } from '../record/dot.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isInternalKey, parseLedgerNode } from '../transactions/ledger.ts';
@@ -137,7 +137,7 @@ export class HomeRegions {
     const entry = this.#findEntry(version);
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
-    if (entry === undefined || this.#localNodeIds.has(nodeOfActor(version.actor))) return undefined;
+    if (entry === undefined || this.#localNodeIds.has(actorNodeId(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
     const isPartOfTransaction =
       version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;

@@ -28,7 +28,7 @@ export const emptyContext: CausalContext = new Map();
 
 /** The prefix of the actor id in a span that covers LWW versions. No node id starts with it. */
 const lwwPrefix = '~';
-const timeZero: HlcTime = { wallMs: 0, counter: 0 };
+const zeroTime: HlcTime = { wallMs: 0, counter: 0 };
 
 /**
  * Returns a context that covers one version. If `after` is given, the span starts at that time. The actor must have written no other
@@ -42,7 +42,7 @@ export function contextForDot({ wallMs, counter, actor }: Dot, after?: HlcTime):
 /** Returns a context that covers one LWW version and all earlier LWW versions. */
 export function contextForLww(dot: Dot): CausalContext {
   const { wallMs, counter, actor } = dot;
-  const lwwSpans = [{ after: timeZero, to: { wallMs, counter } }];
+  const lwwSpans = [{ after: zeroTime, to: { wallMs, counter } }];
   return new Map([...contextForDot(dot), [lwwPrefix + actor, lwwSpans]]);
 }
 

@@ -35,13 +35,13 @@ export const siblingsCountMax = 0xffff;
 
 const format = 1;
 const headerBytes = 14;
-const afterOffset = 6;
+const previousWriteTimeOffset = 6;
 
 /** A decoded value. In a new write (`isWrite`), the sibling's dot is only a placeholder, and the record's dot must be used instead. */
 export interface SiblingValue extends SiblingState {
   readonly isWrite: boolean;
   /** The timestamp of the coordinator's previous write to the key, if the coordinator remembers it. */
-  readonly after: HlcTime | undefined;
+  readonly previousWriteTime: HlcTime | undefined;
 }
 
 const timeField: Field<HlcTime> = {
@@ -89,19 +89,19 @@ const siblingField: Field<Sibling> = {
 
 export function encodeSiblings({ siblings, causalContext }: SiblingState, isWrite = false): Uint8Array {
   const bytes = siblings.reduce(
-    (sum, each) => sum + encodedLength(siblingField, each),
+    (sum, sibling) => sum + encodedLength(siblingField, sibling),
     headerBytes + contextBytes(causalContext),
   );
   const writer = new FieldWriter(new Uint8Array(bytes)).uint8(format).uint8(Number(isWrite));
   timeField.write(writer.uint16(causalContext.size).uint16(siblings.length), { wallMs: 0, counter: 0 });
   writeContext(writer, causalContext);
-  for (const each of siblings) siblingField.write(writer, each);
+  for (const sibling of siblings) siblingField.write(writer, sibling);
   return writer.frame;
 }
 
 /** Updates an already encoded write in place: sets the time of the coordinator's previous write to the key. */
-export function patchPreviousWriteTime(value: Uint8Array, after: HlcTime): void {
-  timeField.write(new FieldWriter(value, afterOffset), after);
+export function patchPreviousWriteTime(value: Uint8Array, previousWriteTime: HlcTime): void {
+  timeField.write(new FieldWriter(value, previousWriteTimeOffset), previousWriteTime);
 }
 
 /** Decodes the output of `encodeSiblings`; undefined if the bytes are malformed. */
@@ -110,11 +110,16 @@ export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
   return decodeExactly(bytes, (reader) => {
     reader.skip(1);
     const isWrite = reader.uint8() === 1;
-    const [actors, length] = [reader.uint16(), reader.uint16()];
-    const after = timeField.read(reader);
-    const causalContext = readContext(reader, actors);
+    const [actorCount, length] = [reader.uint16(), reader.uint16()];
+    const previousWriteTime = timeField.read(reader);
+    const causalContext = readContext(reader, actorCount);
     const siblings = Array.from({ length }, () => siblingField.read(reader));
-    return { siblings, causalContext, isWrite, after: after.wallMs === 0 ? undefined : after };
+    return {
+      siblings,
+      causalContext,
+      isWrite,
+      previousWriteTime: previousWriteTime.wallMs === 0 ? undefined : previousWriteTime,
+    };
   });
 }
 
@@ -130,12 +135,12 @@ export function decodeContext(bytes: Uint8Array): CausalContext | undefined {
 }
 
 function contextBytes(causalContext: CausalContext): number {
-  return [...causalContext].reduce((sum, each) => sum + encodedLength(actorSpansField, each), 0);
+  return [...causalContext].reduce((sum, entry) => sum + encodedLength(actorSpansField, entry), 0);
 }
 
 function writeContext(writer: FieldWriter, causalContext: CausalContext): void {
   const sorted = [...causalContext].sort(([left], [right]) => (left < right ? -1 : 1));
-  for (const each of sorted) actorSpansField.write(writer, each);
+  for (const entry of sorted) actorSpansField.write(writer, entry);
 }
 
 function readContext(reader: FieldReader, length: number): CausalContext {

@@ -31,12 +31,12 @@ export function withStartTimes(
   previousGroups: readonly string[] = [],
 ): readonly SiblingPrefix[] {
   return prefixes.map(({ prefix, redis }) => {
-    const covering = previous.find((old) => prefix.startsWith(old.prefix));
+    const covering = previous.find((existing) => prefix.startsWith(existing.prefix));
     const groups = covering === undefined ? previousGroups : (covering.groups ?? []);
     const overlapping = previous.filter(
-      (old) => old.prefix.startsWith(prefix) || prefix.startsWith(old.prefix),
+      (existing) => existing.prefix.startsWith(prefix) || prefix.startsWith(existing.prefix),
     );
-    const sinceMs = Math.min(nowMs, ...overlapping.map((old) => old.sinceMs ?? 0));
+    const sinceMs = Math.min(nowMs, ...overlapping.map((existing) => existing.sinceMs ?? 0));
     return {
       prefix,
       redis,
@@ -108,9 +108,9 @@ export class SiblingKeys {
   findPrefix(key: KeyBytes): SiblingPrefix | undefined {
     // Return early: this is a hot path, and most clusters have no sibling prefixes.
     if (this.#matchers.length === 0 || isLedgerKey(key)) return undefined;
-    const at = this.#matchers.findIndex(
+    const index = this.#matchers.findIndex(
       ({ bytes, groups }) => startsWith(key, bytes) && groups.recordKeyOf(key) === undefined,
     );
-    return this.#prefixes[at];
+    return this.#prefixes[index];
   }
 }

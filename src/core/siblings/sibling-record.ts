@@ -74,11 +74,11 @@ export function readSiblings(record: StoredRecord): SiblingState {
       causalContext: contextForLww(dot),
     };
   }
-  const { siblings, causalContext, isWrite, after } = decoded;
+  const { siblings, causalContext, isWrite, previousWriteTime } = decoded;
   if (!isWrite) return { siblings, causalContext };
   return {
     siblings: siblings.map((sibling) => ({ ...sibling, dot })),
-    causalContext: joinContexts(causalContext, contextForDot(dot, after)),
+    causalContext: joinContexts(causalContext, contextForDot(dot, previousWriteTime)),
   };
 }
 
@@ -112,13 +112,13 @@ export function joinRecords(
   sinceMs = 0,
 ): StoredRecord {
   const order = compareVersions(left.version, right.version);
-  const later = order >= 0 ? left : right;
+  const newerRecord = order >= 0 ? left : right;
   // A stub is the same version as its original, so there is nothing to join.
-  if (order === 0 && (left.isStub || right.isStub)) return later;
+  if (order === 0 && (left.isStub || right.isStub)) return newerRecord;
   const state = joinStates(readSiblings(left), readSiblings(right), sinceMs);
-  return hasExactState(later, state)
-    ? later
-    : encodeSiblingRecord(later, state, deriveJoinedDot(state, later.version.dot), checksum);
+  return hasExactState(newerRecord, state)
+    ? newerRecord
+    : encodeSiblingRecord(newerRecord, state, deriveJoinedDot(state, newerRecord.version.dot), checksum);
 }
 
 /** Whether `record` is a joined record that holds exactly `state`. */
@@ -150,18 +150,18 @@ export function encodeSiblingRecord(
 
 /**
  * Derives the dot of a joined record from its state. The dot's timestamp is the latest one in the causal context, with the counter
- * incremented once for each sibling except the first. The result is always later than the dot `after`.
+ * incremented once for each sibling except the first. The result is always later than the dot `previous`.
  */
-export function deriveJoinedDot({ siblings, causalContext }: SiblingState, after: Dot | undefined): Dot {
+export function deriveJoinedDot({ siblings, causalContext }: SiblingState, previous: Dot | undefined): Dot {
   const latest = latestTimestamp(causalContext) ?? { wallMs: 0, counter: 0 };
   const dot = { ...advanceTime(latest, Math.max(0, siblings.length - 1)), actor: joinedActor };
-  if (after === undefined || compareDots(dot, after) > 0) return dot;
-  return nextDot(after);
+  if (previous === undefined || compareDots(dot, previous) > 0) return dot;
+  return nextDot(previous);
 }
 
 /** Returns a dot for a joined record, whose timestamp immediately follows the given one. */
-export function nextDot(after: HlcTime): Dot {
-  return { ...advanceTime(after, 1), actor: joinedActor };
+export function nextDot(previous: HlcTime): Dot {
+  return { ...advanceTime(previous, 1), actor: joinedActor };
 }
 
 function advanceTime({ wallMs, counter }: HlcTime, count: number): HlcTime {

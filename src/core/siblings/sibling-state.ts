@@ -45,7 +45,8 @@ export function joinStates(left: SiblingState, right: SiblingState, sinceMs = 0)
   const isOverwritten = ({ dot }: Sibling): boolean =>
     newest !== undefined &&
     compareDots(dot, newest) < 0 &&
-    (dot.wallMs < sinceMs || lwwDots.some((first) => first !== undefined && compareDots(dot, first) === 0));
+    (dot.wallMs < sinceMs ||
+      lwwDots.some((lwwDot) => lwwDot !== undefined && compareDots(dot, lwwDot) === 0));
   const siblings = [
     ...left.siblings.filter(({ dot }) => hasSibling(right, dot) || !coversDot(right.causalContext, dot)),
     ...right.siblings.filter(({ dot }) => !hasSibling(left, dot) && !coversDot(left.causalContext, dot)),

@@ -23,7 +23,7 @@ export function formatRoughDuration(ms: number): string {
     { name: 'min', ms: 60_000 },
     { name: 's', ms: 1_000 },
   ];
-  const unit = units.find((each) => ms >= each.ms) ?? { name: 'ms', ms: 1 };
+  const unit = units.find((candidate) => ms >= candidate.ms) ?? { name: 'ms', ms: 1 };
   return `${Math.floor(ms / unit.ms)} ${unit.name}`;
 }
 

@@ -26,6 +26,6 @@ export function formatRoundedSize(bytes: number): string {
 
 /** Formats a size exactly, in the largest unit that divides it: `8 MiB`, `2001 bytes`. */
 export function formatExactSize(bytes: number): string {
-  const unit = units.find((each) => bytes > 0 && bytes % each.bytes === 0);
+  const unit = units.find((candidate) => bytes > 0 && bytes % candidate.bytes === 0);
   return unit === undefined ? `${bytes} bytes` : `${bytes / unit.bytes} ${unit.name}`;
 }

@@ -77,9 +77,9 @@ const entryField: Field<LedgerEntry> = {
 };
 const entriesField = listOf(entryField, entriesMax);
 
-export function encodeLedger(list: readonly LedgerEntry[]): Uint8Array {
-  const writer = new FieldWriter(new Uint8Array(1 + encodedLength(entriesField, list))).uint8(format);
-  entriesField.write(writer, list);
+export function encodeLedger(entries: readonly LedgerEntry[]): Uint8Array {
+  const writer = new FieldWriter(new Uint8Array(1 + encodedLength(entriesField, entries))).uint8(format);
+  entriesField.write(writer, entries);
   return writer.frame;
 }
 

@@ -12,7 +12,7 @@
 
 import type { Dot } from '../../core/record/dot.ts';
 import { originalWriteTime } from '../../core/record/imported-dot.ts';
-import { copyKey, keyOf, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { copyKey, keyView, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { KeyAccessListener } from '../pubsub/key-notifications.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -52,7 +52,7 @@ export class LruRenewer implements KeyAccessListener {
     if (this.#inFlight.has(keyId)) return;
     this.#inFlight.add(keyId);
     // Copies the key, since its bytes may be in a request buffer that will be reused.
-    void this.#renew(copyKey(keyOf(key)), dot).finally(() => this.#inFlight.delete(keyId));
+    void this.#renew(copyKey(keyView(key)), dot).finally(() => this.#inFlight.delete(keyId));
   }
 
   /** Renews a value. If the renewal fails, it is retried at the value's next use. */

@@ -14,7 +14,7 @@ import { decideFailoverOutcome } from '../../core/consensus/failover-version.ts'
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
-import { copyKey, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyView, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { HomeRegions, LateVersion } from '../../core/ring/home-regions.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -207,7 +207,7 @@ export class AtomicUpdates implements Consensus {
       span: write.span,
     };
     const request = toMultiKeyRequest({
-      key: copyKey(keyOf(write)),
+      key: copyKey(keyView(write)),
       decide,
       retryOf: earlierAttempt && [earlierAttempt],
       client,
@@ -258,7 +258,7 @@ export class AtomicUpdates implements Consensus {
     const chosen = new Promise<StoredRecord | undefined>((resolve) => {
       const onOutcome = ({ kind }: UpdateOutcome<unknown>, chosenRecord?: StoredRecord): void =>
         resolve(kind === 'done' ? chosenRecord : undefined);
-      const request = { key: keyOf(key), decide: decideNoChange };
+      const request = { key: keyView(key), decide: decideNoChange };
       this.#queues.add(
         new PendingUpdate(
           { request, purpose: 'settle', timeoutMs, lateWrite, onOutcome },
@@ -284,7 +284,7 @@ export class AtomicUpdates implements Consensus {
   /** Resolves to `changed` if the key was written between the read and the round, for example by another replica's adoption. */
   async #adoptOnce(record: StoredRecord, failover: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
     const { clock, pages, observer, config } = this.#nodeContext;
-    const key = copyKey(keyOf(record));
+    const key = copyKey(keyView(record));
     const readOutcome = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
       key,
       ...majorityRead(config).options,

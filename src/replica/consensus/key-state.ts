@@ -9,7 +9,7 @@ import type { BTree } from '../../core/btree/btree.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../core/btree/tree-value.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
-import { copyHistoryAfter } from '../../core/record/copied-history.ts';
+import { copyNextHistory } from '../../core/record/copied-history.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
@@ -17,7 +17,7 @@ import { compareWriteTimes } from '../../core/record/imported-dot.ts';
 import {
   ancestorsMax,
   nextHistory,
-  hasValueOf,
+  hasSameValueAs,
   extendedAncestorsMax,
   lastWriteTime,
   type History,
@@ -26,7 +26,7 @@ import {
 } from '../../core/record/history.ts';
 import { encodeLegacyFields } from '../../core/record/legacy-fields.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
-import { keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
+import { keyView, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { VersionFields } from '../../core/record/record-fields.ts';
@@ -64,7 +64,7 @@ export function toCurrentValue(
     contentType,
     expiresAtMs,
     dot,
-    isVersion: (versionId) => hasValueOf(record, versionId),
+    isVersion: (versionId) => hasSameValueAs(record, versionId),
     isImportedFrom: (version) => {
       const time = record.history?.written;
       return compareWriteTimes(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
@@ -219,7 +219,7 @@ export class KeyState {
         ? (this.#copyHistory(limit, transaction) ?? this.#buildHistory(limit, transaction))
         : encodeLegacyFields(this.#buildHistory(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
-    const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
+    const fields = { key: keyView(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     const record = encodeRecord(fields, format.checksum, key.token);
     return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
   }
@@ -228,7 +228,7 @@ export class KeyState {
   #copyHistory(limit: number | Proposal, transaction: HlcTime | undefined): History | undefined {
     const isUntagged =
       this.#isChanged && (this.#originalWriteTime ?? this.#valueWriteTime ?? transaction) === undefined;
-    return isUntagged && this.#newest !== undefined ? copyHistoryAfter(this.#newest, limit) : undefined;
+    return isUntagged && this.#newest !== undefined ? copyNextHistory(this.#newest, limit) : undefined;
   }
 
   #buildHistory(limit: number | Proposal, transaction: HlcTime | undefined): History {

@@ -12,7 +12,7 @@ import { limits } from '../../core/limits.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { compareWriteTimes } from '../../core/record/imported-dot.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
-import { copyKey as copyOfKey, keyBytes, keyOf, keyToString } from '../../core/record/key-bytes.ts';
+import { copyKey as copyOfKey, keyBytes, keyView, keyToString } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import {
   writeToMutation,
@@ -105,7 +105,7 @@ export class GroupWrites {
     const client = writes.every((write) => write.client === first.client) ? first.client : undefined;
     const outcome = await this.#options
       .update({
-        key: keyOf(first),
+        key: keyView(first),
         decide: (getValue, _, dot) => decideWrites(getValue, writes, dot),
         client,
         timeoutMs: first.options?.timeoutMs,
@@ -127,7 +127,7 @@ function estimateBytes({ value, keyLength }: WriteRequest): number {
 function toQueuedWrite(write: WriteRequest, queuedAtMs: number): QueuedWrite {
   return {
     ...withWriteCallback(write, (outcome) => write.onOutcome(outcome)),
-    ...keyBytes(copyOfKey(keyOf(write))),
+    ...keyBytes(copyOfKey(keyView(write))),
     queuedAtMs,
   };
 }
@@ -140,7 +140,7 @@ function decideWrites(
   const lastWriteByKey = new Map<string, KeyMutation & { readonly write: WriteRequest }>();
   const dots = new Map<WriteRequest, Dot>();
   for (const write of writes) {
-    const key = keyOf(write);
+    const key = keyView(write);
     const supersedingDot = findSupersedingDot(write, getValue);
     if (supersedingDot === undefined)
       lastWriteByKey.set(keyToString(write), { key, mutation: writeToMutation(write), write });
@@ -168,7 +168,7 @@ function previousDot({ wallMs, counter, actor }: Dot): Dot {
 function findSupersedingDot(write: WriteRequest, getValue: KeyValues): Dot | undefined {
   const { options } = write;
   if (options?.writtenAs === undefined) return undefined;
-  const currentDot = getValue(keyOf(write))?.dot;
+  const currentDot = getValue(keyView(write))?.dot;
   const { context, writtenAs: originalVersion } = options;
   if (currentDot === undefined) return context;
   const isInContext = context !== undefined && compareDots(currentDot, context) <= 0;

@@ -5,7 +5,7 @@
 
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { MissingPagesError } from '../../core/btree/btree.ts';
-import { copyKey, keyBytes, keyOf, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyView, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { DelegatingPageLoader, pagesUnavailableRefusal, withPages } from '../pages/tree-pages.ts';
 import type {
@@ -100,7 +100,7 @@ export class GroupedRequests implements ClientRequests {
     const isSingleClient = first.client !== undefined && reads.every(({ client }) => client === first.client);
     const view = await this.#options.readKeys({
       ...first.options,
-      key: keyOf(first),
+      key: keyView(first),
       memory: reads.length === 1 ? first.memory : undefined,
       ...(isSingleClient ? { client: first.client } : {}),
     });
@@ -115,7 +115,7 @@ export class GroupedRequests implements ClientRequests {
       return (!isLarge || (reads.length === 1 && refusal === undefined)) && (await pages?.load()) === true;
     };
     const found = await withPages(pages && new DelegatingPageLoader(() => pages.hasMissing, load), () =>
-      reads.map((request) => readKeyFromSnapshot(view, keyOf(request))),
+      reads.map((request) => readKeyFromSnapshot(view, keyView(request))),
     );
     if (found !== undefined) return found.result;
     // Large values are read one by one, so that each client reserves the memory for its own.

@@ -27,7 +27,7 @@ import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { originalWriteTime } from '../../core/record/imported-dot.ts';
 import { getWriteTimes } from '../../core/record/history.ts';
-import { copyKey, keyBytes, keyOf, keyToString } from '../../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyView, keyToString } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
@@ -111,7 +111,7 @@ export class KeyMigration {
    * migration later copies the value from the outside record.
    */
   async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
-    const key = keyOf(write);
+    const key = keyView(write);
     const storesTimes = this.#options.records.storesWriteTimes();
     for (;;) {
       const replayOutcome = await this.#updateGroup(group, (tree, dot) => ({

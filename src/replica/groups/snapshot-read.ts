@@ -3,7 +3,7 @@
  * not declare all its keys in advance. If it accesses a key that has not been read, all records are read again, and the request is rerun.
  */
 
-import { hasValueOf } from '../../core/record/history.ts';
+import { hasSameValueAs } from '../../core/record/history.ts';
 import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { SnapshotOutcome } from '../node-api.ts';
@@ -155,5 +155,5 @@ function isUnchanged(previous: ReadOutcome | undefined, current: ReadOutcome): b
     return false;
   if (previous.record === undefined || current.record === undefined)
     return previous.record === current.record;
-  return hasValueOf(current.record, previous.record.version.dot);
+  return hasSameValueAs(current.record, previous.record.version.dot);
 }

@@ -9,7 +9,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { decodeMessage } from '../../protocol/message-codec.ts';
-import { keyOf } from '../../core/record/key-bytes.ts';
+import { keyView } from '../../core/record/key-bytes.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { Message } from '../../protocol/messages.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -96,7 +96,7 @@ function traceFields(message: Message): TraceFields {
     case 'ping':
       return { id, request: 'ping' };
     case 'get':
-      return { id, request: 'get', key: request.keys.map((key) => formatKey(keyOf(key))).join(' ') };
+      return { id, request: 'get', key: request.keys.map((key) => formatKey(keyView(key))).join(' ') };
     case 'put': {
       const { records } = request.run;
       const key = records.map((record) => formatKey(record.key)).join(' ');

@@ -9,7 +9,7 @@
  * last-write-wins even though it happened later. Overtaken writes are the only way in which a key is weaker than a linearizable register.
  */
 
-import { compareDots, formatDot, nodeOfActor, type Dot } from '../../core/record/dot.ts';
+import { compareDots, formatDot, actorNodeId, type Dot } from '../../core/record/dot.ts';
 import { VersionTimeline } from '../checkers/version-timeline.ts';
 import {
   acknowledgedDot,
@@ -124,7 +124,7 @@ function findWriteByDot(
   }
   const isTombstone = outcome?.kind === 'missing' && outcome.fingerprint?.tombstone === true;
   return writesWithoutDot.find(
-    (write) => write.node === nodeOfActor(dot.actor) && (write.kind === 'delete') === isTombstone,
+    (write) => write.node === actorNodeId(dot.actor) && (write.kind === 'delete') === isTombstone,
   );
 }
 

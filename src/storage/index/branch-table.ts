@@ -24,7 +24,7 @@ import {
   type BranchList,
   type KeyFilter,
 } from '../../core/keys/key-branch.ts';
-import { startsWith, copyKey, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { startsWith, copyKey, keyBytes, keyView, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { readBranch, readExpiry, isTombstoneSlot, type SlotListener } from './index-slot.ts';
 
@@ -98,7 +98,7 @@ export class BranchTable implements SlotListener {
     }
     const branch = length <= limits.branchBytesMax ? this.#allocateEntry() : undefined;
     if (branch === undefined) return hashedOrdinal(hash);
-    this.#assignName(branch, copyKey(keyOf({ source, keyStart, keyLength: length })));
+    this.#assignName(branch, copyKey(keyView({ source, keyStart, keyLength: length })));
     return branch.ordinal;
   }
 

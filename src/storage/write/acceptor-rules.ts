@@ -17,7 +17,7 @@ import {
 } from '../../core/consensus/acceptor.ts';
 import { NackError } from '../../core/record/nack-error.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { baseOf } from '../../core/record/history.ts';
+import { getBase } from '../../core/record/history.ts';
 import type { TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
@@ -121,7 +121,7 @@ function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath
     case 'change':
       return checkFastAccept(state, {
         ballot: dot,
-        base: baseOf(record),
+        base: getBase(record),
         mayLeaveKeyAbsent: record.isIntent || (record.tombstone && record.history?.written !== undefined),
       });
     case 'read':

@@ -6,7 +6,7 @@ import test from 'node:test';
 import { encodeRun } from '../../../test/support/core/encode-run.ts';
 import { openTestStore } from '../../../test/support/storage/log-store-harness.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
-import { ballotsReserved } from '../../core/record/reserved-ballots.ts';
+import { reservedBallotCount } from '../../core/record/reserved-ballots.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -50,12 +50,12 @@ async function refusal(
 
 test('only the proposer of a consensus version can use the dots right after it, and needs no prepare', async () => {
   const store = await openStore();
-  for (const other of [stamped(5, 'n2.b'), stamped(6, 'n0.b'), stamped(5 + ballotsReserved, 'n2.b')]) {
+  for (const other of [stamped(5, 'n2.b'), stamped(6, 'n0.b'), stamped(5 + reservedBallotCount, 'n2.b')]) {
     assert.equal(await refusal(store, 'prepare', other), 'CLAIMED');
   }
   assert.equal(await refusal(store, 'write', stamped(6, 'n1.a')), undefined);
-  assert.equal(await refusal(store, 'prepare', stamped(6 + ballotsReserved, 'n2.b')), 'CLAIMED');
-  assert.equal(await refusal(store, 'prepare', stamped(7 + ballotsReserved, 'n2.b')), undefined);
+  assert.equal(await refusal(store, 'prepare', stamped(6 + reservedBallotCount, 'n2.b')), 'CLAIMED');
+  assert.equal(await refusal(store, 'prepare', stamped(7 + reservedBallotCount, 'n2.b')), undefined);
   assert.equal(await refusal(store, 'prepare', stamped(0, 'n0.b', { ms: wallMs + 1 })), undefined);
 });
 
@@ -71,7 +71,7 @@ test('no plain version comes between two updates of one prepare, and the resulti
   const promises = await store.storedPromises(9);
   assert.deepEqual(
     promises.map(({ counter, actor }) => [counter, actor]),
-    [[5 + ballotsReserved, 'n1.a']],
+    [[5 + reservedBallotCount, 'n1.a']],
   );
   assert.equal(await refusal(store, 'write', stamped(0, 'n3.c', { ms: wallMs + 1 })), undefined);
   assert.equal((await store.storedPromises(9)).length, 0);

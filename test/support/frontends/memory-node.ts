@@ -48,7 +48,7 @@ import type {
 import { joinRecords } from '../../../src/core/siblings/sibling-record.ts';
 import { SiblingKeys, type SiblingPrefix } from '../../../src/core/siblings/sibling-keys.ts';
 import { SiblingRequests } from '../../../src/replica/siblings/sibling-requests.ts';
-import { keyBytes, keyOf } from '../../../src/core/record/key-bytes.ts';
+import { keyBytes, keyView } from '../../../src/core/record/key-bytes.ts';
 import { toCurrentValue, KeyState } from '../../../src/replica/consensus/key-state.ts';
 import { OfflinePages } from '../../../src/replica/pages/offline-pages.ts';
 import type { TreePages } from '../../../src/replica/pages/tree-pages.ts';
@@ -359,7 +359,7 @@ export class MemoryNode implements NodeApi {
         const { client, options, contentType, expiresAtMs, value, tombstone } = write;
         const request = {
           ...options,
-          key: keyOf(write),
+          key: keyView(write),
           value,
           ...(client === undefined ? {} : { client }),
           ...(contentType === undefined ? {} : { contentType }),
@@ -373,7 +373,7 @@ export class MemoryNode implements NodeApi {
       this.batchSizes.push(reads.length);
       for (const read of reads) {
         const { client, options } = read;
-        const request = { ...options, key: keyOf(read), ...(client === undefined ? {} : { client }) };
+        const request = { ...options, key: keyView(read), ...(client === undefined ? {} : { client }) };
         void this.get(request).then((outcome) => read.onOutcome(outcome));
       }
     },

@@ -3,7 +3,7 @@
  * milliseconds, `counter` orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
  */
 
-import { nodeOfActor } from '../../../core/record/dot.ts';
+import { actorNodeId } from '../../../core/record/dot.ts';
 import type { StoredRecord, VersionFingerprint } from '../../../core/record/record.ts';
 import { encodeBase64, toKeyFields } from '../../values/json-key.ts';
 import { summarizeCollection } from '../../values/collection-summary.ts';
@@ -14,7 +14,7 @@ export function versionMetadataJson(fingerprint: VersionFingerprint): Record<str
   return {
     ts: dot.wallMs,
     counter: dot.counter,
-    writer_id: nodeOfActor(dot.actor),
+    writer_id: actorNodeId(dot.actor),
     actor: dot.actor,
     deleted: tombstone,
     ...(expiresAtMs === 0 ? {} : { expires_at_ms: expiresAtMs }),

@@ -8,7 +8,7 @@ import { limits } from '../../../core/limits.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { nextHistory } from '../../../core/record/history.ts';
-import { keyOf } from '../../../core/record/key-bytes.ts';
+import { keyView } from '../../../core/record/key-bytes.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { ReadRequest } from '../../../replica/requests/api/client-request.ts';
@@ -428,7 +428,7 @@ test('a failure to send one reply does not affect the other requests of its batc
   t.mock.method(node.requests, 'get', (reads: ReadRequest[]) => {
     // All outcomes arrive at once, as a peer's replies do. An exception for the first request must not affect the second.
     setImmediate(() => {
-      for (const read of reads) read.onOutcome(outcomes.get(Buffer.from(keyOf(read)).toString()) ?? found);
+      for (const read of reads) read.onOutcome(outcomes.get(Buffer.from(keyView(read)).toString()) ?? found);
     });
   });
   for (const [index, key] of ['bad', 'good'].entries()) {

@@ -17,7 +17,7 @@
 
 import { hasSiblings } from '../../../core/siblings/sibling-record.ts';
 import { badRequest } from '../../../core/errors.ts';
-import { hasValueOf } from '../../../core/record/history.ts';
+import { hasSameValueAs } from '../../../core/record/history.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Version } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -408,5 +408,5 @@ function matchesEntityTags(
   header: string,
 ): boolean {
   if (matchesVersion(header, version.dot)) return true;
-  return record !== undefined && parseEntityTags(header)?.some((dot) => hasValueOf(record, dot)) === true;
+  return record !== undefined && parseEntityTags(header)?.some((dot) => hasSameValueAs(record, dot)) === true;
 }

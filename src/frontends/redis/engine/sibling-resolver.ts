@@ -8,7 +8,7 @@
 
 import { errorMessageOf } from '../../../core/errors.ts';
 import { noDot } from '../../../core/record/dot.ts';
-import { keyBytes, keyOf, keyToString, type KeyBytes } from '../../../core/record/key-bytes.ts';
+import { keyBytes, keyView, keyToString, type KeyBytes } from '../../../core/record/key-bytes.ts';
 import type { SiblingPrefix } from '../../../core/siblings/sibling-keys.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
@@ -129,7 +129,7 @@ function toSiblingRequest(request: ReadRequest | WriteRequest): SiblingRequest {
     onDotAssigned: _onDotAssigned,
     ...options
   } = request.options ?? {};
-  return { ...options, key: keyOf(request), client: request.client };
+  return { ...options, key: keyView(request), client: request.client };
 }
 
 function createWriteErrorHandler(write: WriteRequest): (error: unknown) => void {
