@@ -166,7 +166,7 @@ export function resolveClientTls(
     localNode === undefined || hasClientTlsFiles(targetFiles)
       ? targetFiles
       : resolveTlsPaths(tls, { id: localNode, worker: undefined });
-  return { ca, ...(clientCertificates && { shown: { cert, key } }) };
+  return { ca, ...(clientCertificates && { clientCertificate: { cert, key } }) };
 }
 
 /** Whether this machine has the TLS files that a client needs. */

@@ -34,12 +34,12 @@ export interface TracedNode {
 
 /** Whether the environment variables enable tracing. */
 export function isTracingEnabled(environment: NodeJS.ProcessEnv): boolean {
-  const isOff =
+  const isDisabled =
     environment['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' ||
     environment['OTEL_TRACES_EXPORTER']?.toLowerCase() === 'none';
   const endpoint =
     environment['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] ?? environment['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? '';
-  return !isOff && endpoint !== '';
+  return !isDisabled && endpoint !== '';
 }
 
 /** Starts exporting spans. If the packages are not installed, logs a warning and returns undefined. */

@@ -12,7 +12,7 @@ export interface Observer {
   /** `event` is a stable dotted name such as `log.quarantined`. `message` tells the operator what to do. */
   log(level: LogLevel, event: string, message: string, fields?: LogFields): void;
   /** Increments the named counter, such as `puts.acknowledged`. */
-  count(counter: string, by?: number): void;
+  count(counter: string, amount?: number): void;
 }
 
 /** Discards all messages and counts. */

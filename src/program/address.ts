@@ -19,7 +19,7 @@ export interface AddressTls {
   /** The CA certificates to trust. Defaults to the system trust store. */
   readonly ca?: string | undefined;
   /** The client certificate and its private key, for nodes that require mutual TLS. */
-  readonly shown?: { readonly cert: string; readonly key: string } | undefined;
+  readonly clientCertificate?: { readonly cert: string; readonly key: string } | undefined;
   /** The host name to verify the node's certificate against, if it differs from `host`. */
   readonly name?: string | undefined;
 }
@@ -69,15 +69,16 @@ export function formatUrl(address: Address): string {
 }
 
 /** The address that a node binds, with the TLS settings that a client on the same machine needs. */
-export function toBoundAddress(listen: Address, { host, tls }: Address): Address {
-  return tls === undefined ? listen : { ...listen, tls: { ...tls, name: host } };
+export function toBoundAddress(listenAddress: Address, { host, tls }: Address): Address {
+  return tls === undefined ? listenAddress : { ...listenAddress, tls: { ...tls, name: host } };
 }
 
-/** The address at which a local client can reach a node that binds `listen`. A wildcard host becomes the loopback address. */
-export function toLocalAddress(listen: Address): Address {
-  if (listen.host === '' || listen.host === '0.0.0.0') return { ...listen, host: '127.0.0.1' };
-  if (listen.host === '::') return { ...listen, host: '::1' };
-  return listen;
+/** The address at which a local client can reach a node that binds `listenAddress`. A wildcard host becomes the loopback address. */
+export function toLocalAddress(listenAddress: Address): Address {
+  if (listenAddress.host === '' || listenAddress.host === '0.0.0.0')
+    return { ...listenAddress, host: '127.0.0.1' };
+  if (listenAddress.host === '::') return { ...listenAddress, host: '::1' };
+  return listenAddress;
 }
 
 function bracketIpv6(host: string): string {

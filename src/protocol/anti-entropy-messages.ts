@@ -216,7 +216,7 @@ const filter = struct<KeyFilter>({
 const branch = struct<BranchCount>({ name: shortBytes, keys: uint32 });
 const ranges = listOf(range, limits.merkleRangesPerRequest, assertDisjoint);
 const tokens = listOf(token, limits.merkleTokensPerRequest, (list) =>
-  assertDisjoint(list.map((each) => ({ first: each, last: each }))),
+  assertDisjoint(list.map((element) => ({ first: element, last: element }))),
 );
 
 export const antiEntropyRequestCodecs = defineCodecs<Exclude<AntiEntropyRequest, TraceKeyRequest>>({
@@ -250,10 +250,10 @@ export const antiEntropyReplyCodecs = defineCodecs<Exclude<AntiEntropyReply, Key
 /** A codec for a list of up to 255 items, prefixed with a one-byte count. */
 function shortList<Item>(item: Field<Item>, bytesOf: (item: Item) => number): Field<readonly Item[]> {
   return {
-    bytes: (list) => list.reduce((bytes, each) => bytes + bytesOf(each), 1),
+    bytes: (list) => list.reduce((bytes, element) => bytes + bytesOf(element), 1),
     write: (writer, list) => {
       uint8.write(writer, list.length);
-      for (const each of list) item.write(writer, each);
+      for (const element of list) item.write(writer, element);
     },
     read: (reader) => Array.from({ length: reader.uint8() }, () => item.read(reader)),
   };

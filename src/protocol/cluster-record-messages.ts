@@ -56,8 +56,8 @@ export const clusterRecordKinds = { request: 26, reply: 154 } as const;
 const encoder = new TextEncoder();
 
 function encodeRecordRequest(header: MessageHeader, request: ClusterRecordRequest): Uint8Array {
-  const { kind: _, timeoutMs, ...step } = request;
-  const text = encoder.encode(serializeBody(step, 'record' in step ? step.record : undefined));
+  const { kind: _, timeoutMs, ...action } = request;
+  const text = encoder.encode(serializeBody(action, 'record' in action ? action.record : undefined));
   return beginFrame(header, clusterRecordKinds.request, 4 + text.length)
     .uint32(timeoutMs)
     .bytes(text).frame;
@@ -71,11 +71,11 @@ function decodeRecordRequest(bytes: Uint8Array): ClusterRecordRequest {
   const { step, version, ballot, record } = fields;
   const base = { kind: 'record', timeoutMs } as const;
   if (step === 'ask') return { ...base, step };
-  if (step === 'tell') return { ...base, step, record: parseGuarded(record) };
+  if (step === 'tell') return { ...base, step, record: parseWithEnvelope(record) };
   if (typeof version !== 'number') throw invalidFrame('a cluster record request has no version');
   if (step === 'prepare') return { ...base, step, version, ballot: parseBallot(ballot) };
   if (step === 'accept')
-    return { ...base, step, version, ballot: parseBallot(ballot), record: parseGuarded(record) };
+    return { ...base, step, version, ballot: parseBallot(ballot), record: parseWithEnvelope(record) };
   throw invalidFrame('unknown kind of cluster record request');
 }
 
@@ -105,11 +105,11 @@ function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
     hears: Array.isArray(hears) ? hears.filter((id: unknown) => typeof id === 'string').filter(isNodeId) : [],
     ...(typeof program === 'string' ? { program } : {}),
     ...(awaitsOperator === true ? { awaitsOperator } : {}),
-    ...(record === undefined ? {} : { record: parseGuarded(record) }),
+    ...(record === undefined ? {} : { record: parseWithEnvelope(record) }),
     ...(promised === undefined ? {} : { promised: parseBallot(promised) }),
     ...(accepted === undefined
       ? {}
-      : { accepted: { ballot: parseBallot(ballot), record: parseGuarded(accepted) } }),
+      : { accepted: { ballot: parseBallot(ballot), record: parseWithEnvelope(accepted) } }),
   };
 }
 
@@ -130,21 +130,21 @@ export const clusterRecordReplyCodec = defineCodec(
 function serializeBody(fields: object, record: ClusterRecord | undefined, accepted?: ClusterRecord): string {
   const fieldsJson = JSON.stringify({ ...fields, record: undefined }).slice(1, -1);
   const records = [
-    ...(record === undefined ? [] : [`"record":${serializeGuarded(record)}`]),
-    ...(accepted === undefined ? [] : [`"accepted":${serializeGuarded(accepted)}`]),
+    ...(record === undefined ? [] : [`"record":${serializeWithEnvelope(record)}`]),
+    ...(accepted === undefined ? [] : [`"accepted":${serializeWithEnvelope(accepted)}`]),
   ];
   return `{${[fieldsJson, ...records].filter((text) => text !== '').join(',')}}`;
 }
 
-function serializeGuarded(record: ClusterRecord): string {
+function serializeWithEnvelope(record: ClusterRecord): string {
   return record.level === firstLevel
     ? serializeClusterRecord(record)
     : `{"later":${serializeClusterRecord(record)}}`;
 }
 
-function parseGuarded(value: unknown): ClusterRecord {
-  const isGuarded = typeof value === 'object' && value !== null && 'later' in value;
-  return parseClusterRecord(JSON.stringify(isGuarded ? value.later : value));
+function parseWithEnvelope(value: unknown): ClusterRecord {
+  const hasEnvelope = typeof value === 'object' && value !== null && 'later' in value;
+  return parseClusterRecord(JSON.stringify(hasEnvelope ? value.later : value));
 }
 
 function parseBallot(value: unknown): Ballot {

@@ -75,8 +75,8 @@ export interface StructCodec<Message extends { readonly kind: string }> extends 
 }
 
 /** The fields of one kind in a union of messages. */
-type FieldsOfKind<Message, Kind> = Message extends { readonly kind: infer Known }
-  ? Kind extends Known
+type FieldsOfKind<Message, Kind> = Message extends { readonly kind: infer MessageKind }
+  ? Kind extends MessageKind
     ? StructFields<Omit<Message, 'kind'>>
     : never
   : never;

@@ -107,7 +107,7 @@ const version: Field<TracedVersion> = {
 /** Layout: the version, the number of siblings, and the siblings. */
 const copy: Field<TracedCopy> = {
   bytes: ({ siblings, ...stored }) =>
-    [stored, ...siblings].reduce((total, each) => total + encodedLength(version, each), 2),
+    [stored, ...siblings].reduce((total, item) => total + encodedLength(version, item), 2),
   write: (writer, { siblings, ...stored }) => {
     version.write(writer, stored);
     writer.uint16(siblings.length);

@@ -89,7 +89,7 @@ const unknownLagMs = 0xffff_ffff;
 const kinds = { ping: 1, pong: 129, refused: 134 } as const;
 
 type Pong = Reply & { readonly kind: 'pong' };
-type Refused = Reply & { readonly kind: 'refused' };
+type RefusedReply = Reply & { readonly kind: 'refused' };
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -163,8 +163,8 @@ function encodePing(header: MessageHeader, { logEntries, sharedHash, suspects }:
 function decodePing(bytes: Uint8Array): Ping {
   const reader = bodyReader(bytes);
   const ping = { kind: 'ping', logEntries: reader.uint48() } as const;
-  const shared = decodeSharedHash(reader);
-  if (reader.remainingBytes === 0) return { ...ping, ...shared };
+  const hashField = decodeSharedHash(reader);
+  if (reader.remainingBytes === 0) return { ...ping, ...hashField };
   const hasHash = reader.uint8() === 0;
   const suspects: NodeId[] = [];
   while (reader.remainingBytes > 0) {
@@ -172,7 +172,7 @@ function decodePing(bytes: Uint8Array): Ping {
       throw invalidFrame('a heartbeat lists more nodes to probe than a cluster can have');
     suspects.push(parseNodeId(shortText.read(reader)));
   }
-  return { ...ping, ...(hasHash ? shared : {}), suspects };
+  return { ...ping, ...(hasHash ? hashField : {}), suspects };
 }
 
 function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8Array {
@@ -241,8 +241,8 @@ function packFlags(...flags: readonly boolean[]): number {
 
 function decodePong(bytes: Uint8Array): Pong {
   const reader = bodyReader(bytes);
-  const shared = decodeSharedHash(reader);
-  if (reader.remainingBytes === 0) return { kind: 'pong', ...shared };
+  const hashField = decodeSharedHash(reader);
+  if (reader.remainingBytes === 0) return { kind: 'pong', ...hashField };
   const wallMs = reader.uint48();
   const flags = reader.uint8();
   const status = {
@@ -259,7 +259,7 @@ function decodePong(bytes: Uint8Array): Pong {
     ...((flags & 128) === 0 ? {} : { hasSlowDisk: true }),
     ...decodeOptionalFields(reader),
   };
-  return (flags & 4) === 0 ? { kind: 'pong', ...shared, status } : { kind: 'pong', status };
+  return (flags & 4) === 0 ? { kind: 'pong', ...hashField, status } : { kind: 'pong', status };
 }
 
 function decodeOptionalFields(
@@ -298,14 +298,14 @@ function decodeSharedHash(reader: FieldReader): { readonly sharedHash?: RangeHas
   return reader.remainingBytes === 0 ? {} : { sharedHash: rangeHashField.read(reader) };
 }
 
-function encodeRefused(header: MessageHeader, reply: Refused): Uint8Array {
+function encodeRefused(header: MessageHeader, reply: RefusedReply): Uint8Array {
   const code = encoder.encode(reply.code);
   const text = encoder.encode(reply.message.slice(0, messageTextMax));
   const writer = beginFrame(header, kinds.refused, 1 + code.length + text.length);
   return writer.uint8(code.length).bytes(code).bytes(text).frame;
 }
 
-function decodeRefused(bytes: Uint8Array): Refused {
+function decodeRefused(bytes: Uint8Array): RefusedReply {
   const reader = bodyReader(bytes);
   const code = decoder.decode(reader.bytes(reader.uint8()));
   const message = decoder.decode(reader.bytes(Math.min(reader.remainingBytes, messageTextMax)));

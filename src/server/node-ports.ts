@@ -317,7 +317,7 @@ export class NodePorts {
   ): readonly PortProtocol[] {
     if (this.#clientTls === undefined) return [...peers, ...clientProtocols];
     const encrypted: PortProtocol = {
-      ...this.#clientTls.protocolFor(
+      ...this.#clientTls.createProtocol(
         (socket) => port().detectProtocol(socket, clientProtocols),
         (socket, reason) => port().detectProtocol(socket, createCertificateRefusalHandlers(reason)),
       ),

@@ -384,7 +384,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'reply-of-whom-was-asked',
     guarantee: 'a reply counts only from the incarnation that was asked, and once',
     file: 'src/replica/peers/rpc/remote-calls.ts',
-    find: '    if (!isAwaited(call.waiting, from)) return;',
+    find: '    if (!isAwaited(call.pendingTargets, from)) return;',
     replace: '',
     tests: ['src/replica/peers/rpc/remote-calls.test.ts'],
   },

@@ -159,5 +159,5 @@ function withCertificates(server: RedisServer, { cacert, cert, key }: FollowComm
   if ((cert === undefined) !== (key === undefined))
     throw new UsageFailure('--cert and --key must be given together.');
   const shown = cert === undefined || key === undefined ? undefined : { cert, key };
-  return { ...server, address: { ...address, tls: { ca: cacert, shown } } };
+  return { ...server, address: { ...address, tls: { ca: cacert, clientCertificate: shown } } };
 }

@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { hashToken } from '../../frontends/access/password-hash.ts';
-import { credentialProblems } from '../../platform/tls/peer-certificate.ts';
+import { findCredentialProblems } from '../../platform/tls/peer-certificate.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { subjectAltNames, splitCertificates } from './certificate-authority.ts';
 import { addMachines, createCluster, renewCertificates, replaceAuthority } from './cluster-folder.ts';
@@ -40,7 +40,7 @@ test('each machine gets files that its node accepts, and no key but its own', { 
       cert: read(`${name}/${name}.crt`),
       key: read(`${name}/${name}.key`),
     };
-    assert.deepEqual(credentialProblems(texts, { names: [name], nowMs: Date.now() }), []);
+    assert.deepEqual(findCredentialProblems(texts, { names: [name], nowMs: Date.now() }), []);
     assert.deepEqual(subjectAltNames(texts.cert), [name, address.host, 'lb.example.org']);
     const secret = Object.entries(filesIn(join(folder, name))).filter(([, text]) =>
       text.includes('PRIVATE KEY'),
@@ -128,7 +128,7 @@ test(
   async (context) => {
     const { read } = await shop(context);
     const texts = { ca: read('ca.crt'), cert: read('a/a.crt'), key: read('a/a.key') };
-    assert.deepEqual(credentialProblems(texts, { names: ['a'], nowMs: Date.now() - 3_000_000 }), []);
+    assert.deepEqual(findCredentialProblems(texts, { names: ['a'], nowMs: Date.now() - 3_000_000 }), []);
     assert.ok(Date.parse(new X509Certificate(texts.ca).validFrom) < Date.now() - 3_000_000);
   },
 );
@@ -181,7 +181,7 @@ test(
     writeFileSync(join(folder, 'ca.crt'), former + fresh);
     await renewCertificates(folder, [], []);
     const texts = { ca: fresh, cert: read('a/a.crt'), key: read('a/a.key') };
-    assert.deepEqual(credentialProblems(texts, { names: ['a'], nowMs: Date.now() }), []);
+    assert.deepEqual(findCredentialProblems(texts, { names: ['a'], nowMs: Date.now() }), []);
   },
 );
 

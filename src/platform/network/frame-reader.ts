@@ -24,7 +24,7 @@ const initialBufferBytes = 64 * 1024;
 const growthFactor = 8;
 /** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
 const fragmentBytesMax = limits.peerFragmentBytes + lengthBytes;
-const noBytes = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 export interface FrameReaderOptions {
   /** Maximum length of a frame, without its length prefix. */
@@ -45,8 +45,8 @@ class FrameParser {
   #prefixLength = 0;
   /** Length of the current incomplete frame; 0 when there is none. */
   #frameLength = 0;
-  #buffer = noBytes;
-  #buffered = 0;
+  #buffer = emptyBytes;
+  #bufferedBytes = 0;
   #isStopped = false;
 
   constructor(options: FrameReaderOptions, fragmentParser?: FrameParser) {
@@ -60,7 +60,7 @@ class FrameParser {
 
   stop(): void {
     this.#isStopped = true;
-    this.#buffer = noBytes;
+    this.#buffer = emptyBytes;
     this.#fragmentParser?.stop();
   }
 
@@ -119,15 +119,15 @@ class FrameParser {
 
   /** Copies the current frame's bytes from the chunk into the buffer. Returns the offset past the copied bytes. */
   #fillBuffer(chunk: Uint8Array, offset: number, chunkEnd: number): number {
-    const end = Math.min(chunkEnd, offset + this.#frameLength - this.#buffered);
-    const neededBytes = this.#buffered + end - offset;
+    const end = Math.min(chunkEnd, offset + this.#frameLength - this.#bufferedBytes);
+    const neededBytes = this.#bufferedBytes + end - offset;
     if (neededBytes > this.#buffer.length) this.#growBuffer(neededBytes);
-    this.#buffer.set(chunk.subarray(offset, end), this.#buffered);
-    this.#buffered = neededBytes;
+    this.#buffer.set(chunk.subarray(offset, end), this.#bufferedBytes);
+    this.#bufferedBytes = neededBytes;
     if (neededBytes === this.#frameLength) {
       const frame = this.#buffer;
-      this.#buffer = noBytes;
-      this.#buffered = 0;
+      this.#buffer = emptyBytes;
+      this.#bufferedBytes = 0;
       this.#frameLength = 0;
       // The buffer never grows beyond the frame length, so it now holds exactly the frame.
       this.#options.onFrame(frame);
@@ -138,13 +138,13 @@ class FrameParser {
   #growBuffer(neededBytes: number): void {
     const bytes = Math.min(
       this.#frameLength,
-      Math.max(initialBufferBytes, growthFactor * this.#buffered, neededBytes),
+      Math.max(initialBufferBytes, growthFactor * this.#bufferedBytes, neededBytes),
     );
     // The buffer is completely overwritten before it is delivered, so it need not be zeroed.
-    const grown = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
-    grown.set(this.#buffer.subarray(0, this.#buffered));
+    const newBuffer = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+    newBuffer.set(this.#buffer.subarray(0, this.#bufferedBytes));
     freeBytes(this.#buffer);
-    this.#buffer = grown;
+    this.#buffer = newBuffer;
   }
 
   #describeBadLength(length: number): string {
@@ -157,7 +157,7 @@ class FrameParser {
 export class FrameReader {
   readonly #parser: FrameParser;
   /** The chunk being read, and whether a delivered frame is a view into it. */
-  #chunk: Uint8Array = noBytes;
+  #chunk: Uint8Array = emptyBytes;
   #isChunkRetained = false;
 
   constructor({ frameBytesMax, onFrame }: FrameReaderOptions) {
@@ -189,7 +189,7 @@ export class FrameReader {
     this.#chunk = chunk;
     this.#isChunkRetained = false;
     const problem = this.#parser.parse(chunk, 0, chunk.length);
-    this.#chunk = noBytes;
+    this.#chunk = emptyBytes;
     // If no delivered frame is a view into the chunk, nothing refers to it any more and it can be freed.
     if (!this.#isChunkRetained) freeBytes(chunk);
     return problem;

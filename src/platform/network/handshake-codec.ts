@@ -82,7 +82,7 @@ const helloFixedBytes = 26;
 const knownIncarnationBytes = 8;
 const recordVersionBytes = 4;
 /** compat(protocol 7): protocol versions before this one reject a "record version" message as corrupt. */
-const recordVersionSince = 8;
+const recordVersionMinProtocol = 8;
 const clusterIdLength = 32;
 const bodyBytesMax = 600;
 const messageLengthMax = 500;
@@ -172,8 +172,8 @@ export function encodeHello(hello: Hello): Uint8Array {
   if (hello.partitioner !== undefined) texts.push(siblings, new TextEncoder().encode(hello.partitioner));
   else if (siblings.length > 0) texts.push(siblings);
   const bytes = texts.reduce((length, text) => length + 1 + text.length, helloFixedBytes);
-  const { incarnation, life, epoch, fingerprint, log } = hello;
-  const writer = new FieldWriter(new Uint8Array(bytes)).uint32(incarnation).uint32(life);
+  const { incarnation, life: nonce, epoch, fingerprint, log } = hello;
+  const writer = new FieldWriter(new Uint8Array(bytes)).uint32(incarnation).uint32(nonce);
   writer.uint32(epoch).uint32(fingerprint).uint48(log.entries).uint32(log.since);
   for (const text of texts) writer.uint8(text.length).bytes(text);
   return encodeMessage(kindHello, writer.frame);
@@ -189,25 +189,28 @@ export function encodeRefusal(refusal: HandshakeRefusal, version = supportedProt
   const body = new Uint8Array(1 + text.length);
   body[0] = refusalCodes.indexOf(refusal.code);
   body.set(text, 1);
-  const { known, recordVersion, offer } = refusal;
-  const isOffered = offer !== undefined && levelForProtocol(version) >= featureLevels.clusterIds;
+  const { known: knownIncarnation, recordVersion, offer } = refusal;
+  const includesOffer = offer !== undefined && levelForProtocol(version) >= featureLevels.clusterIds;
   const message = concatBytes(
-    isOffered ? encodeOffer(offer) : new Uint8Array(0),
+    includesOffer ? encodeOffer(offer) : new Uint8Array(0),
     encodeMessage(kindRefusal, body),
   );
-  if (known !== undefined)
-    return concatBytes(encodeWords(kindKnownIncarnation, [known.incarnation, known.life]), message);
-  if (recordVersion === undefined || version < recordVersionSince) return message;
-  return concatBytes(encodeWords(kindRecordVersion, [recordVersion]), message);
+  if (knownIncarnation !== undefined)
+    return concatBytes(
+      encodeUint32s(kindKnownIncarnation, [knownIncarnation.incarnation, knownIncarnation.life]),
+      message,
+    );
+  if (recordVersion === undefined || version < recordVersionMinProtocol) return message;
+  return concatBytes(encodeUint32s(kindRecordVersion, [recordVersion]), message);
 }
 
-function encodeOffer({ knowsPeer, clusterId, disk }: ClusterOffer): Uint8Array {
-  const text = new TextEncoder().encode(clusterId + disk);
+function encodeOffer({ knowsPeer, clusterId, disk: generation }: ClusterOffer): Uint8Array {
+  const text = new TextEncoder().encode(clusterId + generation);
   return encodeMessage(kindClusterOffer, concatBytes(Uint8Array.of(Number(knowsPeer)), text));
 }
 
-function encodeWords(kind: number, words: readonly number[]): Uint8Array {
-  return encodeMessage(kind, new FieldWriter(new Uint8Array(4 * words.length)).words(words).frame);
+function encodeUint32s(kind: number, values: readonly number[]): Uint8Array {
+  return encodeMessage(kind, new FieldWriter(new Uint8Array(4 * values.length)).words(values).frame);
 }
 
 function encodeMessage(kind: number, body: Uint8Array): Uint8Array {
@@ -293,14 +296,14 @@ function decodeHello(body: Uint8Array): Hello {
     invalidFrameError('invalid handshake: the field lengths in the hello message do not add up'),
   );
   const nextText = (): string => new TextDecoder().decode(reader.bytes(reader.uint8()));
-  const [incarnation, life, epoch, fingerprint] = [
+  const [incarnation, nonce, epoch, fingerprint] = [
     reader.uint32(),
     reader.uint32(),
     reader.uint32(),
     reader.uint32(),
   ];
   const [entries, since] = [reader.uint48(), reader.uint32()];
-  const [id, cluster, generation] = [nextText(), nextText(), nextText()];
+  const [id, clusterText, generation] = [nextText(), nextText(), nextText()];
   const siblings = reader.remainingBytes > 0 ? nextText() : '';
   const name = reader.remainingBytes > 0 ? nextText() : undefined;
   if (name !== undefined && !isPartitionerName(name))
@@ -311,11 +314,11 @@ function decodeHello(body: Uint8Array): Hello {
   const log = { generation, since, entries };
   return {
     id,
-    ...parseClusterName(cluster),
+    ...parseClusterName(clusterText),
     siblings,
     ...partitioner,
     incarnation,
-    life,
+    life: nonce,
     epoch,
     fingerprint,
     log,
@@ -323,19 +326,19 @@ function decodeHello(body: Uint8Array): Hello {
 }
 
 function parseClusterName(text: string): Pick<Hello, 'clusterName' | 'clusterId'> {
-  const at = text.lastIndexOf('/');
-  const clusterId = text.slice(at + 1);
-  return at >= 0 && isClusterId(clusterId)
-    ? { clusterName: text.slice(0, at), clusterId }
+  const slashIndex = text.lastIndexOf('/');
+  const clusterId = text.slice(slashIndex + 1);
+  return slashIndex >= 0 && isClusterId(clusterId)
+    ? { clusterName: text.slice(0, slashIndex), clusterId }
     : { clusterName: text };
 }
 
 function decodeOffer(body: Uint8Array): ClusterOffer {
   const text = new TextDecoder().decode(body.subarray(1));
-  const [clusterId, disk] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
-  if (!isClusterId(clusterId) || !isGeneration(disk))
+  const [clusterId, generation] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
+  if (!isClusterId(clusterId) || !isGeneration(generation))
     throw invalidFrameError('the cluster id or disk generation in a handshake refusal is invalid');
-  return { clusterId, disk, knowsPeer: body[0] === 1 };
+  return { clusterId, disk: generation, knowsPeer: body[0] === 1 };
 }
 
 function decodeRefusal(body: Uint8Array): HandshakeRefusal {

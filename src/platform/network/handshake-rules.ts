@@ -30,7 +30,7 @@ export interface HandshakeContext {
   /** If set, the dialler sends this refusal instead of its hello. */
   readonly refusal?: HandshakeRefusal;
   /** The node that this end dialled; undefined for an inbound connection. */
-  readonly dialled: NodeId | undefined;
+  readonly dialledId: NodeId | undefined;
   /** Whether the cluster record lists node `id`, either as a member or as a node of another region. */
   readonly isMember: (id: NodeId) => boolean;
   /** The fingerprint of the cluster of node `id`, if that node is in another region; otherwise undefined. */
@@ -38,7 +38,7 @@ export interface HandshakeContext {
   /** The version of the current cluster record. */
   readonly recordVersion: () => number;
   /** How to treat a node that the cluster record does not list, given its cluster's fingerprint; see `classifyUnknownPeer`. */
-  readonly classifyUnknownPeer?: (founding: number) => UnknownPeerInfo;
+  readonly classifyUnknownPeer?: (clusterFingerprint: number) => UnknownPeerInfo;
   /**
    * Returns a refusal if the peer may not claim node id `id` on this connection, for example because of its TLS certificate; see
    * `PeerChannel`.
@@ -80,13 +80,14 @@ export function checkHello(hello: Hello, context: HandshakeContext): HandshakeRe
 export function checkClusterId(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { self } = context;
   const isMember = context.isMember(hello.id);
-  const founding = isMember ? context.remoteFingerprint?.(hello.id) : hello.fingerprint;
-  const region = founding === undefined ? undefined : context.classifyUnknownPeer?.(founding).region;
+  const clusterFingerprint = isMember ? context.remoteFingerprint?.(hello.id) : hello.fingerprint;
+  const region =
+    clusterFingerprint === undefined ? undefined : context.classifyUnknownPeer?.(clusterFingerprint).region;
   // A node of an unknown cluster is refused later with `UNKNOWN_NODE`. That refusal also reports whether the node's region was removed.
   if (!isMember && region === undefined && hello.fingerprint !== self.fingerprint) return undefined;
   const [presentedId, localId] = [hello.clusterId, context.cluster?.id];
   if (isExpectedCluster(presentedId, { localId, region })) {
-    const isUnverified = isMember && founding === undefined && localId === undefined;
+    const isUnverified = isMember && clusterFingerprint === undefined && localId === undefined;
     if (
       !isUnverified ||
       context.cluster?.knowsPeer(hello) !== false ||
@@ -113,16 +114,16 @@ export function checkClusterId(hello: Hello, context: HandshakeContext): Handsha
         'directories of both nodes',
     );
   }
-  const [withId, withoutId] = presentedId === undefined ? [self.id, hello.id] : [hello.id, self.id];
+  const [nodeWithId, nodeWithoutId] = presentedId === undefined ? [self.id, hello.id] : [hello.id, self.id];
   return refusal(
     'NO_CLUSTER_ID',
-    `${withId} belongs to cluster ${presentedId ?? localId}, and ${withoutId} has no cluster id yet. A member normally adopts the id ` +
+    `${nodeWithId} belongs to cluster ${presentedId ?? localId}, and ${nodeWithoutId} has no cluster id yet. A member normally adopts the id ` +
       'within seconds. If this persists, check that each node has the correct address for the other',
   );
 }
 
 function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
-  const { self, dialled } = context;
+  const { self, dialledId } = context;
   if (hello.id === self.id) {
     return refusal(
       'OWN_ID',
@@ -139,14 +140,14 @@ function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
     const recordVersion = isSameCluster ? context.recordVersion() : unknownPeer?.since;
     return { ...refusal('UNKNOWN_NODE', message), ...(recordVersion === undefined ? {} : { recordVersion }) };
   }
-  if (dialled !== undefined && hello.id !== dialled) {
+  if (dialledId !== undefined && hello.id !== dialledId) {
     return refusal(
       'WRONG_NODE',
-      `dialled ${dialled} but reached ${hello.id}: correct the address of ${dialled} in the node list`,
+      `dialled ${dialledId} but reached ${hello.id}: correct the address of ${dialledId} in the node list`,
     );
   }
   // A node that the cluster record does not list is never dialled, so the rule that the smaller id dials does not apply to it.
-  if (dialled === undefined && isMember && shouldDial(self.id, hello.id)) {
+  if (dialledId === undefined && isMember && shouldDial(self.id, hello.id)) {
     return refusal(
       'WRONG_DIRECTION',
       `${hello.id} must wait for ${self.id} to connect: the node with the smaller id opens the connection`,
@@ -170,8 +171,8 @@ function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   } else if (hello.epoch !== self.epoch || hello.fingerprint !== self.fingerprint) {
     return refusal(
       'PLACEMENT_MISMATCH',
-      `ring mismatch: ${self.id} has epoch ${self.epoch} (fingerprint ${hex(self.fingerprint)}), ${hello.id} has epoch ${hello.epoch} ` +
-        `(fingerprint ${hex(hello.fingerprint)}). The node list, weights, zones, vnodes and n must be the same on all nodes`,
+      `ring mismatch: ${self.id} has epoch ${self.epoch} (fingerprint ${toHex(self.fingerprint)}), ${hello.id} has epoch ${hello.epoch} ` +
+        `(fingerprint ${toHex(hello.fingerprint)}). The node list, weights, zones, vnodes and n must be the same on all nodes`,
     );
   }
   // A mismatch is allowed if either end takes its siblings setting from the cluster record. The outdated end will then learn the setting
@@ -210,15 +211,15 @@ export function toPeerInfo({ id, incarnation, life, log }: Hello): PeerInfo {
 function refuseIncarnation(
   selfId: NodeId,
   hello: Hello,
-  { code, known }: IncarnationRefusal,
+  { code, known: knownIncarnation }: IncarnationRefusal,
 ): HandshakeRefusal {
-  const summary = `${hello.id} presents ${describeIncarnation(hello)}, but ${selfId} has seen ${describeKnownIncarnation(known, hello)}`;
+  const summary = `${hello.id} presents ${describeIncarnation(hello)}, but ${selfId} has seen ${describeKnownIncarnation(knownIncarnation, hello)}`;
   const message =
     code === 'ROLLED_BACK'
       ? `${summary}: the data directory of ${hello.id} was lost or rolled back to an older copy`
       : `${summary}, which is connected now: two processes are running as ${hello.id}, possibly on copies of the same ` +
         'data directory. Stop one of them permanently';
-  return { code, message, known };
+  return { code, message, known: knownIncarnation };
 }
 
 function refusal(code: RefusalCode, message: string): HandshakeRefusal {
@@ -229,6 +230,6 @@ function describeSiblingKeys({ siblings }: Hello): string {
   return siblings === '' ? 'no keys' : `keys under ${siblings}`;
 }
 
-function hex(fingerprint: number): string {
+function toHex(fingerprint: number): string {
   return fingerprint.toString(16).padStart(8, '0');
 }

@@ -35,7 +35,7 @@ function hello(id: NodeId, changes: Partial<Hello> = {}): Hello {
 function context(self: Hello, changes: Partial<HandshakeContext> = {}): HandshakeContext {
   return {
     self,
-    dialled: self.id === n1 ? n2 : undefined,
+    dialledId: self.id === n1 ? n2 : undefined,
     isMember: (id) => id === n1 || id === n2,
     recordVersion: () => 7,
     checkChannel: () => undefined,
@@ -145,8 +145,8 @@ describe('two nodes of the same cluster', () => {
     const clusterName = 'ü'.repeat(127);
     const siblings = 'x'.repeat(150);
     const [dialler, acceptor] = runHandshake(
-      context(hello(n1, { clusterName, siblings }), { dialled: longId, isMember: () => true }),
-      context(hello(longId, { clusterName, siblings }), { dialled: undefined, isMember: () => true }),
+      context(hello(n1, { clusterName, siblings }), { dialledId: longId, isMember: () => true }),
+      context(hello(longId, { clusterName, siblings }), { dialledId: undefined, isMember: () => true }),
     );
     assert.equal(dialler.outcome?.kind, 'open');
     assert.equal(acceptor.outcome?.kind, 'open');
@@ -278,27 +278,27 @@ describe('a node that does not belong here is refused, and both ends report why'
   });
 
   test('the same id as this node', () => {
-    const ends = runHandshake(context(hello(n2), { dialled: n2 }), context(hello(n2)));
+    const ends = runHandshake(context(hello(n2), { dialledId: n2 }), context(hello(n2)));
     assertRefused(ends, 'acceptor', 'OWN_ID', /both ends of the connection have node id n2/);
   });
 
   test('an id that is not in the list of nodes', () => {
-    const ends = runHandshake(context(hello('n0' as NodeId), { dialled: n2 }), context(hello(n2)));
+    const ends = runHandshake(context(hello('n0' as NodeId), { dialledId: n2 }), context(hello(n2)));
     assertRefused(ends, 'acceptor', 'UNKNOWN_NODE', /n2 does not know node n0/);
   });
 
   test('a node other than the dialled node', () => {
     const ends = runHandshake(
       context(hello(n1), { isMember: () => true }),
-      context(hello('n3' as NodeId), { dialled: undefined }),
+      context(hello('n3' as NodeId), { dialledId: undefined }),
     );
     assertRefused(ends, 'dialler', 'WRONG_NODE', /dialled n2 but reached n3/);
   });
 
   test('a connection from the end that should have been dialled', () => {
     const ends = runHandshake(
-      context(hello(n2), { dialled: n1 }),
-      context(hello(n1), { dialled: undefined }),
+      context(hello(n2), { dialledId: n1 }),
+      context(hello(n1), { dialledId: undefined }),
     );
     assertRefused(ends, 'acceptor', 'WRONG_DIRECTION', /n2 must wait for n1 to connect/);
   });
@@ -335,12 +335,12 @@ describe('a node that does not belong here is refused, and both ends report why'
 
   test('a removed region learns when it was removed, and new nodes of other regions are admitted', () => {
     const far = hello('n3' as NodeId, { fingerprint: 9 });
-    const knowing = { isMember: () => true, dialled: n1, remoteFingerprint: () => hello(n1).fingerprint };
+    const knowing = { isMember: () => true, dialledId: n1, remoteFingerprint: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
     const ends = (terms: UnknownPeerInfo): readonly [End, End] =>
       runHandshake(
         context(far, knowing),
-        context(hello(n1), { dialled: undefined, isMember: () => false, classifyUnknownPeer: () => terms }),
+        context(hello(n1), { dialledId: undefined, isMember: () => false, classifyUnknownPeer: () => terms }),
       );
     const [{ outcome: refused }] = ends({ since: 12 });
     assert.equal(refused?.kind === 'refused-by-peer' && refused.refusal.recordVersion, 12);

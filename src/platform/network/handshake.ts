@@ -119,7 +119,7 @@ export class Handshake {
   }
 
   get #isDialler(): boolean {
-    return this.#context.dialled !== undefined;
+    return this.#context.dialledId !== undefined;
   }
 
   #onMessage(message: HandshakeMessage): HandshakeOutcome | PersistPause | undefined {

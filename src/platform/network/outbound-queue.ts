@@ -16,7 +16,7 @@ import { networkLimits } from '../network-limits.ts';
 import { limits } from '../../core/limits.ts';
 import { lengthBytes, fragmentFlag } from './frame-format.ts';
 
-const noBytes: Uint8Array = new Uint8Array(0);
+const emptyBytes: Uint8Array = new Uint8Array(0);
 
 export interface OutboundQueueOptions {
   readonly socket: Writable;
@@ -51,11 +51,11 @@ export class OutboundQueue {
    * Queues a frame; `tail` is an optional second buffer with the rest of the frame. Returns false if the queue is full. The caller must
    * leave both buffers unchanged until they are written.
    */
-  push(frame: Uint8Array, tail = noBytes): boolean {
+  push(frame: Uint8Array, tail = emptyBytes): boolean {
     const length = frame.length + tail.length;
     const bytes = lengthBytes + length;
-    const waitingBytes = this.#queuedBytes + this.#largeUnsentBytes + this.#socket.writableLength;
-    if (waitingBytes + bytes > this.#queueBytesMax) return false;
+    const pendingBytes = this.#queuedBytes + this.#largeUnsentBytes + this.#socket.writableLength;
+    if (pendingBytes + bytes > this.#queueBytesMax) return false;
     if (length > limits.peerFragmentBytes) {
       this.#largeFrames.push({ head: frame, tail });
       this.#largeUnsentBytes += bytes;

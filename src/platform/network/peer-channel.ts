@@ -20,9 +20,9 @@ export interface PeerAddress {
 
 /** Splits `host:port`; an IPv6 host is in brackets. */
 export function parsePeerAddress({ address, ...peer }: PeerEndpoint): PeerAddress {
-  const at = address.lastIndexOf(':');
-  const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
-  return { ...peer, host, port: Number(address.slice(at + 1)) };
+  const colonIndex = address.lastIndexOf(':');
+  const host = address.slice(0, colonIndex).replace(/^\[(.*)\]$/, '$1');
+  return { ...peer, host, port: Number(address.slice(colonIndex + 1)) };
 }
 
 export interface PeerChannel {

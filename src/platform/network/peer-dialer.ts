@@ -84,9 +84,9 @@ export class PeerDialer {
  * the same time.
  */
 export function reconnectDelayMs(failures: number, random: Random): number {
-  const ceiling = Math.min(
+  const ceilingMs = Math.min(
     networkLimits.reconnectDelayMsMin * 2 ** Math.min(failures, 30),
     networkLimits.reconnectDelayMsMax,
   );
-  return ceiling / 2 + random.below(Math.ceil(ceiling / 2) + 1);
+  return ceilingMs / 2 + random.below(Math.ceil(ceilingMs / 2) + 1);
 }

@@ -57,8 +57,8 @@ export class SharedPort {
   readonly #options: SharedPortOptions;
   readonly #server: Server;
   /** Connections whose protocol is still unknown, the oldest first. */
-  readonly #undecided = new Set<Socket>();
-  #connections = 0;
+  readonly #sniffingSockets = new Set<Socket>();
+  #connectionCount = 0;
 
   constructor(options: SharedPortOptions) {
     this.#options = options;
@@ -72,7 +72,7 @@ export class SharedPort {
   }
 
   get connections(): number {
-    return this.#connections;
+    return this.#connectionCount;
   }
 
   /** Starts to accept connections, and resolves to the port. Throws `CONFIG_INVALID` if the address can't be bound. */
@@ -94,18 +94,18 @@ export class SharedPort {
   /** Stops accepting connections. Each protocol closes the connections that it has accepted. */
   close(): void {
     this.#server.close();
-    for (const socket of this.#undecided) socket.destroy();
+    for (const socket of this.#sniffingSockets) socket.destroy();
   }
 
   #onConnection(socket: Socket): void {
     const { observer, protocols, connectionsMax = networkLimits.connectionsMax } = this.#options;
-    if (this.#connections >= connectionsMax && !this.#evictIdle()) {
+    if (this.#connectionCount >= connectionsMax && !this.#evictIdle()) {
       observer.count('connections.dropped');
       socket.destroy();
       return;
     }
-    this.#connections++;
-    socket.once('close', () => this.#connections--);
+    this.#connectionCount++;
+    socket.once('close', () => this.#connectionCount--);
     this.detectProtocol(socket, protocols);
   }
 
@@ -116,23 +116,23 @@ export class SharedPort {
   detectProtocol(socket: Socket, protocols: readonly PortProtocol[]): void {
     const { clock, sniffTimeoutMs = networkLimits.sniffTimeoutMs } = this.#options;
     let cancelTimer: CancelTimer | undefined;
-    let received: Buffer | undefined;
-    this.#undecided.add(socket);
-    const detectProtocol = (): void => {
+    let firstBytes: Buffer | undefined;
+    this.#sniffingSockets.add(socket);
+    const stopSniffing = (): void => {
       cancelTimer?.();
-      this.#undecided.delete(socket);
-      socket.off('data', onData).off('end', onEnd).off('error', onError).off('close', detectProtocol);
+      this.#sniffingSockets.delete(socket);
+      socket.off('data', onData).off('end', onEnd).off('error', onError).off('close', stopSniffing);
     };
     const onData = (chunk: Buffer): void => {
-      received = received === undefined ? chunk : Buffer.concat([received, chunk]);
-      const protocol = matchProtocol(protocols, received);
+      firstBytes = firstBytes === undefined ? chunk : Buffer.concat([firstBytes, chunk]);
+      const protocol = matchProtocol(protocols, firstBytes);
       if (protocol === 'undecided') {
         cancelTimer ??= clock.startTimer(sniffTimeoutMs, () => socket.destroy());
         return;
       }
-      detectProtocol();
+      stopSniffing();
       socket.pause();
-      socket.unshift(received);
+      socket.unshift(firstBytes);
       if (protocol === undefined) {
         socket.destroy();
         return;
@@ -142,14 +142,14 @@ export class SharedPort {
     };
     const onEnd = (): void => void socket.destroy();
     const onError = (): void => void socket.destroy();
-    socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', detectProtocol);
+    socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', stopSniffing);
   }
 
   /** Closes an idle connection to make room for a new one. Returns false if none is idle. */
   #evictIdle(): boolean {
-    const [oldest] = this.#undecided;
+    const [oldest] = this.#sniffingSockets;
     if (oldest !== undefined) {
-      this.#undecided.delete(oldest);
+      this.#sniffingSockets.delete(oldest);
       oldest.destroy();
     } else if (!this.#options.protocols.some(({ closeIdle }) => closeIdle?.())) {
       return false;

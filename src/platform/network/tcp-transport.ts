@@ -117,7 +117,7 @@ export class TcpTransport implements Transport {
   #cancelProbeTimer: CancelTimer = () => undefined;
   readonly #dialResults = new DialResults();
   readonly #logThrottle = new LogThrottle();
-  #queued: PeerConnection[] = [];
+  #connectionsToFlush: PeerConnection[] = [];
   /** True while `flushAfter` is running. `send` then need not schedule a flush. */
   #isInFlushAfter = false;
   #handler: TransportHandler | undefined;
@@ -143,18 +143,18 @@ export class TcpTransport implements Transport {
   /** The protocol handlers that accept peer connections on a shared port. */
   get protocols(): readonly PortProtocol[] {
     const { tls } = this.#options;
-    const plain: PortProtocol = {
+    const plaintextProtocol: PortProtocol = {
       matches: (firstByte) => firstByte === prefaceFirstByte,
       accept: (socket) =>
         this.#accept(tls === undefined ? acceptPlaintext(socket) : tls.acceptPlaintext(socket)),
     };
-    if (tls === undefined) return [plain];
-    const encrypted: PortProtocol = {
+    if (tls === undefined) return [plaintextProtocol];
+    const tlsProtocol: PortProtocol = {
       matches: (firstByte) => firstByte === tlsFirstByte,
       accept: (socket) => tls.accept(socket),
       acceptsPaused: true,
     };
-    return [encrypted, plain];
+    return [tlsProtocol, plaintextProtocol];
   }
 
   start(handler: TransportHandler): Promise<void> {
@@ -232,13 +232,13 @@ export class TcpTransport implements Transport {
 
   #probe(peer: PeerAddress): void {
     const channel = this.#openChannel(peer);
-    this.#startHandshake(channel, this.#contextFor(peer.id), (result) => {
+    this.#startHandshake(channel, this.#createHandshakeContext(peer.id), (result) => {
       this.#onDialResult(peer.id, result);
       const isUnknownToPeer = result.kind === 'refused-by-peer' && result.refusal.code === 'UNKNOWN_NODE';
       // Report `UNKNOWN_NODE` refusals, because a peer that doesn't know this node will not dial it. Other failures of a probe are
       // expected.
       if (isUnknownToPeer || result.kind === 'open')
-        this.#onHandshakeResult(result, channel.socket, { dialled: peer.id });
+        this.#onHandshakeResult(result, channel.socket, { dialledId: peer.id });
     });
   }
 
@@ -249,7 +249,11 @@ export class TcpTransport implements Transport {
   #notifyOutdatedPeer(id: NodeId, refusal: HandshakeRefusal): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || this.#admission.cluster?.id === undefined) return;
-    this.#startHandshake(this.#openChannel(peer), { ...this.#contextFor(id), refusal }, () => undefined);
+    this.#startHandshake(
+      this.#openChannel(peer),
+      { ...this.#createHandshakeContext(id), refusal },
+      () => undefined,
+    );
   }
 
   #openChannel(peer: PeerAddress): PeerChannel {
@@ -269,8 +273,9 @@ export class TcpTransport implements Transport {
     }
     if (!connection.isQueued) {
       connection.isQueued = true;
-      this.#queued.push(connection);
-      if (this.#queued.length === 1 && !this.#isInFlushAfter) this.#options.clock.setImmediate(this.#flush);
+      this.#connectionsToFlush.push(connection);
+      if (this.#connectionsToFlush.length === 1 && !this.#isInFlushAfter)
+        this.#options.clock.setImmediate(this.#flush);
     }
     return true;
   }
@@ -321,7 +326,7 @@ export class TcpTransport implements Transport {
     const address = socket.remoteAddress ?? 'an unknown address';
     this.#startHandshake(
       channel,
-      this.#contextFor(undefined),
+      this.#createHandshakeContext(undefined),
       (result) => void this.#onHandshakeResult(result, socket, { address }),
     );
   }
@@ -360,10 +365,10 @@ export class TcpTransport implements Transport {
       clock,
       random,
       handshakeTimeoutMs,
-      context: this.#contextFor(address.id),
+      context: this.#createHandshakeContext(address.id),
       onEnd: (result, socket) => {
         this.#onDialResult(address.id, result);
-        return this.#onHandshakeResult(result, socket, { dialled: address.id });
+        return this.#onHandshakeResult(result, socket, { dialledId: address.id });
       },
     });
   }
@@ -377,7 +382,7 @@ export class TcpTransport implements Transport {
     return (this.#options.protocolRange ?? protocolRangeAt)(this.#record.level);
   }
 
-  #contextFor(dialled: NodeId | undefined): Omit<HandshakeContext, 'checkChannel'> {
+  #createHandshakeContext(dialledId: NodeId | undefined): Omit<HandshakeContext, 'checkChannel'> {
     const hello = (): Hello => this.#hello;
     return {
       // Use getters and functions, so that each handshake sees the current values.
@@ -388,14 +393,15 @@ export class TcpTransport implements Transport {
       cluster: this.#admission.cluster,
       onClusterId: ({ id, clusterId, log }) => {
         const offer = { clusterId, disk: log.generation, knowsPeer: false };
-        if (dialled === undefined) this.#considerClusterOffer(id, offer, 'inbound');
+        if (dialledId === undefined) this.#considerClusterOffer(id, offer, 'inbound');
       },
-      isSuspect: (id) => dialled === undefined && this.#dialResults.isSuspect(id),
-      dialled,
+      isSuspect: (id) => dialledId === undefined && this.#dialResults.isSuspect(id),
+      dialledId,
       isMember: (id) => this.#peers.has(id),
       remoteFingerprint: (id) => this.#peers.get(id)?.founding,
       recordVersion: () => this.#record.version,
-      classifyUnknownPeer: (founding) => classifyUnknownPeer(knownRegions(this.#record), founding),
+      classifyUnknownPeer: (clusterFingerprint) =>
+        classifyUnknownPeer(knownRegions(this.#record), clusterFingerprint),
       checkIncarnation: (peer) => this.#admission.check(peer, (known) => this.#isAlive(peer.id, known)),
       persistIncarnation: (peer) => this.#admission.persist(peer),
     };
@@ -419,20 +425,20 @@ export class TcpTransport implements Transport {
     const peer = this.#peers.get(id);
     if (offer === undefined || peer === undefined || peer.founding !== undefined) return;
     if (this.#admission.cluster?.offerClusterId(id, offer, direction) !== true) return;
-    for (const connected of this.#connections.keys())
-      this.disconnect(connected, 'this node has adopted a cluster id');
+    for (const peerId of this.#connections.keys())
+      this.disconnect(peerId, 'this node has adopted a cluster id');
   }
 
   /**
-   * Handles the outcome of a handshake. `dialled` is set for an outbound connection, and `address` (the remote address) for an inbound
+   * Handles the outcome of a handshake. `dialledId` is set for an outbound connection, and `address` (the remote address) for an inbound
    * connection.
    */
   #onHandshakeResult(
     result: HandshakeResult,
     socket: Socket,
-    { dialled, address }: { readonly dialled?: NodeId; readonly address?: string },
+    { dialledId, address }: { readonly dialledId?: NodeId; readonly address?: string },
   ): PeerConnection | undefined {
-    const source = dialled ?? address ?? 'an unknown address';
+    const source = dialledId ?? address ?? 'an unknown address';
     switch (result.kind) {
       case 'open':
         return this.#open(result, socket);
@@ -445,8 +451,8 @@ export class TcpTransport implements Transport {
         this.#options.observer.count('peers.refused');
         if (result.refusal.code === 'NO_CLUSTER_ID' && result.peer !== undefined)
           this.#probeForClusterId(result.peer.id);
-        if (result.refusal.code === 'VERSION_UNSUPPORTED' && dialled !== undefined)
-          this.#notifyOutdatedPeer(dialled, result.refusal);
+        if (result.refusal.code === 'VERSION_UNSUPPORTED' && dialledId !== undefined)
+          this.#notifyOutdatedPeer(dialledId, result.refusal);
         // Throttle the log by address for unknown nodes, since an untrusted node can vary its id more easily than its address.
         const logKey = result.peer !== undefined && this.#peers.has(result.peer.id) ? result.peer.id : source;
         this.#logOnce(logKey, 'warn', 'peer.refused', `${result.refusal.code}: ${result.refusal.message}`);
@@ -454,7 +460,7 @@ export class TcpTransport implements Transport {
       }
       case 'refused-by-peer':
         // Identify the refusing node by its hello or, if it sent none, by the id that was dialled.
-        this.#reportRefusal(result.peer?.id ?? dialled, result.refusal);
+        this.#reportRefusal(result.peer?.id ?? dialledId, result.refusal);
         this.#logOnce(source, 'warn', 'peer.refused-us', `${result.refusal.code}: ${result.refusal.message}`);
         return undefined;
       case 'failed':
@@ -472,8 +478,13 @@ export class TcpTransport implements Transport {
       socket.destroy();
       return undefined;
     }
-    const { id, incarnation, life, founding } = peerInfo;
-    const peer: PeerIdentity = { id, incarnation, life, ...(founding === undefined ? {} : { founding }) };
+    const { id, incarnation, life: nonce, founding: clusterFingerprint } = peerInfo;
+    const peer: PeerIdentity = {
+      id,
+      incarnation,
+      life: nonce,
+      ...(clusterFingerprint === undefined ? {} : { founding: clusterFingerprint }),
+    };
     this.#connections.get(peer.id)?.destroy('the peer opened a new connection');
     const { idleTimeoutMs, frameBytesMax, upgradedFrameBytesMax = frameBytesMax } = this.#options;
     const connection = new PeerConnection({
@@ -487,7 +498,7 @@ export class TcpTransport implements Transport {
       clock: this.#options.clock,
       observer: this.#options.observer,
       onFrame: (from, frame) => this.#handler?.onFrame(from, frame),
-      onLost: (lost, reason) => this.#onLost(lost, reason),
+      onLost: (lostConnection, reason) => this.#onLost(lostConnection, reason),
     });
     this.#connections.set(peer.id, connection);
     this.#logThrottle.reset(peer.id);
@@ -499,16 +510,20 @@ export class TcpTransport implements Transport {
     return connection;
   }
 
-  #reportRefusal(peerId: NodeId | undefined, { code, known, recordVersion, offer }: HandshakeRefusal): void {
+  #reportRefusal(
+    peerId: NodeId | undefined,
+    { code, known: knownIncarnation, recordVersion, offer }: HandshakeRefusal,
+  ): void {
     if (peerId === undefined) return;
-    const founding = this.#peers.get(peerId)?.founding;
-    const region = this.#record.regions?.others.find((other) => other.founding === founding);
+    const clusterFingerprint = this.#peers.get(peerId)?.founding;
+    const region = this.#record.regions?.others.find((other) => other.founding === clusterFingerprint);
     // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
     if (!isExpectedCluster(offer?.clusterId, { localId: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined)
       this.#handler?.onRefusedAsUnknown(peerId, recordVersion);
-    if (known === undefined) return;
-    if (code === 'ROLLED_BACK' || code === 'ID_IN_USE') this.#admission.onRefusedBy(peerId, { code, known });
+    if (knownIncarnation === undefined) return;
+    if (code === 'ROLLED_BACK' || code === 'ID_IN_USE')
+      this.#admission.onRefusedBy(peerId, { code, known: knownIncarnation });
   }
 
   /** Whether this incarnation of a peer is connected and was heard from recently. A dead process may leave its connection open. */
@@ -541,9 +556,9 @@ export class TcpTransport implements Transport {
   }
 
   readonly #flush = (): void => {
-    const queued = this.#queued;
-    this.#queued = [];
-    for (const connection of queued) {
+    const connections = this.#connectionsToFlush;
+    this.#connectionsToFlush = [];
+    for (const connection of connections) {
       connection.isQueued = false;
       connection.flush();
     }

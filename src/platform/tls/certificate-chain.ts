@@ -31,12 +31,12 @@ export function buildChain(
   }
   // Exclude this certificate from the recursion, since cross-signed CAs would otherwise form a cycle.
   const withoutSelf = (list: readonly X509Certificate[]): X509Certificate[] =>
-    list.filter((each) => each !== certificate);
-  const [otherIntermediates, trusted] = [withoutSelf(intermediates), withoutSelf(authorities)];
+    list.filter((candidate) => candidate !== certificate);
+  const [otherIntermediates, otherAuthorities] = [withoutSelf(intermediates), withoutSelf(authorities)];
   let best: CertificateChain | undefined;
-  for (const issuer of [...trusted, ...otherIntermediates]) {
+  for (const issuer of [...otherAuthorities, ...otherIntermediates]) {
     if (!hasSigned(issuer, certificate)) continue;
-    const chain = buildChain(issuer, otherIntermediates, trusted);
+    const chain = buildChain(issuer, otherIntermediates, otherAuthorities);
     if (best === undefined || isBetter(chain, best)) best = chain;
   }
   if (best === undefined) return { certificates: [certificate], endsAtRoot: false, expiresMs };
@@ -57,6 +57,6 @@ function isBetter(chain: CertificateChain, other: CertificateChain): boolean {
   return chain.expiresMs > other.expiresMs;
 }
 
-function hasSigned(issuer: X509Certificate, signed: X509Certificate): boolean {
-  return signed.checkIssued(issuer) && signed.verify(issuer.publicKey);
+function hasSigned(issuer: X509Certificate, certificate: X509Certificate): boolean {
+  return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }

@@ -45,7 +45,7 @@ async function openPort(
   const files = { ca: at('ca.crt'), cert: at('node.crt'), key: at('node.key') };
   const credentials = new TlsCredentials({ files, names: undefined, clock, observer });
   const served = [echo('redis', '*'), echo('http', 'G')];
-  const encrypted = new ClientTls({ credentials, requiresClientCertificate, clock, observer }).protocolFor(
+  const encrypted = new ClientTls({ credentials, requiresClientCertificate, clock, observer }).createProtocol(
     (socket) => port.detectProtocol(socket, served),
     (socket, reason) => port.detectProtocol(socket, [refusing(reason)]),
   );

@@ -41,12 +41,12 @@ export class ClientTls {
    * Returns the shared-port handler for TLS clients. `onSecure` takes ownership of each decrypted connection. If a client lacks a required
    * valid certificate, `onRefused` receives the connection instead, so that it can send the client the reason.
    */
-  protocolFor(
+  createProtocol(
     onSecure: (socket: TLSSocket) => void,
     onRefused: (socket: TLSSocket, reason: string) => void,
   ): PortProtocol {
     const { credentials, requiresClientCertificate, clock } = this.#options;
-    const handshakes = new TlsAcceptor({
+    const acceptor = new TlsAcceptor({
       credentials,
       clock,
       // With `rejectUnauthorized`, Node would close the connection without reporting the reason to either end.
@@ -61,7 +61,7 @@ export class ClientTls {
     });
     return {
       matches: (firstByte, firstBytes) => firstByte === tlsFirstByte && !isPeerHello(firstBytes),
-      accept: (socket: Socket) => handshakes.accept(socket),
+      accept: (socket: Socket) => acceptor.accept(socket),
       acceptsPaused: true,
     };
   }

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import {
   createNameLookup,
-  credentialProblems,
+  findCredentialProblems,
   isValidFor,
   trustedUntilMs,
   type CredentialPems,
@@ -23,7 +23,7 @@ function textsOf(name: string, changes: Partial<PeerTexts> = {}): PeerTexts {
 }
 
 function problemsOf(texts: CredentialPems, names = ['n1'], atMs = nowMs): string {
-  return credentialProblems(texts, { names, nowMs: atMs })
+  return findCredentialProblems(texts, { names, nowMs: atMs })
     .map(({ file, problem }) => `${file} ${problem}`)
     .join('\n');
 }

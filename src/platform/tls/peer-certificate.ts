@@ -48,11 +48,11 @@ export function createNameLookup(
   members: readonly NodeNames[],
   formerMembers: readonly NodeNames[] = [],
 ): (id: NodeId) => readonly string[] {
-  const [current, all] = [mapNames(members), mapNames([...members, ...formerMembers])];
-  return (id) => current.get(id) ?? all.get(id) ?? [id];
+  const [currentNames, allNames] = [buildNameMap(members), buildNameMap([...members, ...formerMembers])];
+  return (id) => currentNames.get(id) ?? allNames.get(id) ?? [id];
 }
 
-function mapNames(nodes: readonly NodeNames[]): ReadonlyMap<NodeId, readonly string[]> {
+function buildNameMap(nodes: readonly NodeNames[]): ReadonlyMap<NodeId, readonly string[]> {
   const machinesByName = new Map<string, Set<NodeId>>();
   for (const { id, host, machine } of nodes) {
     for (const name of [id.toLowerCase(), host]) {
@@ -86,7 +86,7 @@ export function formatSubjectAltName(certificate: X509Certificate): string {
  * Returns all problems with a node's files; empty if remote ends will accept them. A certificate used between nodes must contain one of the
  * node's `names`. `names` is undefined for the certificate presented to clients, since they may know the node by any name.
  */
-export function credentialProblems(
+export function findCredentialProblems(
   pems: CredentialPems,
   { names, nowMs }: { readonly names: readonly string[] | undefined; readonly nowMs: number },
 ): CredentialProblem[] {
@@ -99,14 +99,19 @@ export function credentialProblems(
   if (certificate === undefined) return problems;
   if (key !== undefined && !certificate.checkPrivateKey(key))
     reporterFor('key')('does not belong to the certificate');
-  const checkTime = (file: keyof CredentialPems, checked: X509Certificate, subject = ''): void => {
-    if (expiryOf(checked) <= nowMs) reporterFor(file)(`${subject}expired on ${checked.validTo}: renew it`);
-    if (Date.parse(checked.validFrom) <= nowMs) return;
-    const problem = `${subject}is valid only from ${checked.validFrom}: check the clocks`;
+  const checkValidityPeriod = (
+    file: keyof CredentialPems,
+    candidate: X509Certificate,
+    subject = '',
+  ): void => {
+    if (expiryOf(candidate) <= nowMs)
+      reporterFor(file)(`${subject}expired on ${candidate.validTo}: renew it`);
+    if (Date.parse(candidate.validFrom) <= nowMs) return;
+    const problem = `${subject}is valid only from ${candidate.validFrom}: check the clocks`;
     problems.push({ file, problem, isTransient: true });
   };
-  checkTime('cert', certificate);
-  for (const problem of certificateProblems(certificate, names)) reporterFor('cert')(problem);
+  checkValidityPeriod('cert', certificate);
+  for (const problem of findCertificateProblems(certificate, names)) reporterFor('cert')(problem);
   if (authorities.length === 0) return problems;
   const { certificates, endsAtRoot } = buildChain(certificate, chain, authorities);
   const last = certificates.at(-1) ?? certificate;
@@ -123,12 +128,15 @@ export function credentialProblems(
   }
   for (const authority of certificates.slice(1)) {
     const file = authorities.includes(authority) ? 'ca' : 'cert';
-    checkTime(file, authority, `contains the CA certificate ${oneLine(authority.subject)}, which `);
+    checkValidityPeriod(file, authority, `contains the CA certificate ${oneLine(authority.subject)}, which `);
   }
   return problems;
 }
 
-function certificateProblems(certificate: X509Certificate, names: readonly string[] | undefined): string[] {
+function findCertificateProblems(
+  certificate: X509Certificate,
+  names: readonly string[] | undefined,
+): string[] {
   const problems: string[] = [];
   if (names !== undefined && !isValidFor(certificate, names)) {
     problems.push(

@@ -60,7 +60,7 @@ export function isPeerHello(firstBytes: Uint8Array): boolean {
 export class PeerTls {
   readonly mode: PeerTlsMode;
   readonly #options: PeerTlsOptions;
-  readonly #handshakes: TlsAcceptor;
+  readonly #acceptor: TlsAcceptor;
   /** Peers that answered the last connection attempt in plaintext. Used only if TLS is optional. */
   readonly #plaintextPeers = new Set<NodeId>();
   #listener: PeerTlsListener | undefined;
@@ -69,7 +69,7 @@ export class PeerTls {
     this.#options = options;
     this.mode = options.mode;
     const { credentials, clock, handshakeTimeoutMs } = options;
-    this.#handshakes = new TlsAcceptor({
+    this.#acceptor = new TlsAcceptor({
       credentials,
       clock,
       handshakeTimeoutMs,
@@ -88,7 +88,7 @@ export class PeerTls {
   /** Stops accepting connections, and closes those that are still in the TLS handshake. */
   stop(): void {
     this.#listener = undefined;
-    this.#handshakes.stop();
+    this.#acceptor.stop();
   }
 
   get certificateExpiresMs(): number {
@@ -124,9 +124,9 @@ export class PeerTls {
   }
 
   /** Takes over a connection whose first byte, still unread, is `tlsFirstByte`. */
-  accept(raw: Socket): void {
-    if (this.#listener === undefined) raw.destroy();
-    else this.#handshakes.accept(raw);
+  accept(rawSocket: Socket): void {
+    if (this.#listener === undefined) rawSocket.destroy();
+    else this.#acceptor.accept(rawSocket);
   }
 
   #onSecure(socket: TLSSocket): void {

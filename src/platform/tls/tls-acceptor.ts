@@ -34,7 +34,7 @@ export class TlsAcceptor {
   /** The TLS server and its credentials. It never listens on a port: accepted sockets are passed to it. */
   #server: { readonly server: Server; readonly credentials: Credentials } | undefined;
   /** Connections with a pending handshake, keyed by `connectionKey`, oldest first. */
-  readonly #pending = new Map<string, { readonly raw: Socket; readonly cancelTimer: CancelTimer }>();
+  readonly #pending = new Map<string, { readonly rawSocket: Socket; readonly cancelTimer: CancelTimer }>();
 
   constructor(options: TlsAcceptorOptions) {
     this.#options = options;
@@ -42,31 +42,31 @@ export class TlsAcceptor {
 
   /** Closes connections with an unfinished handshake. */
   stop(): void {
-    for (const { raw } of this.#pending.values()) raw.destroy();
+    for (const { rawSocket } of this.#pending.values()) rawSocket.destroy();
   }
 
   /** Takes over a connection whose first byte, still unread, is `tlsFirstByte`. */
-  accept(raw: Socket): void {
-    const { remoteAddress } = raw;
+  accept(rawSocket: Socket): void {
+    const { remoteAddress } = rawSocket;
     if (remoteAddress === undefined) {
-      raw.destroy();
+      rawSocket.destroy();
       return;
     }
-    const key = connectionKey(raw);
+    const key = connectionKey(rawSocket);
     const timeoutMs = this.#options.handshakeTimeoutMs ?? limits.handshakeTimeoutMs;
     const fail = (reason: string): void => {
       if (!this.#removePending(key)) return;
       this.#options.onFailed(remoteAddress, reason);
-      raw.destroy();
+      rawSocket.destroy();
     };
     const cancelTimer = this.#options.clock.startTimer(timeoutMs, () =>
       fail(`the TLS handshake did not complete within ${timeoutMs} ms`),
     );
-    this.#pending.set(key, { raw, cancelTimer });
-    raw.on('error', () => raw.destroy());
-    raw.once('close', () => fail('the connection was closed during the TLS handshake'));
+    this.#pending.set(key, { rawSocket, cancelTimer });
+    rawSocket.on('error', () => rawSocket.destroy());
+    rawSocket.once('close', () => fail('the connection was closed during the TLS handshake'));
     this.#limitPending();
-    this.#currentServer().emit('connection', raw);
+    this.#currentServer().emit('connection', rawSocket);
   }
 
   #removePending(key: string): boolean {
@@ -78,9 +78,9 @@ export class TlsAcceptor {
     if (this.#pending.size <= networkLimits.peerHandshakesMax) return;
     const [oldest] = this.#pending;
     if (oldest === undefined) return;
-    const [key, { raw }] = oldest;
+    const [key, { rawSocket }] = oldest;
     this.#removePending(key);
-    raw.destroy();
+    rawSocket.destroy();
   }
 
   #currentServer(): Server {

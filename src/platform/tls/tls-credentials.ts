@@ -18,7 +18,7 @@ import type { Observer } from '../../ports/observer.ts';
 import { fingerprintFiles } from '../file-fingerprint.ts';
 import { decodeTextFile } from '../text-file.ts';
 import {
-  credentialProblems,
+  findCredentialProblems,
   formatSubjectAltName,
   trustedUntilMs,
   type CredentialPems,
@@ -96,11 +96,11 @@ export class TlsCredentials {
       this.#current = readCredentials(this.#options);
       this.#fingerprint = fingerprint;
       this.#problem = '';
-      const until = new Date(this.#current.expiresMs).toISOString();
+      const expiryText = new Date(this.#current.expiresMs).toISOString();
       observer.log(
         'info',
         `${event}.reloaded`,
-        `new connections use the new certificate, valid until ${until}`,
+        `new connections use the new certificate, valid until ${expiryText}`,
       );
       this.#warnOnHostMismatch();
     } catch (error) {
@@ -152,9 +152,9 @@ function readCredentials({ files, names, clock }: TlsCredentialsOptions): Creden
   const pems: CredentialPems = { ca, cert: read(files.cert), key: read(files.key) };
   const field = names === undefined ? 'tls' : 'peerTls';
   if (problems.length === 0) {
-    const found = credentialProblems(pems, { names, nowMs: clock.wallNow() });
-    problems.push(...found.map(({ file, problem }) => `${files[file]} ${problem}`));
-    retryable = found.every(({ isTransient }) => isTransient);
+    const pemProblems = findCredentialProblems(pems, { names, nowMs: clock.wallNow() });
+    problems.push(...pemProblems.map(({ file, problem }) => `${files[file]} ${problem}`));
+    retryable = pemProblems.every(({ isTransient }) => isTransient);
   }
   if (problems.length > 0) throw configError(problems, field, retryable);
   try {

@@ -33,8 +33,8 @@ export function describeCertificateError(code: string): string {
 /** The reason why a TLS connection failed; undefined if TLS was not the cause. */
 export function describeTlsError(error: Error): string | undefined {
   const code = errnoOf(error) ?? '';
-  const refusal = certificateErrors[code];
-  if (refusal !== undefined) return `the certificate of the other end is refused: ${refusal}`;
+  const reason = certificateErrors[code];
+  if (reason !== undefined) return `the certificate of the other end is refused: ${reason}`;
   if (isNotTls(error)) return 'the other end does not speak TLS: configure peerTls on that node';
   if (!code.startsWith('ERR_SSL_')) return undefined;
   return `TLS: ${error.message.replace(openSslDetail, '$1').trim()}`;

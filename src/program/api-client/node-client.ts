@@ -33,7 +33,7 @@ function chooseHttpClient(address: Address): {
 export function loadTlsOptions({
   tls = {},
 }: Address): Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'checkServerIdentity'> {
-  const { ca, shown: clientCertificate, name } = tls;
+  const { ca, clientCertificate, name } = tls;
   const read = (path: string): Buffer => process.getBuiltinModule('node:fs').readFileSync(path);
   return {
     ...(ca !== undefined && { ca: read(ca) }),

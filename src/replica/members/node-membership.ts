@@ -23,8 +23,8 @@ export function createMembership(
 ): { readonly membership: Membership; readonly requests: MembersService } {
   const { identity, random, softwareVersion, store } = options;
   const { clock, nodeClock, observer, health, regions } = services;
-  const { isUp, statusOf, levelWith } = liveness;
-  const peerQueries = { isUp, statusOf, commonLevel: levelWith };
+  const { isUp, statusOf, commonLevel } = liveness;
+  const peerQueries = { isUp, statusOf, commonLevel };
   const homeMoves = new HomeMoves({ ...peerQueries, config, peers: regions, nodeClock });
   const membership = new Membership({
     ...peerQueries,

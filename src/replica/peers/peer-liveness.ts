@@ -15,11 +15,11 @@ import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
 import { PeerHealth } from './liveness/peer-health.ts';
 import { PeerSuspicion } from './liveness/peer-suspicion.ts';
 
-interface LivenessParts {
+interface PeerLivenessDependencies {
   readonly clock: Clock;
   readonly observer: Observer;
   readonly master: Pick<MasterTracker, 'recompute'>;
-  readonly lasting: () => NodeServices;
+  readonly services: () => NodeServices;
   readonly epoch: () => EpochState;
   readonly membership: () => Membership;
   /** This node's state, as reported in heartbeats. */
@@ -34,16 +34,20 @@ export class PeerLiveness {
   readonly heartbeat: Heartbeat;
   readonly #id: NodeId;
   readonly #options: NodeOptions;
-  readonly #parts: LivenessParts;
+  readonly #dependencies: PeerLivenessDependencies;
   #isClusterNew: boolean;
   #tickDueMs: number | undefined;
 
-  constructor(options: NodeOptions, { config, removed, placement }: EpochConfig, parts: LivenessParts) {
-    const { clock, epoch, status } = parts;
+  constructor(
+    options: NodeOptions,
+    { config, removed, placement }: EpochConfig,
+    dependencies: PeerLivenessDependencies,
+  ) {
+    const { clock, epoch: currentEpoch, status } = dependencies;
     const peers = listPeers(config, removed);
     this.#id = config.id;
     this.#options = options;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#isClusterNew = options.isNew;
     this.health = new PeerHealth({ peers, ...config.timing });
     this.heartbeat = new Heartbeat({
@@ -51,8 +55,8 @@ export class PeerLiveness {
       timing: config.timing,
       clock,
       health: this.health,
-      calls: () => epoch().nodeContext.calls,
-      createPing: (peer) => epoch().antiEntropyRequests.createPing(peer),
+      calls: () => currentEpoch().nodeContext.calls,
+      createPing: (peer) => currentEpoch().antiEntropyRequests.createPing(peer),
       status,
       onPong: (...pong) => this.#onPong(...pong),
     });
@@ -69,13 +73,13 @@ export class PeerLiveness {
   }
 
   readonly isUp = (node: NodeId): boolean =>
-    node === this.#id || this.health.isUp(node, this.#parts.clock.monotonicNow());
+    node === this.#id || this.health.isUp(node, this.#dependencies.clock.monotonicNow());
 
   readonly statusOf = (node: NodeId): NodeStatus | undefined =>
-    node === this.#id ? this.#parts.status() : this.health.statusOf(node);
+    node === this.#id ? this.#dependencies.status() : this.health.statusOf(node);
 
   /** The highest compatibility level that both `node` and this node support. */
-  readonly levelWith = (node: NodeId): number | undefined => {
+  readonly commonLevel = (node: NodeId): number | undefined => {
     const { maxLevel = latestLevel, transport } = this.#options;
     return node === this.#id ? maxLevel : transport.levelWith(node);
   };
@@ -88,7 +92,7 @@ export class PeerLiveness {
 
   /** True if a peer is in a later placement epoch than this node. */
   isBehind(peer: NodeId): boolean {
-    return (this.health.statusOf(peer)?.epoch ?? 0) > this.#parts.epoch().placement.epoch;
+    return (this.health.statusOf(peer)?.epoch ?? 0) > this.#dependencies.epoch().placement.epoch;
   }
 
   setPeers(peers: readonly NodeId[], level: number): void {
@@ -99,7 +103,7 @@ export class PeerLiveness {
 
   /** Advances the failure detectors. The next call is due in `periodMs`. */
   tick(periodMs: number): void {
-    const nowMs = this.#parts.clock.monotonicNow();
+    const nowMs = this.#dependencies.clock.monotonicNow();
     this.health.tick(nowMs);
     this.suspicion.onTimer({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
     this.#tickDueMs = nowMs + periodMs;
@@ -107,8 +111,8 @@ export class PeerLiveness {
 
   /** Starts the transport, and handles its events. Those of other regions' nodes go to `RegionPeers`. */
   listen(transport: Transport): Promise<void> {
-    const { clock, lasting, membership } = this.#parts;
-    const { regions } = lasting();
+    const { clock, services, membership } = this.#dependencies;
+    const { regions } = services();
     return transport.start({
       onFrame: (from, frame) =>
         regions.has(from) ? regions.onFrame(from, frame) : this.#onFrame(from, frame),
@@ -119,48 +123,48 @@ export class PeerLiveness {
         regions.has(peer)
           ? regions.unansweredMs(peer.id)
           : this.health.unansweredMs(peer.id, clock.monotonicNow()),
-      onRefusedAsUnknown: (by, recordVersion) => {
-        if (!regions.onRejectedBy(by, recordVersion)) membership().onRejectedBy(by, recordVersion);
+      onRefusedAsUnknown: (peer, recordVersion) => {
+        if (!regions.onRejectedBy(peer, recordVersion)) membership().onRejectedBy(peer, recordVersion);
       },
     });
   }
 
   /** Starts hinted handoff and anti-entropy immediately when a peer comes back. */
   onPeerUp(peer: NodeId): void {
-    const { handoff, antiEntropy } = this.#parts.epoch();
+    const { handoff, antiEntropy } = this.#dependencies.epoch();
     handoff.onPeerUp();
     antiEntropy.onPeerUp(peer);
   }
 
   #onFrame(from: PeerIdentity, frame: Uint8Array): void {
-    const nowMs = this.#parts.clock.monotonicNow();
+    const nowMs = this.#dependencies.clock.monotonicNow();
     const wasUp = this.health.isUp(from.id, nowMs);
     this.health.onMessage(from.id, nowMs);
     if (!wasUp) this.onPeerUp(from.id);
-    this.#parts.epoch().handler.onFrame(from, frame);
+    this.#dependencies.epoch().handler.onFrame(from, frame);
   }
 
   #onConnected(peer: PeerIdentity): void {
-    this.health.onConnected(peer, this.#parts.clock.monotonicNow());
+    this.health.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.suspicion.onConnected(peer.id);
-    this.#parts.lasting().messages.onConnected(peer);
+    this.#dependencies.services().messages.onConnected(peer);
     this.heartbeat.probe(peer.id);
     this.onPeerUp(peer.id);
   }
 
   #onDisconnected(peer: PeerIdentity): void {
-    const { leases, messages, keyWatch, workers } = this.#parts.lasting();
+    const { leases, messages, keyWatch, workers } = this.#dependencies.services();
     this.health.onDisconnected(peer);
     leases.onDown(peer.id);
-    this.#parts.epoch().onDisconnected(peer);
+    this.#dependencies.epoch().onDisconnected(peer);
     messages.onDisconnected(peer);
     keyWatch.onDisconnected(peer);
     workers?.onDisconnected(peer);
-    this.#parts.master.recompute();
+    this.#dependencies.master.recompute();
   }
 
   #onSuspicion(peer: NodeId, isSuspect: boolean): void {
-    const { observer } = this.#parts;
+    const { observer } = this.#dependencies;
     observer.count(isSuspect ? 'peers.suspected' : 'peers.trusted-again');
     const event = isSuspect ? 'peer.suspect' : 'peer.trusted';
     const message = isSuspect
@@ -170,29 +174,29 @@ export class PeerLiveness {
   }
 
   #onPong(peer: NodeId, { sharedHash, status }: Pong, sentAtMs: number): void {
-    const { epoch, membership, master } = this.#parts;
-    const { nodeClock, keyWatch, serving } = this.#parts.lasting();
+    const { epoch: currentEpoch, membership, master } = this.#dependencies;
+    const { nodeClock, keyWatch, serving } = this.#dependencies.services();
     if (status !== undefined) {
       // Ignore the clocks of removed members.
-      if (!epoch().removed.includes(peer))
+      if (!currentEpoch().removed.includes(peer))
         nodeClock.recordPeerTime(peer, status.wallMs, sentAtMs, status.confirmedMs);
       this.health.onStatus(peer, status);
-      this.#checkWhetherNew(status);
+      this.#checkClusterIsNew(status);
       keyWatch.onPeerUp(peer);
       master.recompute();
       if (this.isBehind(peer)) membership().onNewerEpoch(peer);
     }
     serving.onPeerReply(peer);
-    if (sharedHash !== undefined) epoch().antiEntropyRequests.onSharedHash(peer, sharedHash);
+    if (sharedHash !== undefined) currentEpoch().antiEntropyRequests.onSharedHash(peer, sharedHash);
   }
 
   /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */
-  #checkWhetherNew({ epoch, isNew = false }: NodeStatus): void {
-    if (!this.#isClusterNew || this.#parts.epoch().placement.epoch !== initialVersion) return;
-    if (isNew) this.#parts.membership().onHeartbeat();
+  #checkClusterIsNew({ epoch, isNew = false }: NodeStatus): void {
+    if (!this.#isClusterNew || this.#dependencies.epoch().placement.epoch !== initialVersion) return;
+    if (isNew) this.#dependencies.membership().onHeartbeat();
     else if (epoch === initialVersion) {
       this.#isClusterNew = false;
-      this.#parts.onClusterExists();
+      this.#dependencies.onClusterExists();
     }
   }
 }

@@ -398,7 +398,7 @@ export class RegionPeers {
       const incarnation = this.incarnationOf(peer);
       if (incarnation !== undefined && !this.isUp(peer)) this.#cancelRequests({ id: peer, incarnation });
     }
-    this.#heartbeat.beat();
+    this.#heartbeat.tick();
   }
 
   #onPong(peer: NodeId, { status }: Pong): void {

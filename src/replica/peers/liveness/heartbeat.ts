@@ -35,7 +35,7 @@ export class Heartbeat {
   readonly #options: HeartbeatOptions;
   readonly #schedule: ProbeSchedule;
   /** This node's condition as last announced, and the offset of its wall clock from its monotonic clock at that time. */
-  #announced: { readonly state: string; readonly offsetMs: number } | undefined;
+  #lastAnnouncement: { readonly state: string; readonly offsetMs: number } | undefined;
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
@@ -48,10 +48,10 @@ export class Heartbeat {
   }
 
   /** Called every `heartbeatMs`. */
-  beat(): void {
+  tick(): void {
     const { self, health, clock, timing, onSuspects } = this.#options;
     const nowMs = clock.monotonicNow();
-    const { peers, suspects: rumours } = this.#schedule.beat({
+    const { peers, suspects: rumours } = this.#schedule.nextProbes({
       isUp: (peer) => health.isUp(peer, nowMs),
       isOverdue: (peer) => health.unansweredMs(peer, nowMs) >= timing.heartbeatMs / 2,
       hasStatusChanged: this.#schedule.spreadsRumours && this.#pollStatusChange(nowMs),
@@ -128,10 +128,10 @@ export class Heartbeat {
       regionLag?.ms === Infinity,
     ]);
     const offsetMs = wallMs - nowMs;
-    const previous = this.#announced;
+    const previous = this.#lastAnnouncement;
     const hasClockJumped =
       Math.abs(offsetMs - (previous?.offsetMs ?? offsetMs)) > this.#options.timing.clockSkewMsMax / 10;
-    this.#announced = { state, offsetMs };
+    this.#lastAnnouncement = { state, offsetMs };
     return hasClockJumped || state !== previous?.state;
   }
 }

@@ -116,7 +116,7 @@ export class PeerHealth {
    * stall may still be unread.
    */
   wasStalled(nowMs: number): boolean {
-    return this.#silenceUntil(nowMs) < nowMs || nowMs - this.#stalledUntilMs < this.#heartbeatMs;
+    return this.#silenceEndMs(nowMs) < nowMs || nowMs - this.#stalledUntilMs < this.#heartbeatMs;
   }
 
   isUp(peer: NodeId, nowMs: number): boolean {
@@ -124,14 +124,14 @@ export class PeerHealth {
     if (state === undefined || !state.connected || state.lastHeardMs === undefined) return false;
     if (state.probedAtMs === undefined) return true;
     const silentSinceMs = Math.max(state.lastHeardMs, state.probedAtMs - this.#heartbeatMs);
-    return this.#silenceUntil(nowMs) - silentSinceMs < this.#peerDownAfterMs;
+    return this.#silenceEndMs(nowMs) - silentSinceMs < this.#peerDownAfterMs;
   }
 
   /**
    * The time up to which a peer's silence is measured. Normally `nowMs`, but earlier if `tick` is overdue, because this node itself may be
    * stalled.
    */
-  #silenceUntil(nowMs: number): number {
+  #silenceEndMs(nowMs: number): number {
     return this.#lastTickMs === undefined ? nowMs : Math.min(nowMs, this.#lastTickMs + 2 * this.#heartbeatMs);
   }
 

@@ -32,7 +32,7 @@ function createHarness(): Harness {
 test('three slow answers make a peer suspect and put it last', () => {
   const { suspicion, changes, warmUp } = createHarness();
   const startMs = warmUp();
-  assert.equal(suspicion.hasDemoted, false);
+  assert.equal(suspicion.hasDemotedPeers, false);
   for (let index = 1; index <= 3; index++) {
     assert.equal(suspicion.isSuspect(n3), false);
     const nowMs = startMs + 500 * index;
@@ -137,7 +137,7 @@ test('one slow answer among quick ones demotes no peer', () => {
   const nowMs = warmUp();
   suspicion.onReply(n3, { sentAtMs: nowMs - 400, nowMs });
   suspicion.onReply(n2, { sentAtMs: nowMs + 19, nowMs: nowMs + 20 });
-  assert.equal(suspicion.hasDemoted, false);
+  assert.equal(suspicion.hasDemotedPeers, false);
 });
 
 test('a suspect is probed at most once per interval, and other peers never', () => {

@@ -36,7 +36,7 @@ interface PeerStats {
   strikes: number;
   lastStrikeMs: number;
   isSuspect: boolean;
-  consecutiveFast: number;
+  fastReplyStreak: number;
   lastProbeMs: number;
   rank: PeerRank;
 }
@@ -56,11 +56,11 @@ const rankIntervalMs = 10;
  */
 const slowFactor = 4;
 /**
- * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerByMs`. The margin prevents
+ * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerMarginMs`. The margin prevents
  * jitter on a busy machine from changing the ranks.
  */
 const slowerFactor = 3;
-const slowerByMs = 2;
+const slowerMarginMs = 2;
 
 export class PeerSuspicion {
   readonly #peers = new Map<NodeId, PeerStats>();
@@ -69,7 +69,7 @@ export class PeerSuspicion {
   readonly #quantile = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
   #rankedAtMs = Number.NEGATIVE_INFINITY;
-  #hasDemoted = false;
+  #hasDemotedPeers = false;
   /** The fastest peer that is not suspect. The next two fields are its average latency and that of the second fastest peer. */
   #fastest: PeerStats | undefined;
   #fastestMs = Number.POSITIVE_INFINITY;
@@ -109,7 +109,7 @@ export class PeerSuspicion {
     } else {
       stats.strikes = 0;
       if (!stats.isSuspect) this.#quantile.add(latencyMs);
-      else if (++stats.consecutiveFast >= fastRepliesToTrust) this.#clearSuspicion(peer, stats, latencyMs);
+      else if (++stats.fastReplyStreak >= fastRepliesToTrust) this.#clearSuspicion(peer, stats, latencyMs);
     }
     this.#updateAverage(stats, latencyMs, slowMs);
     if (nowMs - this.#rankedAtMs >= rankIntervalMs) this.#rankAll(nowMs);
@@ -146,8 +146,8 @@ export class PeerSuspicion {
   }
 
   /** True if any peer has a rank above 0. If not, reads can skip ranking the peers. */
-  get hasDemoted(): boolean {
-    return this.#hasDemoted;
+  get hasDemotedPeers(): boolean {
+    return this.#hasDemotedPeers;
   }
 
   /**
@@ -192,7 +192,7 @@ export class PeerSuspicion {
 
   #strike(peer: NodeId, stats: PeerStats, { sentAtMs, nowMs }: RequestTimes): void {
     if (this.#overlapsStall(sentAtMs)) return;
-    stats.consecutiveFast = 0;
+    stats.fastReplyStreak = 0;
     if (nowMs - stats.lastStrikeMs < strikeSpacingMs) return;
     stats.lastStrikeMs = nowMs;
     stats.strikes++;
@@ -209,7 +209,7 @@ export class PeerSuspicion {
 
   #clearSuspicion(peer: NodeId, stats: PeerStats, latencyMs: number): void {
     stats.isSuspect = false;
-    stats.consecutiveFast = 0;
+    stats.fastReplyStreak = 0;
     stats.averageMs = latencyMs;
     this.#rankedAtMs = Number.NEGATIVE_INFINITY;
     this.#onChange(peer, false);
@@ -227,11 +227,11 @@ export class PeerSuspicion {
         this.#fastest = stats;
       } else this.#secondFastestMs = Math.min(this.#secondFastestMs, stats.averageMs);
     }
-    const slowerMs = slowerFactor * this.#fastestMs + slowerByMs;
-    this.#hasDemoted = false;
+    const slowerMs = slowerFactor * this.#fastestMs + slowerMarginMs;
+    this.#hasDemotedPeers = false;
     for (const stats of this.#peers.values()) {
       stats.rank = stats.isSuspect ? 2 : (stats.averageMs ?? 0) > slowerMs ? 1 : 0;
-      if (stats.rank > 0) this.#hasDemoted = true;
+      if (stats.rank > 0) this.#hasDemotedPeers = true;
     }
   }
 }
@@ -243,7 +243,7 @@ function createStats(): PeerStats {
     strikes: 0,
     lastStrikeMs: Number.NEGATIVE_INFINITY,
     isSuspect: false,
-    consecutiveFast: 0,
+    fastReplyStreak: 0,
     lastProbeMs: Number.NEGATIVE_INFINITY,
     rank: 0,
   };

@@ -22,7 +22,7 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
     const schedule = createSchedule(peers);
     for (let rotation = 0; rotation < 3; rotation++) {
       const length = heartbeatsPerRotation({ peers, level: latestLevel });
-      const beats = Array.from({ length }, () => schedule.beat(healthy).peers);
+      const beats = Array.from({ length }, () => schedule.nextProbes(healthy).peers);
       assert.ok(beats.every((probed) => probed.length <= 6));
       assert.equal(new Set(beats.flat()).size, peers);
     }
@@ -30,7 +30,7 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
 });
 
 test('below the level of rumours every heartbeat probes all peers', () => {
-  const { peers, suspects } = createSchedule(30, featureLevels.gossip - 1).beat({
+  const { peers, suspects } = createSchedule(30, featureLevels.gossip - 1).nextProbes({
     ...silent,
     hasStatusChanged: true,
   });
@@ -39,13 +39,13 @@ test('below the level of rumours every heartbeat probes all peers', () => {
 
 test('a silent peer is named to all once, and probed at each heartbeat until it is down', () => {
   const schedule = createSchedule(30);
-  schedule.beat(healthy);
+  schedule.nextProbes(healthy);
   schedule.onProbeSent(dead);
-  const { peers, suspects } = schedule.beat(silent);
+  const { peers, suspects } = schedule.nextProbes(silent);
   assert.deepEqual([peers.length, suspects], [30, [dead]]);
-  const next = schedule.beat(silent);
+  const next = schedule.nextProbes(silent);
   assert.deepEqual([next.peers.includes(dead), next.suspects], [true, []]);
-  assert.ok(!schedule.beat({ ...silent, isUp: (peer) => peer !== dead }).peers.includes(dead));
+  assert.ok(!schedule.nextProbes({ ...silent, isUp: (peer) => peer !== dead }).peers.includes(dead));
 });
 
 test('a rumour triggers one probe, and is not spread further', () => {
@@ -53,12 +53,12 @@ test('a rumour triggers one probe, and is not spread further', () => {
   assert.deepEqual(schedule.onRumours(other, [dead, self, 'stranger' as NodeId]), [dead]);
   schedule.onProbeSent(dead);
   assert.deepEqual(schedule.onRumours(other, [dead]), []);
-  assert.deepEqual(schedule.beat(silent).suspects, []);
+  assert.deepEqual(schedule.nextProbes(silent).suspects, []);
 });
 
 test('a node with news names itself, and is probed even if a probe is in flight', () => {
   const schedule = createSchedule(30);
-  assert.deepEqual(schedule.beat({ ...healthy, hasStatusChanged: true }).suspects, [self]);
+  assert.deepEqual(schedule.nextProbes({ ...healthy, hasStatusChanged: true }).suspects, [self]);
   schedule.onProbeSent(other);
   assert.deepEqual(schedule.onRumours(other, [other]), [other]);
 });

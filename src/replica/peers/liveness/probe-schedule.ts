@@ -41,7 +41,7 @@ export class ProbeSchedule {
   readonly #self: NodeId;
   /** The peers in probing order. The order starts after this node's id, so that all nodes receive equally many probes per heartbeat. */
   #rotation: readonly NodeId[] = [];
-  #next = 0;
+  #nextIndex = 0;
   #probesAll = true;
   /** The peers with an outstanding probe. `isRumoured` is true once a rumour about the peer has been sent or received. */
   readonly #pendingProbes = new Map<NodeId, { isRumoured: boolean }>();
@@ -65,15 +65,18 @@ export class ProbeSchedule {
   setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
     this.#probesAll = heartbeatsPerRotation({ peers: peers.length, level }) === 1;
     const sorted = peers.toSorted();
-    const [after, before] = [sorted.filter((id) => id > this.#self), sorted.filter((id) => id < this.#self)];
-    const [order, first] = [[...after, ...before], Math.floor(phase * peers.length)];
-    this.#rotation = this.#probesAll ? peers : [...order.slice(first), ...order.slice(0, first)];
+    const [higherIds, lowerIds] = [
+      sorted.filter((id) => id > this.#self),
+      sorted.filter((id) => id < this.#self),
+    ];
+    const [order, startIndex] = [[...higherIds, ...lowerIds], Math.floor(phase * peers.length)];
+    this.#rotation = this.#probesAll ? peers : [...order.slice(startIndex), ...order.slice(0, startIndex)];
     for (const peer of this.#pendingProbes.keys())
       if (!peers.includes(peer)) this.#pendingProbes.delete(peer);
   }
 
   /** Returns the probes to send at this heartbeat. */
-  beat(view: PeerView): Probes {
+  nextProbes(view: PeerView): Probes {
     const rotation = this.#rotation;
     if (this.#probesAll) return { peers: rotation, suspects: [] };
     const suspects = view.hasStatusChanged ? [this.#self] : [];
@@ -88,19 +91,19 @@ export class ProbeSchedule {
     }
     if (suspects.length > 0) return { peers: rotation, suspects };
     for (let count = 0; count < replicaLimits.probesPerHeartbeat; count++) {
-      this.#next %= rotation.length;
-      for (const peer of rotation.slice(this.#next, ++this.#next)) peers.add(peer);
+      this.#nextIndex %= rotation.length;
+      for (const peer of rotation.slice(this.#nextIndex, ++this.#nextIndex)) peers.add(peer);
     }
     return { peers: [...peers], suspects };
   }
 
   /** Handles rumours received from a peer, and returns the nodes to probe immediately. */
   onRumours(from: NodeId, suspects: readonly NodeId[]): readonly NodeId[] {
-    const rumoured = suspects.filter((node) => this.#rotation.includes(node));
+    const rumouredPeers = suspects.filter((node) => this.#rotation.includes(node));
     // If the rumour is about its sender, probe the sender even if a probe is outstanding. The reply to the earlier probe may predate the
     // sender's status change.
-    const toProbe = rumoured.filter((node) => node === from || !this.#pendingProbes.has(node));
-    for (const node of rumoured) if (node !== from) this.#pendingProbes.set(node, { isRumoured: true });
+    const toProbe = rumouredPeers.filter((node) => node === from || !this.#pendingProbes.has(node));
+    for (const node of rumouredPeers) if (node !== from) this.#pendingProbes.set(node, { isRumoured: true });
     return toProbe;
   }
 

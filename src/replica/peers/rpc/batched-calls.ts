@@ -38,7 +38,7 @@ export class BatchedCalls implements PeerCalls {
   readonly #calls: DirectCalls;
   readonly #options: JoinOptions;
   /** The calls queued by the running `together`; undefined outside it. */
-  #queued: Call[] | undefined;
+  #queuedCalls: Call[] | undefined;
 
   constructor(calls: DirectCalls, options: JoinOptions) {
     this.#calls = calls;
@@ -54,9 +54,9 @@ export class BatchedCalls implements PeerCalls {
   }
 
   readonly call: PeerCalls['call'] = (peers, request, timeoutMs, onResult, onLateReply) => {
-    if (this.#queued === undefined || !isJoinable(request))
+    if (this.#queuedCalls === undefined || !isJoinable(request))
       this.#calls.call(peers, request, timeoutMs, onResult, onLateReply);
-    else this.#queued.push({ peers, request, timeoutMs, onResult, onLateReply });
+    else this.#queuedCalls.push({ peers, request, timeoutMs, onResult, onLateReply });
   };
 
   callOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
@@ -68,12 +68,12 @@ export class BatchedCalls implements PeerCalls {
   }
 
   batch(work: () => void): void {
-    if (this.#queued !== undefined) return work();
-    const queued: Call[] = (this.#queued = []);
+    if (this.#queuedCalls !== undefined) return work();
+    const queued: Call[] = (this.#queuedCalls = []);
     try {
       work();
     } finally {
-      this.#queued = undefined;
+      this.#queuedCalls = undefined;
       if (queued.length > 1) this.#sendByPeer(queued);
       else for (const call of queued) this.#sendUnbatched(call, call.peers);
     }
@@ -83,7 +83,7 @@ export class BatchedCalls implements PeerCalls {
   #sendByPeer(calls: readonly Call[]): void {
     const batchesByPeer = new Map<NodeId, Batch[]>();
     const startedBatches = calls.map((call) =>
-      call.peers.flatMap((peer) => this.#addTo(batchesByPeer, peer, call)),
+      call.peers.flatMap((peer) => this.#addToBatch(batchesByPeer, peer, call)),
     );
     calls.forEach((call, index) => {
       const unbatchedPeers: NodeId[] = [];
@@ -96,12 +96,12 @@ export class BatchedCalls implements PeerCalls {
   }
 
   /** Adds a call to a compatible batch for `peer`, or starts a new batch. Returns the batch only if it is new. */
-  #addTo(batchesByPeer: Map<NodeId, Batch[]>, peer: NodeId, call: Call): Batch | readonly [] {
+  #addToBatch(batchesByPeer: Map<NodeId, Batch[]>, peer: NodeId, call: Call): Batch | readonly [] {
     const batches = batchesByPeer.get(peer);
     const last = batches?.findLast(({ request }) => request.isCompatible(call.request, call.timeoutMs));
     if (last?.request.add(call.request) === true) {
       last.calls.push(call);
-      return none;
+      return noBatch;
     }
     const batch = { peer, request: new JoinedRequest(call, this.#options), calls: [call] };
     if (batches?.push(batch) === undefined) batchesByPeer.set(peer, [batch]);
@@ -123,4 +123,4 @@ export class BatchedCalls implements PeerCalls {
   }
 }
 
-const none = [] as const;
+const noBatch = [] as const;

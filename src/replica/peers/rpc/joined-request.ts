@@ -51,7 +51,7 @@ export class JoinedRequest {
   readonly #timeoutMs: number;
   readonly #options: JoinOptions;
   readonly #parts: JoinableRequest[];
-  #keys: number;
+  #keyCount: number;
   #bytes: number;
 
   constructor(
@@ -62,7 +62,7 @@ export class JoinedRequest {
     this.#timeoutMs = first.timeoutMs;
     this.#options = options;
     this.#parts = [first.request];
-    this.#keys = countKeys(first.request);
+    this.#keyCount = countKeys(first.request);
     this.#bytes = countBytes(first.request);
   }
 
@@ -80,11 +80,11 @@ export class JoinedRequest {
 
   /** Adds a request for which `isCompatible` is true. Returns false if the message would be too large. */
   add(request: JoinableRequest): boolean {
-    const keys = this.#keys + countKeys(request);
+    const keyCount = this.#keyCount + countKeys(request);
     const bytes = this.#bytes + countBytes(request);
-    if (keys > limits.keysPerMessageMax || bytes > replicaLimits.batchedCallBytesMax) return false;
+    if (keyCount > limits.keysPerMessageMax || bytes > replicaLimits.batchedCallBytesMax) return false;
     this.#parts.push(request);
-    this.#keys = keys;
+    this.#keyCount = keyCount;
     this.#bytes = bytes;
     return true;
   }
@@ -106,11 +106,11 @@ export class JoinedRequest {
     if ('run' in first) return { ...first, run: buildRun(records, this.#options.checksum, pages) };
     const { timeoutMs } = first;
     const isBounded = this.#parts.some((part) => part.kind === 'get' && part.isBounded === true);
-    const get = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
-    if (tokens.length === 0) return { kind: 'get', ...get };
+    const getFields = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
+    if (tokens.length === 0) return { kind: 'get', ...getFields };
     return keys.length === 0
       ? { kind: 'get-fingerprints', timeoutMs, tokens }
-      : { kind: 'get-mixed', ...get, tokens };
+      : { kind: 'get-mixed', ...getFields, tokens };
   }
 
   /** Splits the result into one result per original request, in order. If the joined request failed, every request gets that failure. */
@@ -118,14 +118,14 @@ export class JoinedRequest {
   split(result: CallResult): CallResult[];
   split(result: CallResult): CallResult[] {
     const resultCount = countResults(result);
-    if (resultCount !== this.#keys)
+    if (resultCount !== this.#keyCount)
       return this.#parts.map(() => (resultCount === undefined ? result : mismatchedReply));
-    let [records, fingerprints] = [0, 0];
+    let [recordOffset, fingerprintOffset] = [0, 0];
     return this.#parts.map((part) => {
       const count = countKeys(part);
       return part.kind === 'get-fingerprints'
-        ? sliceFingerprints(result, fingerprints, (fingerprints += count))
-        : sliceReply(result, records, (records += count));
+        ? sliceFingerprints(result, fingerprintOffset, (fingerprintOffset += count))
+        : sliceReply(result, recordOffset, (recordOffset += count));
     });
   }
 }

@@ -37,7 +37,7 @@ interface Call {
   readonly sentAtMs: number;
   readonly timeoutMs: number;
   /** The peers that have not replied yet. There are nearly always two, so this is an array: a `Map` would double the cost of a call. */
-  readonly waiting: CallTarget[];
+  readonly pendingTargets: CallTarget[];
   cancelTimer: CancelTimer;
 }
 
@@ -50,7 +50,7 @@ interface CallTarget {
 /** A call that has timed out, but whose caller still wants the replies. */
 interface LateCall {
   readonly onLateReply: OnLateReply;
-  readonly waiting: CallTarget[];
+  readonly pendingTargets: CallTarget[];
   readonly cancelTimer: CancelTimer;
 }
 
@@ -126,8 +126,8 @@ export class RemoteCalls {
       kind: request.kind,
       timeoutMs,
       sentAtMs,
-      waiting: [],
-      cancelTimer: noTimer,
+      pendingTargets: [],
+      cancelTimer: noop,
     };
     let unreachable: NodeId[] | undefined;
     for (const peer of peers) {
@@ -139,14 +139,14 @@ export class RemoteCalls {
         inFlight < replicaLimits.peerRequestsInFlightMax &&
         this.#transport.send(peer, frame, tail)
       ) {
-        call.waiting.push({ id: peer, incarnation });
+        call.pendingTargets.push({ id: peer, incarnation });
         this.#inFlight.set(peer, inFlight + 1);
       } else {
         unreachable ??= [];
         unreachable.push(peer);
       }
     }
-    if (call.waiting.length > 0) {
+    if (call.pendingTargets.length > 0) {
       this.#calls.add(call);
       call.cancelTimer = this.#clock.startTimer(timeoutMs, () => this.#timeOut(call));
     }
@@ -169,7 +169,7 @@ export class RemoteCalls {
     if (header.incarnation !== this.#header.incarnation || header.epoch !== this.#header.epoch) return;
     const call = this.#calls.get(header.sequence);
     if (call === undefined) return this.#onLateReply(from, header.sequence, reply);
-    if (!isAwaited(call.waiting, from)) return;
+    if (!isAwaited(call.pendingTargets, from)) return;
     if (reply.kind === 'refused' && reply.code === 'PLACEMENT_MISMATCH') {
       this.#isEpochStale = true;
       this.#onStaleEpoch?.(from.id);
@@ -183,7 +183,7 @@ export class RemoteCalls {
   /** Fails the pending requests to a peer whose connection has closed. */
   onDisconnected(peer: Pick<PeerIdentity, 'id' | 'incarnation'>): void {
     for (const call of this.#calls.all()) {
-      if (isAwaited(call.waiting, peer)) this.#finish(call, peer.id, { kind: 'unreachable' });
+      if (isAwaited(call.pendingTargets, peer)) this.#finish(call, peer.id, { kind: 'unreachable' });
     }
   }
 
@@ -191,7 +191,7 @@ export class RemoteCalls {
   stop(): void {
     this.#isStopped = true;
     for (const call of this.#calls.all()) {
-      for (const { id } of [...call.waiting]) this.#finish(call, id, { kind: 'unreachable' });
+      for (const { id } of [...call.pendingTargets]) this.#finish(call, id, { kind: 'unreachable' });
     }
     for (const sequence of this.#lateCalls.keys()) this.#dropLateCall(sequence);
   }
@@ -201,19 +201,19 @@ export class RemoteCalls {
     const { sentAtMs, timeoutMs } = call;
     this.#suspicion?.onTimer({ dueAtMs: sentAtMs + timeoutMs, nowMs });
     if (call.onLateReply !== undefined) this.#awaitLateReplies(call, call.onLateReply);
-    for (const { id } of [...call.waiting]) {
+    for (const { id } of [...call.pendingTargets]) {
       if (isForeground(call.kind)) this.#suspicion?.onTimeout(id, { sentAtMs, nowMs });
       this.#finish(call, id, { kind: 'timeout' });
     }
   }
 
-  #awaitLateReplies({ sequence, waiting, timeoutMs }: Call, onLateReply: OnLateReply): void {
+  #awaitLateReplies({ sequence, pendingTargets, timeoutMs }: Call, onLateReply: OnLateReply): void {
     const oldest = this.#lateCalls.keys().next();
     if (this.#lateCalls.size >= replicaLimits.lateRepliesMax && oldest.done !== true)
       this.#dropLateCall(oldest.value);
     this.#lateCalls.set(sequence, {
       onLateReply,
-      waiting: [...waiting],
+      pendingTargets: [...pendingTargets],
       cancelTimer: this.#clock.startTimer(timeoutMs, () => this.#lateCalls.delete(sequence)),
     });
   }
@@ -224,17 +224,17 @@ export class RemoteCalls {
   }
 
   #onLateReply(from: PeerIdentity, sequence: number, reply: Reply): void {
-    const late = this.#lateCalls.get(sequence);
-    if (late === undefined || !isAwaited(late.waiting, from)) return;
-    removeTarget(late.waiting, from.id);
-    if (late.waiting.length === 0) this.#dropLateCall(sequence);
-    late.onLateReply(from.id, reply);
+    const lateCall = this.#lateCalls.get(sequence);
+    if (lateCall === undefined || !isAwaited(lateCall.pendingTargets, from)) return;
+    removeTarget(lateCall.pendingTargets, from.id);
+    if (lateCall.pendingTargets.length === 0) this.#dropLateCall(sequence);
+    lateCall.onLateReply(from.id, reply);
   }
 
   #finish(call: Call, peer: NodeId, result: CallResult): void {
-    if (!removeTarget(call.waiting, peer)) return;
+    if (!removeTarget(call.pendingTargets, peer)) return;
     this.#inFlight.set(peer, (this.#inFlight.get(peer) ?? 1) - 1);
-    if (call.waiting.length === 0) {
+    if (call.pendingTargets.length === 0) {
       this.#calls.delete(call);
       call.cancelTimer();
     }
@@ -269,18 +269,19 @@ export function callUntilAborted(
 }
 
 /** True if the call still waits for exactly this incarnation of the peer. */
-function isAwaited(waiting: readonly CallTarget[], peer: CallTarget): boolean {
-  for (const { id, incarnation } of waiting) if (id === peer.id) return incarnation === peer.incarnation;
+function isAwaited(pendingTargets: readonly CallTarget[], peer: CallTarget): boolean {
+  for (const { id, incarnation } of pendingTargets)
+    if (id === peer.id) return incarnation === peer.incarnation;
   return false;
 }
 
-function removeTarget(waiting: CallTarget[], peer: NodeId): boolean {
-  const index = waiting.findIndex(({ id }) => id === peer);
-  if (index >= 0) waiting.splice(index, 1);
+function removeTarget(pendingTargets: CallTarget[], peer: NodeId): boolean {
+  const index = pendingTargets.findIndex(({ id }) => id === peer);
+  if (index >= 0) pendingTargets.splice(index, 1);
   return index >= 0;
 }
 
-function noTimer(): void {
+function noop(): void {
   // A no-op `CancelTimer` for calls without a timer.
 }
 

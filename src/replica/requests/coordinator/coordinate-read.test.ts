@@ -325,7 +325,7 @@ test('a read during which this node stalled asks no further replica and suspects
   clock.stall(300);
   await settle();
   assert.equal(asked.length, 1);
-  assert.equal(suspicion.hasDemoted, false);
+  assert.equal(suspicion.hasDemotedPeers, false);
   clock.advance(2_000);
   await settle();
 });

@@ -83,7 +83,7 @@ export class ReadFanOut {
     this.#scheduleCheck(hedgePolicy.startRead());
     // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
     this.#register(queriedNodes, true);
-    if (suspicion.hasDemoted) {
+    if (suspicion.hasDemotedPeers) {
       const nowMs = clock.monotonicNow();
       const probe = this.#unqueriedNodes.find((node) => suspicion.tryProbe(node, nowMs));
       if (probe !== undefined) {
