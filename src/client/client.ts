@@ -37,7 +37,7 @@ import {
   type WatchOptions,
   type WriteOptions,
 } from './options.ts';
-import { countUse, type LimitCounter, type Limited } from './rate-limit.ts';
+import { checkRateLimit, type LimitCounter, type Limited } from './rate-limit.ts';
 import { runCommand, splitOptions, type CommandArgument, type CommandReply } from './redis-command.ts';
 import {
   decodeForUpdate,
@@ -325,12 +325,12 @@ export class Client {
   ): Promise<Found<Value>> {
     checkOptions('update', options);
     return await retryOnConflict(this.#failover, [key], options, async (remainingOptions) => {
-      const found = await this.#readForUpdate(key, remainingOptions());
+      const current = await this.#readForUpdate(key, remainingOptions());
       const numbers = new ExactNumbers();
-      const previous = found && decodeForUpdate(found.stored, options.as, numbers);
+      const previous = current && decodeForUpdate(current.stored, options.as, numbers);
       const value: Value = await change(previous as Value | undefined);
-      const encodedValue = encodeReplacement(value, found?.stored, options, { numbers });
-      const condition = found === undefined ? { ifAbsent: true } : { ifVersion: found.version };
+      const encodedValue = encodeReplacement(value, current?.stored, options, { numbers });
+      const condition = current === undefined ? { ifAbsent: true } : { ifVersion: current.version };
       return async () => {
         const { version } = await this.#write(key, encodedValue, { ...condition, ...remainingOptions() });
         return { value, version };
@@ -349,19 +349,19 @@ export class Client {
   ): Promise<ValuesOrNone<Values>> {
     checkOptions('updateTogether', options);
     const { ttlMs, ...rest } = options;
-    const names = Array.from<Key>(keys);
-    if (new Set(names.map(encodeKey)).size < names.length)
+    const keyList = Array.from<Key>(keys);
+    if (new Set(keyList.map(encodeKey)).size < keyList.length)
       throw new TypeError('updateTogether was given the same key twice');
     return await this.transact(
-      names,
+      keyList,
       async (transaction) => {
-        const found = names.map((key) => transaction.get(key));
-        const values = await change(found as unknown as ValuesOrNone<Values>);
-        if (values.length !== names.length)
+        const currentValues = keyList.map((key) => transaction.get(key));
+        const values = await change(currentValues as unknown as ValuesOrNone<Values>);
+        if (values.length !== keyList.length)
           throw new TypeError(
-            `the update function returned ${values.length} values for ${names.length} keys`,
+            `the update function returned ${values.length} values for ${keyList.length} keys`,
           );
-        for (const [index, key] of names.entries()) {
+        for (const [index, key] of keyList.entries()) {
           if (values[index] === undefined) transaction.delete(key);
           else transaction.set(key, values[index], { ttlMs });
         }
@@ -389,12 +389,12 @@ export class Client {
     change: (transaction: BufferedTransaction) => Result | Promise<Result>,
     options: TransactOptions,
   ): Promise<Result> {
-    const names = [...new Map(Array.from(keys, (key) => [encodeKey(key), key])).values()];
-    return await retryOnConflict(this.#failover, names, options, async (remainingOptions) => {
+    const uniqueKeys = [...new Map(Array.from(keys, (key) => [encodeKey(key), key])).values()];
+    return await retryOnConflict(this.#failover, uniqueKeys, options, async (remainingOptions) => {
       // These reads are not a consistent snapshot. That is safe, because the commit checks that all versions are still current.
-      const reads = names.map(async (key) => ({
+      const reads = uniqueKeys.map(async (key) => ({
         key,
-        found: await this.#readForUpdate(key, remainingOptions()),
+        current: await this.#readForUpdate(key, remainingOptions()),
       }));
       const transaction = new BufferedTransaction(await Promise.all(reads), options.as);
       const result = await change(transaction);
@@ -402,7 +402,7 @@ export class Client {
         if (transaction.canSkipCommit) return result;
         const { commitBody: body, isIdempotent } = transaction;
         const headers = { 'Content-Type': 'application/json' };
-        const request = { method: 'POST', path: '/keys', key: names[0], headers, body, isIdempotent };
+        const request = { method: 'POST', path: '/keys', key: uniqueKeys[0], headers, body, isIdempotent };
         const { status } = await this.#failover.send({ ...request, ...remainingOptions() });
         if (status !== 204) throw createRedirectError(status);
         return result;
@@ -423,16 +423,16 @@ export class Client {
   ): Promise<Result> {
     checkOptions('once', options);
     const { ttlMs = onceTtlMs, ...rest } = options;
-    const names = [id, ...keys];
+    const allKeys = [id, ...keys];
     return await retryWhileUnknown(this.#failover, options, (remainingMs) =>
-      this.#transact(names, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
+      this.#transact(allKeys, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
         ...rest,
         timeoutMs: remainingMs,
       }),
     );
   }
 
-  async #readForUpdate(key: Key, options: RequestOptions): Promise<KeyRead['found']> {
+  async #readForUpdate(key: Key, options: RequestOptions): Promise<KeyRead['current']> {
     const response = await this.#request({ method: 'GET', key, options, query: {} });
     return isMissing(response)
       ? undefined
@@ -455,14 +455,14 @@ export class Client {
   /** Like `lock`, but does not wait: returns undefined if another client holds the lock. */
   async tryLock<Result>(
     key: Key,
-    work: (held: Held) => Result | Promise<Result>,
+    work: (lockContext: Held) => Result | Promise<Result>,
     options: Omit<LockOptions, 'waitMs'> = {},
   ): Promise<{ readonly result: Result } | undefined> {
     checkOptions('tryLock', options);
     let isHeld = false;
-    const trackedWork = (held: Held): Result | Promise<Result> => {
+    const trackedWork = (lockContext: Held): Result | Promise<Result> => {
       isHeld = true;
-      return work(held);
+      return work(lockContext);
     };
     try {
       return { result: await this.lock(key, trackedWork, { ...options, waitMs: 0 }) };
@@ -486,8 +486,8 @@ export class Client {
       ...(signal === undefined ? {} : { signal }),
     });
     const counter: LimitCounter = {
-      decrement: async (least, ttlMs) =>
-        (await this.add(key, -1, { ...remainingOptions(), least, ttlMs })).value,
+      decrement: async (min, ttlMs) =>
+        (await this.add(key, -1, { ...remainingOptions(), least: min, ttlMs })).value,
       read: () => this.get(key, { ...remainingOptions(), as: 'text' }),
       expireAt: ({ value: body, version: ifVersion }, expiresAtMs) =>
         this.#write(
@@ -497,7 +497,7 @@ export class Client {
         ),
       remove: ({ version: ifVersion }) => this.#delete(key, { ...remainingOptions(), ifVersion }),
     };
-    return await countUse(counter, this.#failover, { count, perMs });
+    return await checkRateLimit(counter, this.#failover, { count, perMs });
   }
 
   /**
@@ -517,18 +517,18 @@ export class Client {
 
   #createLockKey(key: Key): LockKey {
     return {
-      read: async (timeout) => {
-        const found = await this.get(key, { ...timeout, as: 'bytes' });
-        return found && { name: new TextDecoder().decode(found.value), version: found.version };
+      read: async (requestOptions) => {
+        const current = await this.get(key, { ...requestOptions, as: 'bytes' });
+        return current && { name: new TextDecoder().decode(current.value), version: current.version };
       },
-      write: async (name, { ifVersion, ttlMs, ...timeout }) => {
+      write: async (name, { ifVersion, ttlMs, ...requestOptions }) => {
         const condition =
           ifVersion === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifVersion}"` };
         const headers = { 'Content-Type': 'text/plain; charset=utf-8', ...condition };
         const response = await this.#request({
           method: 'PUT',
           key,
-          options: timeout,
+          options: requestOptions,
           headers,
           body: name,
           query: { ttl: ttlMs },
@@ -536,7 +536,7 @@ export class Client {
         });
         return parseVersion(response).version;
       },
-      remove: (version, timeout) => this.delete(key, { ...timeout, ifVersion: version }),
+      remove: (version, requestOptions) => this.delete(key, { ...requestOptions, ifVersion: version }),
     };
   }
 
@@ -570,37 +570,41 @@ export class Client {
     const { siblings, context } = parseSiblings(response);
     const numbers = new ExactNumbers();
     const value = await merge(siblings.map((sibling) => decodeForUpdate(sibling, as, numbers) as Value));
-    const write = { ...options, context, timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)) };
+    const writeOptions = {
+      ...options,
+      context,
+      timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)),
+    };
     if (value === undefined) {
-      if (siblings.length > 0) await this.#delete(key, write);
+      if (siblings.length > 0) await this.#delete(key, writeOptions);
       return undefined;
     }
-    const [only, ...otherSiblings] = siblings;
+    const [firstSibling, ...otherSiblings] = siblings;
     const hasExplicitOptions = ttlMs !== undefined || contentType !== undefined;
     const encodedValue = encodeReplacement(value, findLastToExpire(siblings), options, {
       numbers,
       isMerged: otherSiblings.length > 0,
     });
     if (
-      only !== undefined &&
+      firstSibling !== undefined &&
       otherSiblings.length === 0 &&
       !hasExplicitOptions &&
-      equalsStored(encodedValue, only)
+      equalsStored(encodedValue, firstSibling)
     ) {
-      return { value, version: only.version, context };
+      return { value, version: firstSibling.version, context };
     }
     try {
-      const { acknowledged: _, ...version } = await this.#write(key, encodedValue, write);
+      const { acknowledged: _, ...version } = await this.#write(key, encodedValue, writeOptions);
       return { value, ...version };
     } catch (error) {
       // A conflict means that the siblings have expired since they were read.
       const isExpired = error instanceof StoreError && error.outcome === 'conflict';
       if (isExpired && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
-      if (only !== undefined) throw error;
+      if (firstSibling !== undefined) throw error;
       const probe = {
         method: 'GET',
         key,
-        options: write,
+        options: writeOptions,
         headers: { 'X-Causal-Context': '' },
         query: {},
       } as const;
@@ -653,9 +657,10 @@ export class Client {
     options: SubscribeOptions = {},
   ): Promise<Subscription> {
     checkOptions('subscribe', options);
-    const names = typeof channels === 'string' || channels instanceof Uint8Array ? [channels] : channels;
+    const channelList =
+      typeof channels === 'string' || channels instanceof Uint8Array ? [channels] : channels;
     const parameters = [
-      ...names.map((name) => `channel=${encodeKey(name)}`),
+      ...channelList.map((name) => `channel=${encodeKey(name)}`),
       ...(options.patterns ?? []).map((pattern) => `pattern=${encodeKey(pattern)}`),
     ];
     return await openSubscription(this.#failover, `/messages?${parameters.join('&')}`, listener, options);

@@ -19,7 +19,7 @@ interface Original {
   readonly isPositionStable: boolean;
 }
 
-const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const stringOrNumberPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Remembers the original text of the numbers in all values that one client call has read. */
 export class ExactNumbers {
@@ -30,15 +30,17 @@ export class ExactNumbers {
   readonly #highPrecisionTexts = new Map<number, Set<string>>();
   /** Values that are not indexed yet. Indexing is deferred until a number is found that would not serialise back to its original text. */
   readonly #pending: { readonly stored: object; readonly text: string; readonly value: unknown }[] = [];
-  #isNeeded = false;
+  #hasLossyNumbers = false;
 
   /** Registers a value before it is passed to the application. `text` is the content of `stored`, and `value` was parsed from `text`. */
   register(stored: object, text: string, value: unknown): void {
     this.#pending.push({ stored, text, value });
-    this.#isNeeded ||= hasLossyNumber(text);
-    if (!this.#isNeeded) return;
+    this.#hasLossyNumbers ||= hasLossyNumber(text);
+    if (!this.#hasLossyNumbers) return;
     for (const entry of this.#pending.splice(0)) {
-      const quoted = entry.text.replace(stringOrNumber, (token) => (isString(token) ? token : `"${token}"`));
+      const quoted = entry.text.replace(stringOrNumberPattern, (token) =>
+        isString(token) ? token : `"${token}"`,
+      );
       const root: Original = {
         value: JSON.parse(entry.text),
         texts: JSON.parse(quoted),
@@ -50,25 +52,28 @@ export class ExactNumbers {
   }
 
   /**
-   * Serialises a new value, restoring the original text of unchanged numbers. `json` is `JSON.stringify(value)`, and `replaced` is the
+   * Serialises a new value, restoring the original text of unchanged numbers. `json` is `JSON.stringify(value)`, and `previousValue` is the
    * stored value that is being overwritten. Throws `VALUE_INVALID` if the original text of a number is ambiguous.
    */
-  restore(value: unknown, json: string, replaced: object | undefined): string {
-    if (!this.#isNeeded) return json;
+  restore(value: unknown, json: string, previousValue: object | undefined): string {
+    if (!this.#hasLossyNumbers) return json;
     // Node 20 has no `JSON.rawJSON`, so numbers are serialized as strings with a unique prefix, and unquoted afterwards.
     let marker = '~0~';
     for (let count = 1; json.includes(marker); count++) marker = `~${count}~`;
     const parentOriginals = new Map<unknown, Original | undefined>();
     const visit = (parent: unknown, name: string, member: unknown): unknown => {
-      const atPosition = parentOriginals.has(parent)
+      const positionalOriginal = parentOriginals.has(parent)
         ? getMember(parentOriginals.get(parent), name)
-        : replaced && this.#roots.get(replaced);
+        : previousValue && this.#roots.get(previousValue);
       if (typeof member === 'number') {
-        const text = this.#findOriginalText(member, atPosition);
+        const text = this.#findOriginalText(member, positionalOriginal);
         return text === undefined ? member : marker + text;
       }
       if (isObject(member))
-        parentOriginals.set(member, checkArrayOrder(member, this.#originals.get(member) ?? atPosition));
+        parentOriginals.set(
+          member,
+          checkArrayOrder(member, this.#originals.get(member) ?? positionalOriginal),
+        );
       return member;
     };
     const marked = JSON.stringify(value, function (this: unknown, name, member: unknown) {
@@ -92,11 +97,11 @@ export class ExactNumbers {
   }
 
   /** The original text of a number; undefined for a number that the application computed. */
-  #findOriginalText(number: number, atPosition: Original | undefined): string | undefined {
+  #findOriginalText(number: number, positionalOriginal: Original | undefined): string | undefined {
     const candidates = this.#highPrecisionTexts.get(number);
     const isAmbiguous = candidates !== undefined && candidates.size > 1;
-    if (atPosition?.value === number && (atPosition.isPositionStable || !isAmbiguous))
-      return String(atPosition.texts);
+    if (positionalOriginal?.value === number && (positionalOriginal.isPositionStable || !isAmbiguous))
+      return String(positionalOriginal.texts);
     const [first, second] = candidates ?? [];
     if (!isAmbiguous) return first;
     const message =
@@ -107,7 +112,7 @@ export class ExactNumbers {
 }
 
 function hasLossyNumber(text: string): boolean {
-  for (const [token] of text.matchAll(stringOrNumber))
+  for (const [token] of text.matchAll(stringOrNumberPattern))
     if (!isString(token) && String(Number(token)) !== token) return true;
   return false;
 }
@@ -155,7 +160,7 @@ function checkArrayOrder(member: object, original: Original | undefined): Origin
 }
 
 function joinHighPrecisionNumbers(text: string): string {
-  return (text.match(stringOrNumber) ?? [])
+  return (text.match(stringOrNumberPattern) ?? [])
     .filter((token) => !isString(token) && isHighPrecision(Number(token)))
     .join();
 }

@@ -107,7 +107,7 @@ interface Attempt {
   readonly context?: string | undefined;
 }
 
-const noNode: Node = { base: '', headers: {} };
+const placeholderNode: Node = { baseUrl: '', headers: {} };
 
 /** The per-key update queues, shared by all clients with the same environment: normally, all clients of this process. */
 const queuesByEnvironment = new WeakMap<ClientEnvironment, UpdateQueues>();
@@ -169,7 +169,7 @@ export class Failover {
     };
     this.#routing = new ReplicaRouting({
       now,
-      currentNode: () => this.#nodes[this.#currentIndex] ?? noNode,
+      currentNode: () => this.#nodes[this.#currentIndex] ?? placeholderNode,
       fetchRing: (node) => get(node, '/ring'),
       isReady: async (node) => (await get(node, '/ready?keys=most')) !== undefined,
     });
@@ -194,11 +194,12 @@ export class Failover {
     let context: string | undefined;
     /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
     let bestError: StoreError | undefined;
-    const replicas = request.key === undefined ? [] : (this.#routing?.nodesFor(request.key) ?? []);
+    const replicas = request.key === undefined ? [] : (this.#routing?.getReplicas(request.key) ?? []);
     // The replicas are tried first, while `failures` is zero or negative. Only failures of configured nodes count towards the backoff.
     for (let failures = 1 - replicas.length; ; failures++) {
       request.signal?.throwIfAborted();
-      const node = replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#currentIndex] ?? noNode;
+      const node =
+        replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#currentIndex] ?? placeholderNode;
       const responseCountBefore = this.#responseCount;
       const round = Math.floor(Math.max(0, failures - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
@@ -237,7 +238,9 @@ export class Failover {
   async sendToFirst(
     request: Pick<ClientRequest, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
   ): Promise<ClientResponse | undefined> {
-    const [first = noNode] = this.#nodes.toSorted((left, right) => (left.base < right.base ? -1 : 1));
+    const [first = placeholderNode] = this.#nodes.toSorted((left, right) =>
+      left.baseUrl < right.baseUrl ? -1 : 1,
+    );
     const attempt = { remainingMs: firstNodeTimeoutMs, round: 0 };
     const response = await this.#attempt(first, { ...request, isStream: true }, attempt);
     return 'error' in response ? undefined : response;
@@ -246,7 +249,7 @@ export class Failover {
   /** Switches to the next node, unless another call has already done so. */
   #switchFrom(node: Node): void {
     this.#routing?.markUnreachable(node);
-    if (this.#nodes[this.#currentIndex]?.base === node.base)
+    if (this.#nodes[this.#currentIndex]?.baseUrl === node.baseUrl)
       this.#currentIndex = (this.#currentIndex + 1) % this.#nodes.length;
   }
 
@@ -300,7 +303,7 @@ export class Failover {
     request: ClientRequest,
     attempt: Attempt,
   ): Promise<ClientResponse | Failure> {
-    if (!isWriteRequest(request) || !this.#liveness.needsProbe(node.base, this.#environment.now()))
+    if (!isWriteRequest(request) || !this.#liveness.needsProbe(node.baseUrl, this.#environment.now()))
       return await this.#attempt(node, request, attempt);
     const { remainingMs, round } = attempt;
     const deadline = this.deadlineAfter(remainingMs);
@@ -314,7 +317,7 @@ export class Failover {
   }
 
   async #attempt(
-    { base, headers: authHeaders }: Node,
+    { baseUrl, headers: authHeaders }: Node,
     request: ClientRequest,
     { remainingMs, round, retryOf, context }: Attempt,
   ): Promise<ClientResponse | Failure> {
@@ -331,7 +334,7 @@ export class Failover {
     let cancel = this.#environment.after(timeoutMs, abort);
     const deadlineHeader = isWrite ? this.#createDeadlineHeader(timeoutMs) : {};
     try {
-      const response = await this.#environment.fetch(base + path, {
+      const response = await this.#environment.fetch(baseUrl + path, {
         method,
         // Ask for errors as JSON. Values are still returned with their stored content type.
         headers: {
@@ -347,7 +350,7 @@ export class Failover {
         signal: controller.signal,
       });
       this.#responseCount++;
-      this.#liveness.recordResponse(base, this.#environment.now());
+      this.#liveness.recordResponse(baseUrl, this.#environment.now());
       if (request.isStream === true && response.ok && response.body !== null) {
         const { status, headers: responseHeaders, body: stream } = response;
         return { status, headers: responseHeaders, contentType: '', body: new Uint8Array(0), stream };
@@ -380,7 +383,7 @@ export class Failover {
         return request.extractFailure?.(result) ?? result;
       }
       const failure = parseFailure(response, bytes, { isWrite, isIdempotent });
-      if (status >= 500 && !isNodeError(failure.error)) this.#liveness.recordFailure(base);
+      if (status >= 500 && !isNodeError(failure.error)) this.#liveness.recordFailure(baseUrl);
       const isTooLate = failure.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in deadlineHeader;
       if (!isTooLate) return failure;
       // The node reports that the deadline has passed, but the client has not timed out. The clock estimate must be wrong, so retry without
@@ -388,7 +391,7 @@ export class Failover {
       this.#monotonicOffsetMs = undefined;
       return { ...failure, isRetryable: true };
     } catch (cause) {
-      this.#liveness.recordFailure(base);
+      this.#liveness.recordFailure(baseUrl);
       signal?.throwIfAborted();
       const isNotApplied = !isWrite || wasNeverSent(cause);
       const outcome = isWrite ? (isNotApplied ? 'not-applied' : 'unknown') : undefined;
@@ -396,7 +399,7 @@ export class Failover {
         ? ['TIMEOUT', 'did not reply in time']
         : ['UNREACHABLE', `can't be reached: ${formatError(cause)}`];
       return {
-        error: new StoreError(code, `${base} ${description}`, { outcome, cause }),
+        error: new StoreError(code, `${baseUrl} ${description}`, { outcome, cause }),
         isRetryable: isNotApplied || isIdempotent,
       };
     } finally {
@@ -416,8 +419,8 @@ export class Failover {
   }
 
   /** Updates the estimate of the nodes' clocks from the timestamp of a write that was just acknowledged. */
-  #updateClockOffset(tag: string | null): void {
-    const timestampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(tag ?? '')?.[1] ?? NaN);
+  #updateClockOffset(etag: string | null): void {
+    const timestampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(etag ?? '')?.[1] ?? NaN);
     if (Number.isNaN(timestampMs)) return;
     const { now, wallNow = now } = this.#environment;
     this.#monotonicOffsetMs = timestampMs - now();
@@ -578,11 +581,11 @@ function parseNode(
       : { user: percentDecode(url.username), password: percentDecode(url.password) };
   url.username = '';
   url.password = '';
-  const base = url.href.replace(/\/+$/, '');
+  const baseUrl = url.href.replace(/\/+$/, '');
   const hasAuthorization = Object.keys(headers).some((name) => name.toLowerCase() === 'authorization');
-  if (credentials.user === undefined || hasAuthorization) return { base, headers: {} };
+  if (credentials.user === undefined || hasAuthorization) return { baseUrl, headers: {} };
   const bytes = new TextEncoder().encode(`${credentials.user}:${credentials.password}`);
-  return { base, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` } };
+  return { baseUrl, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` } };
 }
 
 /** Parses a node's address. Throws a `TypeError` if it is invalid. The message omits the address, which may contain a password. */

@@ -50,8 +50,8 @@ export interface LockKey {
   readonly remove: (version: string, requestOptions: LockRequestOptions) => Promise<unknown>;
 }
 
-const ttlMsDefault = 30_000;
-const waitMsDefault = 10_000;
+const defaultTtlMs = 30_000;
+const defaultWaitMs = 10_000;
 /** Maximum polling interval while another client holds the lock. */
 const pollMsMax = 500;
 /** Maximum backoff between attempts to renew or release the lock. */
@@ -67,12 +67,12 @@ const timeoutMsMin = 250;
 /** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
 export async function withLock<Result>(
   lock: { readonly key: LockKey; readonly failover: Failover },
-  work: (held: Held) => Result | Promise<Result>,
+  work: (lockContext: Held) => Result | Promise<Result>,
   options: LockOptions,
 ): Promise<Result> {
   const { signal } = options;
-  const holder = new LockHolder(lock.key, lock.failover, options.ttlMs ?? ttlMsDefault);
-  const waitMs = options.waitMs ?? waitMsDefault;
+  const holder = new LockHolder(lock.key, lock.failover, options.ttlMs ?? defaultTtlMs);
+  const waitMs = options.waitMs ?? defaultWaitMs;
   const acquisition = holder.acquire(waitMs, signal ?? new AbortController().signal);
   const version = await acquisition.catch((error: unknown) => {
     void holder.abandon();
@@ -137,15 +137,15 @@ class LockHolder {
         continue;
       }
       for (;;) {
-        const found = await this.#key.read({ signal });
-        ifVersion = found?.name === this.#name ? found.version : undefined;
+        const current = await this.#key.read({ signal });
+        ifVersion = current?.name === this.#name ? current.version : undefined;
         if (ifVersion !== undefined) break;
         if (this.#failover.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
           throw new StoreError('LOCKED', 'another client holds the lock', { outcome: 'conflict' });
         }
         await this.#failover.sleepWithJitter(pollMsMax, signal);
-        if (found === undefined) break;
+        if (current === undefined) break;
       }
     }
   }
@@ -249,9 +249,9 @@ class LockHolder {
 
   /** Reads the key, and returns whether it still contains this holder's name. If so, updates `#version`. */
   async #isStillHeld(requestOptions: LockRequestOptions): Promise<boolean> {
-    const found = await this.#key.read(requestOptions);
-    if (found?.name !== this.#name) return false;
-    this.#version = found.version;
+    const current = await this.#key.read(requestOptions);
+    if (current?.name !== this.#name) return false;
+    this.#version = current.version;
     return true;
   }
 

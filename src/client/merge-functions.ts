@@ -89,10 +89,10 @@ export function countersByActor(
 }
 
 /** Groups the values of all objects by field, sorted by field name. */
-function groupByField(maps: readonly object[], merge: string): [name: string, values: unknown[]][] {
+function groupByField(maps: readonly object[], functionName: string): [name: string, values: unknown[]][] {
   const valuesByName = new Map<string, unknown[]>();
   for (const map of maps) {
-    if (!isPlainObject(map)) throw createShapeError(merge, 'objects', map);
+    if (!isPlainObject(map)) throw createShapeError(functionName, 'objects', map);
     for (const [name, value] of Object.entries(map)) {
       const values = valuesByName.get(name);
       if (values === undefined) valuesByName.set(name, [value]);
@@ -121,9 +121,9 @@ function toFields(value: unknown): Readonly<Record<string, unknown>> {
   return isPlainObject(value) ? { ...value } : {};
 }
 
-function createShapeError(merge: string, expected: string, value: unknown): TypeError {
+function createShapeError(functionName: string, expected: string, value: unknown): TypeError {
   const text = JSON.stringify(value) as string | undefined;
   return new TypeError(
-    `${merge} expects ${expected}, but one value is ${text?.slice(0, 60) ?? typeof value}`,
+    `${functionName} expects ${expected}, but one value is ${text?.slice(0, 60) ?? typeof value}`,
   );
 }

@@ -28,7 +28,7 @@ interface OnceRecord {
   readonly result_types?: TypeAnnotations | undefined;
 }
 
-const recordType = 'application/json';
+const recordContentType = 'application/json';
 /** Maximum backoff before retrying an attempt whose outcome is unknown. */
 const backoffMsMax = 250;
 
@@ -58,7 +58,7 @@ export async function runOnce<Result>(
   change: (transaction: Transaction) => Result | Promise<Result>,
 ): Promise<Result> {
   const advice = `pass once() an id that is not one of your data keys, such as once/${formatId(id)}`;
-  const stored = transaction.stored(id);
+  const stored = transaction.getStoredValue(id);
   if (stored !== undefined) {
     const record = parseOnceRecord(stored, ttlMs);
     if (record !== undefined) return decodeResult(record) as Result;
@@ -67,12 +67,12 @@ export async function runOnce<Result>(
     });
   }
   const result = await change(transaction);
-  if (transaction.changes(id))
+  if (transaction.hasWrite(id))
     throw new TypeError(`the transaction must not write its id key, where the result is stored: ${advice}`);
   if (!transaction.isChanged) return result;
   const { json, types } = flatten(result);
   const text = JSON.stringify({ result: json, result_types: types } satisfies OnceRecord);
-  transaction.set(id, text, { ttlMs, contentType: recordType });
+  transaction.set(id, text, { ttlMs, contentType: recordContentType });
   // Round-trip the result through the record, so that the first call returns exactly the same result as a repeated call.
   return decodeResult(JSON.parse(text) as OnceRecord) as Result;
 }
@@ -105,7 +105,7 @@ function formatId(id: Key): string {
 
 /** Parses a stored value as an idempotency record. Returns undefined if `once` did not write the value. */
 function parseOnceRecord(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
-  if (stored.contentType !== recordType || stored.storedType !== undefined) return undefined;
+  if (stored.contentType !== recordContentType || stored.storedType !== undefined) return undefined;
   const value = decodeValue(stored, 'json');
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
   const names = Object.keys(value);

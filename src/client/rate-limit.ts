@@ -30,16 +30,20 @@ export interface LimitCounter {
   /** Subtracts one and returns the new value. The condition is that the new value is at least `min`. */
   readonly decrement: (min: number, ttlMs: number) => Promise<number>;
   readonly read: () => Promise<Found<string> | undefined>;
-  /** `expireAt` and `remove` are conditional on the version in `found`. An `expiresAtMs` in the past also causes a conflict. */
-  readonly expireAt: (found: Found<string>, expiresAtMs: number) => Promise<unknown>;
-  readonly remove: (found: Found<string>) => Promise<unknown>;
+  /** `expireAt` and `remove` are conditional on the version in `current`. An `expiresAtMs` in the past also causes a conflict. */
+  readonly expireAt: (current: Found<string>, expiresAtMs: number) => Promise<unknown>;
+  readonly remove: (current: Found<string>) => Promise<unknown>;
 }
 
 /** Maximum attempts to count a use. A retry is needed if the window expires between a rejected decrement and the following read. */
 const attemptsMax = 3;
 
 /** Counts one use, and returns whether it is allowed. Throws a `RangeError` for an invalid rule. */
-export async function countUse(counter: LimitCounter, failover: Failover, rule: LimitRule): Promise<Limited> {
+export async function checkRateLimit(
+  counter: LimitCounter,
+  failover: Failover,
+  rule: LimitRule,
+): Promise<Limited> {
   const { count, perMs } = validateRule(rule);
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const value = await counter.decrement(-count, perMs).catch(ignoreConflict);
@@ -47,18 +51,18 @@ export async function countUse(counter: LimitCounter, failover: Failover, rule: 
       if (value >= -1 && perMs !== Infinity) await startWindow(counter, perMs);
       return { isAllowed: true, left: count + value, retryAfterMs: 0 };
     }
-    const found = await counter.read();
-    if (found === undefined && count === 0) return createDenial(perMs);
-    if (found === undefined) continue;
+    const current = await counter.read();
+    if (current === undefined && count === 0) return createDenial(perMs);
+    if (current === undefined) continue;
     // The window started no later than the counter's last write, so it ends at most `perMs` after that write. The expiry and the write time
     // both come from the nodes, so the local clock does not matter.
-    const { expiresAtMs = Infinity } = found;
-    const endMs = Math.min(expiresAtMs, parseVersionTimestampMs(found.version) + perMs);
-    if (endMs === expiresAtMs || (await counter.expireAt(found, endMs).catch(ignoreConflict)) !== undefined)
+    const { expiresAtMs = Infinity } = current;
+    const endMs = Math.min(expiresAtMs, parseVersionTimestampMs(current.version) + perMs);
+    if (endMs === expiresAtMs || (await counter.expireAt(current, endMs).catch(ignoreConflict)) !== undefined)
       return createDenial(Math.min(Math.ceil(failover.wallMsUntil(endMs)), perMs));
     // A conflict means that the window has ended, so delete the counter. If another client's write caused the conflict instead, the version
     // no longer matches and nothing is deleted.
-    await counter.remove(found).catch(ignoreConflict);
+    await counter.remove(current).catch(ignoreConflict);
   }
   return createDenial(0);
 }
@@ -66,9 +70,9 @@ export async function countUse(counter: LimitCounter, failover: Failover, rule: 
 /** If the counter has no expiry, makes it expire `perMs` after its last write. */
 async function startWindow(counter: LimitCounter, perMs: number): Promise<void> {
   try {
-    const found = await counter.read();
-    if (found !== undefined && found.expiresAtMs === undefined)
-      await counter.expireAt(found, parseVersionTimestampMs(found.version) + perMs);
+    const current = await counter.read();
+    if (current !== undefined && current.expiresAtMs === undefined)
+      await counter.expireAt(current, parseVersionTimestampMs(current.version) + perMs);
   } catch (error) {
     // Ignore a failed request, because this use is already counted and allowed. The first rejected use will set the expiry.
     if (!(error instanceof StoreError)) throw error;

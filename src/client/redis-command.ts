@@ -39,7 +39,7 @@ export const readCommands: ReadonlySet<string> = new Set(
 /** Commands that run a script. A failed script is not rolled back and may return any error, so its outcome is unknown. */
 const scriptCommands = /^(?:eval|evalsha|fcall)$/;
 /** Error codes after which a retry, on another node or later, may succeed. */
-const temporaryCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
+const transientErrorCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
 
 /** Splits the arguments of `command` into the Redis command and the options, which are an optional trailing plain object. */
 export function splitOptions(
@@ -72,7 +72,7 @@ export async function runCommand(
       reply,
       isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error),
     );
-    return { error, isRetryable: temporaryCodes.test(error.code) && error.outcome !== 'unknown' };
+    return { error, isRetryable: transientErrorCodes.test(error.code) && error.outcome !== 'unknown' };
   };
   const body = JSON.stringify({ commands: [args.map(encodeArgument)] });
   const headers = { 'Content-Type': 'application/json' };

@@ -11,7 +11,7 @@ import { parseRing, findReplicas, type Ring } from './ring.ts';
 
 export interface RoutedNode {
   /** The base URL, without a trailing slash. */
-  readonly base: string;
+  readonly baseUrl: string;
   readonly headers: Readonly<Record<string, string>>;
 }
 
@@ -36,8 +36,8 @@ export class ReplicaRouting {
   readonly #options: ReplicaRoutingOptions;
   #ring: Ring | undefined;
   /** The members that have replied, by address. */
-  readonly #reachable = new Map<string, RoutedNode>();
-  #calls = 0;
+  readonly #reachableNodes = new Map<string, RoutedNode>();
+  #callCount = 0;
   #refreshAtMs = -Infinity;
   #refreshDelayMs = refreshMs;
 
@@ -46,53 +46,54 @@ export class ReplicaRouting {
   }
 
   /** The reachable replicas of a key, in preference order. Empty until the ring is known. */
-  nodesFor(key: string | Uint8Array): readonly RoutedNode[] {
+  getReplicas(key: string | Uint8Array): readonly RoutedNode[] {
     const nowMs = this.#options.now();
-    if (++this.#calls > callsBeforeRing && nowMs >= this.#refreshAtMs) {
+    if (++this.#callCount > callsBeforeRing && nowMs >= this.#refreshAtMs) {
       this.#refreshDelayMs = Math.min(2 * this.#refreshDelayMs, refreshMs);
       this.#refreshAtMs = nowMs + this.#refreshDelayMs;
       void this.#refresh();
     }
     if (this.#ring === undefined) return [];
     const bytes = typeof key === 'string' ? new TextEncoder().encode(key) : key;
-    return findReplicas(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
+    return findReplicas(this.#ring, bytes).flatMap((address) => this.#reachableNodes.get(address) ?? []);
   }
 
   /** Stops routing to a node until a later refresh finds it ready. */
-  markUnreachable({ base }: RoutedNode): void {
-    for (const [address, node] of this.#reachable) {
-      if (node.base !== base) continue;
-      this.#reachable.delete(address);
+  markUnreachable({ baseUrl }: RoutedNode): void {
+    for (const [address, node] of this.#reachableNodes) {
+      if (node.baseUrl !== baseUrl) continue;
+      this.#reachableNodes.delete(address);
       this.#refreshDelayMs = retryMsMin;
       this.#refreshAtMs = Math.min(this.#refreshAtMs, this.#options.now() + retryMsMin);
     }
   }
 
   async #refresh(): Promise<void> {
-    const configured = this.#options.currentNode();
+    const configuredNode = this.#options.currentNode();
     // If the configured node is down, fetch the ring from any reachable member.
-    const [member] = this.#reachable.values();
-    const configuredRing = await this.#fetchRing(configured);
-    const source = configuredRing === undefined && member !== undefined ? member : configured;
-    const ring = source === configured ? configuredRing : await this.#fetchRing(source);
+    const [member] = this.#reachableNodes.values();
+    const configuredRing = await this.#fetchRing(configuredNode);
+    const source = configuredRing === undefined && member !== undefined ? member : configuredNode;
+    const ring = source === configuredNode ? configuredRing : await this.#fetchRing(source);
     if (ring === undefined) return;
-    if (ring.cluster_id !== this.#ring?.cluster_id) this.#reachable.clear();
+    if (ring.cluster_id !== this.#ring?.cluster_id) this.#reachableNodes.clear();
     this.#ring = ring.addresses.some((address) => isDirectAddress(source, address)) ? ring : undefined;
-    for (const address of this.#reachable.keys()) {
-      if (this.#ring?.addresses.includes(address) !== true) this.#reachable.delete(address);
+    for (const address of this.#reachableNodes.keys()) {
+      if (this.#ring?.addresses.includes(address) !== true) this.#reachableNodes.delete(address);
     }
-    const untried = this.#ring?.addresses.filter((address) => !this.#reachable.has(address)) ?? [];
-    await Promise.all(untried.map((address) => this.#probeMember(address, source, ring)));
+    const unprobedAddresses =
+      this.#ring?.addresses.filter((address) => !this.#reachableNodes.has(address)) ?? [];
+    await Promise.all(unprobedAddresses.map((address) => this.#probeMember(address, source, ring)));
   }
 
   async #probeMember(address: string, source: RoutedNode, ring: Ring): Promise<void> {
-    const base = `${new URL(source.base).protocol}//${address}`;
-    const node = isDirectAddress(source, address) ? source : { base, headers: source.headers };
+    const baseUrl = `${new URL(source.baseUrl).protocol}//${address}`;
+    const node = isDirectAddress(source, address) ? source : { baseUrl, headers: source.headers };
     const memberRing = node === source ? ring : await this.#fetchRing(node);
     const isMember =
       memberRing?.cluster_id === ring.cluster_id && memberRing.addresses[memberRing.self] === address;
     const canServe = isMember && (await this.#options.isReady(node));
-    if (canServe && this.#ring?.cluster_id === ring.cluster_id) this.#reachable.set(address, node);
+    if (canServe && this.#ring?.cluster_id === ring.cluster_id) this.#reachableNodes.set(address, node);
   }
 
   async #fetchRing(node: RoutedNode): Promise<Ring | undefined> {
@@ -102,15 +103,15 @@ export class ReplicaRouting {
 }
 
 /** Whether a node's URL points directly at a member's `address`. `localhost`, `127.0.0.1` and `[::1]` are treated as equal. */
-function isDirectAddress({ base }: RoutedNode, address: string): boolean {
-  const configured = new URL(base);
-  const text = `${configured.protocol}//${address}`;
-  const member = URL.canParse(text) ? new URL(text) : undefined;
+function isDirectAddress({ baseUrl }: RoutedNode, address: string): boolean {
+  const configuredUrl = new URL(baseUrl);
+  const text = `${configuredUrl.protocol}//${address}`;
+  const memberUrl = URL.canParse(text) ? new URL(text) : undefined;
   const normalizeHost = ({ hostname }: URL): string =>
     hostname.replace(/^(?:127\.0\.0\.1|\[::1\])$/, 'localhost');
   return (
-    configured.pathname === '/' &&
-    configured.port === member?.port &&
-    normalizeHost(configured) === normalizeHost(member)
+    configuredUrl.pathname === '/' &&
+    configuredUrl.port === memberUrl?.port &&
+    normalizeHost(configuredUrl) === normalizeHost(memberUrl)
   );
 }

@@ -91,8 +91,8 @@ export function parseVersionTimestampMs(version: string): number {
 }
 
 /** Extracts the version from an `ETag`, ignoring the weak prefix (`W/`) that a proxy may add. */
-export function parseEtag(tag: string | null): string {
-  return (tag ?? '').replace(/^W\//, '').replaceAll('"', '');
+export function parseEtag(etag: string | null): string {
+  return (etag ?? '').replace(/^W\//, '').replaceAll('"', '');
 }
 
 export function decodeBase64(text: string): Uint8Array {

@@ -36,7 +36,7 @@ export interface NewValueOptions {
   readonly ttlMs?: number | undefined;
 }
 
-const collectionType = /^application\/vnd\.mini-dynamo\.(.+)$/;
+const collectionTypePattern = /^application\/vnd\.mini-dynamo\.(.+)$/;
 
 export function parseStoredValue({ headers, contentType, body }: ClientResponse): StoredValue {
   const expiresAt = headers.get('x-expires-at');
@@ -50,7 +50,7 @@ export function parseStoredValue({ headers, contentType, body }: ClientResponse)
 
 /** Throws `VALUE_INVALID` for a Redis collection, which a write would replace with JSON. */
 export function rejectCollection({ storedType = '' }: StoredValue): void {
-  const [, collection] = collectionType.exec(storedType) ?? [];
+  const [, collection] = collectionTypePattern.exec(storedType) ?? [];
   if (collection === undefined) return;
   const message = `this key holds a Redis ${collection}, which this write would replace with JSON: use Redis commands to change it`;
   throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
@@ -75,24 +75,24 @@ export function decodeForUpdate(
   return value;
 }
 
-/** Encodes the value that overwrites `replaced`. Set `isMerged` if `replaced` is one of several siblings that were merged. */
+/** Encodes the value that overwrites `previous`. Set `isMerged` if `previous` is one of several siblings that were merged. */
 export function encodeReplacement(
   value: unknown,
-  replaced: StoredValue | undefined,
+  previous: StoredValue | undefined,
   options: NewValueOptions,
   { numbers, isMerged = false }: { readonly numbers: ExactNumbers; readonly isMerged?: boolean },
 ): NewValue {
   const { as, ttlMs } = options;
   const { body, contentType } = encodeValue(value);
-  const expiresAtMs = ttlMs === undefined ? replaced?.expiresAtMs : undefined;
-  const typedPrevious = replaced?.storedType === undefined ? replaced : undefined;
+  const expiresAtMs = ttlMs === undefined ? previous?.expiresAtMs : undefined;
+  const typedPrevious = previous?.storedType === undefined ? previous : undefined;
   const hasSameDecoding =
     typedPrevious !== undefined &&
     chooseDecoding(contentType, body) ===
       (as ?? chooseDecoding(typedPrevious.contentType, typedPrevious.body));
   const isJson = typeof body === 'string' && typeof value !== 'string';
   return {
-    body: isJson ? numbers.restore(value, body, isMerged ? undefined : replaced) : body,
+    body: isJson ? numbers.restore(value, body, isMerged ? undefined : previous) : body,
     contentType: options.contentType ?? (hasSameDecoding ? typedPrevious.contentType : contentType),
     ttlMs,
     expiresAtMs,
@@ -102,9 +102,10 @@ export function encodeReplacement(
 /** The value that expires last. */
 export function findLastToExpire<Value extends StoredValue>(values: readonly Value[]): Value | undefined {
   const [first, ...others] = values;
-  const expiryOf = ({ expiresAtMs = Infinity }: Value): number => expiresAtMs;
+  const getExpiryMs = ({ expiresAtMs = Infinity }: Value): number => expiresAtMs;
   return (
-    first && others.reduce((latest, value) => (expiryOf(value) > expiryOf(latest) ? value : latest), first)
+    first &&
+    others.reduce((latest, value) => (getExpiryMs(value) > getExpiryMs(latest) ? value : latest), first)
   );
 }
 

@@ -67,13 +67,13 @@ export async function openSubscription(
   // An exception in the listener must not close the subscription.
   const onData = (data: string): void => failover.callSafely(() => listener(parseMessage(data)));
   const consume = async (first: ClientResponse): Promise<StoreError | undefined> => {
-    let nextConnection = failover.deadlineAfter(reconnectMsMin);
+    let reconnectAtMs = failover.deadlineAfter(reconnectMsMin);
     for (let stream: ClientResponse | undefined = first; ; stream = undefined) {
       try {
         if (stream === undefined) {
-          const delayMs = failover.remainingMs(nextConnection);
+          const delayMs = failover.remainingMs(reconnectAtMs);
           if (delayMs > 0) await failover.sleep(delayMs, controller.signal);
-          nextConnection = failover.deadlineAfter(reconnectMsMin);
+          reconnectAtMs = failover.deadlineAfter(reconnectMsMin);
           stream = await open();
           if (onReconnect !== undefined) failover.callSafely(onReconnect);
         }

@@ -53,7 +53,7 @@ export type NewValues<Values extends readonly unknown[]> = {
 export interface KeyRead {
   readonly key: Key;
   /** The stored value and its version; undefined if the key does not exist. */
-  readonly found: { readonly stored: StoredValue; readonly version: string } | undefined;
+  readonly current: { readonly stored: StoredValue; readonly version: string } | undefined;
 }
 
 type PendingWrite =
@@ -61,48 +61,48 @@ type PendingWrite =
   | { readonly kind: 'delete' };
 
 export class BufferedTransaction implements Transaction {
-  readonly #as: Decoding | undefined;
+  readonly #decoding: Decoding | undefined;
   readonly #reads = new Map<string, KeyRead>();
   readonly #writes = new Map<string, PendingWrite>();
   readonly #numbers = new ExactNumbers();
 
   /** `as` is the default decoding for `get`. */
-  constructor(read: readonly KeyRead[], as: Decoding | undefined) {
-    this.#as = as;
-    for (const entry of read) this.#reads.set(encodeKey(entry.key), entry);
+  constructor(reads: readonly KeyRead[], as: Decoding | undefined) {
+    this.#decoding = as;
+    for (const entry of reads) this.#reads.set(encodeKey(entry.key), entry);
   }
 
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
   get<Value = unknown>(key: Key, as?: Decoding): Value | undefined;
-  get(key: Key, as = this.#as): unknown {
-    const { path, found } = this.#lookUp(key);
-    const write = this.#writes.get(path);
+  get(key: Key, as = this.#decoding): unknown {
+    const { encodedKey, current } = this.#lookUp(key);
+    const write = this.#writes.get(encodedKey);
     if (write !== undefined) return write.kind === 'set' ? write.value : undefined;
-    return found && decodeForUpdate(found.stored, as, this.#numbers);
+    return current && decodeForUpdate(current.stored, as, this.#numbers);
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
-    const { path, found } = this.#lookUp(key);
-    if (found !== undefined) rejectCollection(found.stored);
-    const mergedOptions = { as: this.#as, ...options };
+    const { encodedKey, current } = this.#lookUp(key);
+    if (current !== undefined) rejectCollection(current.stored);
+    const mergedOptions = { as: this.#decoding, ...options };
     // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
-    encodeReplacement(value, found?.stored, mergedOptions, { numbers: this.#numbers });
-    this.#writes.set(path, { kind: 'set', value, options: mergedOptions });
+    encodeReplacement(value, current?.stored, mergedOptions, { numbers: this.#numbers });
+    this.#writes.set(encodedKey, { kind: 'set', value, options: mergedOptions });
   }
 
   delete(key: Key): void {
-    this.#writes.set(this.#lookUp(key).path, { kind: 'delete' });
+    this.#writes.set(this.#lookUp(key).encodedKey, { kind: 'delete' });
   }
 
   /** The value that was read for a key. */
-  stored(key: Key): StoredValue | undefined {
-    return this.#lookUp(key).found?.stored;
+  getStoredValue(key: Key): StoredValue | undefined {
+    return this.#lookUp(key).current?.stored;
   }
 
   /** Whether a key was set or deleted. */
-  changes(key: Key): boolean {
+  hasWrite(key: Key): boolean {
     return this.#writes.has(encodeKey(key));
   }
 
@@ -117,35 +117,35 @@ export class BufferedTransaction implements Transaction {
 
   /** Whether the commit is safe to retry. A commit that changes an existing key is safe, because that key's version can match only once. */
   get isIdempotent(): boolean {
-    return [...this.#writes.keys()].some((path) => this.#reads.get(path)?.found !== undefined);
+    return [...this.#writes.keys()].some((encodedKey) => this.#reads.get(encodedKey)?.current !== undefined);
   }
 
   /** The body of `POST /keys`. */
   get commitBody(): string {
-    const changes = [...this.#reads].map(([path, { key, found }]) => ({
+    const changes = [...this.#reads].map(([encodedKey, { key, current }]) => ({
       ...toKeyFields(key),
-      ...(found === undefined ? { if_absent: true } : { if_match: `"${found.version}"` }),
-      ...encodeWrite(this.#writes.get(path), found?.stored, this.#numbers),
+      ...(current === undefined ? { if_absent: true } : { if_match: `"${current.version}"` }),
+      ...encodeWrite(this.#writes.get(encodedKey), current?.stored, this.#numbers),
     }));
     return JSON.stringify({ changes });
   }
 
-  #lookUp(key: Key): { readonly path: string; readonly found: KeyRead['found'] } {
-    const path = encodeKey(key);
-    const read = this.#reads.get(path);
-    if (read === undefined) throw new TypeError(`${path} is not one of the keys of this transaction`);
-    return { path, found: read.found };
+  #lookUp(key: Key): { readonly encodedKey: string; readonly current: KeyRead['current'] } {
+    const encodedKey = encodeKey(key);
+    const read = this.#reads.get(encodedKey);
+    if (read === undefined) throw new TypeError(`${encodedKey} is not one of the keys of this transaction`);
+    return { encodedKey, current: read.current };
   }
 }
 
 function encodeWrite(
   write: PendingWrite | undefined,
-  replaced: StoredValue | undefined,
+  previous: StoredValue | undefined,
   numbers: ExactNumbers,
 ): object {
   if (write === undefined) return {};
-  if (write.kind === 'delete') return replaced === undefined ? {} : { delete: true };
-  const { body, contentType, ttlMs, expiresAtMs } = encodeReplacement(write.value, replaced, write.options, {
+  if (write.kind === 'delete') return previous === undefined ? {} : { delete: true };
+  const { body, contentType, ttlMs, expiresAtMs } = encodeReplacement(write.value, previous, write.options, {
     numbers,
   });
   return {

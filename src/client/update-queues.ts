@@ -16,12 +16,12 @@ export interface UpdateLock {
 }
 
 export class UpdateQueues {
-  readonly #after: (delayMs: number, callback: () => void) => () => void;
+  readonly #setTimer: (delayMs: number, callback: () => void) => () => void;
   /** For each key, a promise that resolves when the last caller in its queue is done. */
   readonly #tails = new Map<string, Promise<void>>();
 
   constructor(after: (delayMs: number, callback: () => void) => () => void) {
-    this.#after = after;
+    this.#setTimer = after;
   }
 
   /** Requests a lock on all of these keys. The caller joins all their queues atomically, so two callers cannot deadlock. */
@@ -37,19 +37,19 @@ export class UpdateQueues {
 
   #acquireOne(key: string): UpdateLock {
     const previous = this.#tails.get(key) ?? Promise.resolve();
-    let handOver = (): void => undefined;
+    let wakeNext = (): void => undefined;
     // A caller that gives up while waiting passes the lock on only after its predecessor is done.
-    const released = new Promise<void>((resolve) => (handOver = () => resolve(previous)));
+    const released = new Promise<void>((resolve) => (wakeNext = () => resolve(previous)));
     this.#tails.set(key, released);
     let cancel = (): void => undefined;
     let isReleased = false;
     const acquired = previous.then(() => {
-      if (!isReleased) cancel = this.#after(updateLockMsMax, handOver);
+      if (!isReleased) cancel = this.#setTimer(updateLockMsMax, wakeNext);
     });
     const release = (): void => {
       isReleased = true;
       cancel();
-      handOver();
+      wakeNext();
       if (this.#tails.get(key) === released) this.#tails.delete(key);
     };
     return { acquired, release };

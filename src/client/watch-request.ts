@@ -15,7 +15,7 @@ export type WatchTarget = { readonly keys: readonly Key[] } | { readonly prefix:
  * Request limits. A node accepts up to 1,000 keys and 1,000 prefixes, in a body of up to 1 MiB. `bodyLengthMax` is in characters, each of
  * which may take three bytes.
  */
-const namesMax = 1_000;
+const targetsMax = 1_000;
 const bodyLengthMax = 300_000;
 /** Maximum number of covering prefixes. It is low because a node compares each changed key with every prefix. */
 const coveringPrefixesMax = 100;
@@ -30,24 +30,26 @@ export function buildWatchRequests(targets: readonly WatchTarget[]): readonly st
   const keys = [...new Set(targets.flatMap((entry) => ('keys' in entry ? entry.keys : [])))];
   const prefixes = [...new Set(targets.flatMap((entry) => ('prefix' in entry ? [entry.prefix] : [])))];
   if (keys.length + prefixes.length === 0) return [];
-  const covering = computeCoveringPrefixes([...keys.map(toTextPrefix), ...prefixes]);
-  const fallbacks = [covering, ['']].map((entry) => JSON.stringify({ keys: [], prefixes: entry }));
-  if (keys.length > namesMax || prefixes.length > namesMax) return fallbacks;
-  const exact = JSON.stringify({ keys: keys.map(toKeyFields), prefixes });
-  return exact.length > bodyLengthMax ? fallbacks : [exact, ...fallbacks];
+  const coveringPrefixes = computeCoveringPrefixes([...keys.map(toTextPrefix), ...prefixes]);
+  const fallbacks = [coveringPrefixes, ['']].map((entry) => JSON.stringify({ keys: [], prefixes: entry }));
+  if (keys.length > targetsMax || prefixes.length > targetsMax) return fallbacks;
+  const exactBody = JSON.stringify({ keys: keys.map(toKeyFields), prefixes });
+  return exactBody.length > bodyLengthMax ? fallbacks : [exactBody, ...fallbacks];
 }
 
 /** Truncates keys and prefixes to a common length: the longest for which at most `coveringPrefixesMax` distinct prefixes remain. */
 function computeCoveringPrefixes(names: readonly string[]): readonly string[] {
-  let covering = [''];
+  let coveringPrefixes = [''];
   for (let length = 1; length <= coveringLengthMax; length++) {
     // Do not split a surrogate pair: a lone surrogate has no UTF-8 encoding.
-    const longer = new Set(names.map((name) => name.slice(0, length).replace(/[\uD800-\uDBFF]$/, '')));
-    if (longer.size > coveringPrefixesMax) break;
-    covering = [...longer];
+    const longerPrefixes = new Set(
+      names.map((name) => name.slice(0, length).replace(/[\uD800-\uDBFF]$/, '')),
+    );
+    if (longerPrefixes.size > coveringPrefixesMax) break;
+    coveringPrefixes = [...longerPrefixes];
     if (names.every((name) => name.length <= length)) break;
   }
-  return covering;
+  return coveringPrefixes;
 }
 
 /** The text prefix that covers a key. Prefixes must be text, so for a binary key this is its leading ASCII characters. */

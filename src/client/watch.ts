@@ -22,7 +22,7 @@ export interface WatchDependencies {
 interface KeyState {
   readonly key: Key;
   /** The ETag or causal context, used to detect changes. Empty if the key does not exist; undefined after a failed read. */
-  readonly state?: string;
+  readonly changeToken?: string;
   readonly etag?: string | undefined;
   /** When the value expires, by the nodes' clocks. */
   readonly expiresAtMs?: number;
@@ -57,7 +57,7 @@ export async function* watchKeys(
       yield* watch.list();
       yield* watch.read();
       await failover.sleep(failover.remainingMs(nextReadAt), signal);
-      await watch.waitUntilDue();
+      await watch.waitForChange();
     }
   } finally {
     unsubscribe();
@@ -68,11 +68,11 @@ class Watch {
   readonly #dependencies: WatchDependencies;
   readonly #target: WatchTarget;
   readonly #signal: AbortSignal | undefined;
-  readonly #isWatched: (path: string) => boolean;
+  readonly #isWatched: (encodedKey: string) => boolean;
   readonly #states = new Map<string, KeyState>();
   /** The keys to read next, indexed by their URL-encoded form. */
-  readonly #due = new Map<string, Key>();
-  #isAllDue = true;
+  readonly #dirtyKeys = new Map<string, Key>();
+  #needsFullRead = true;
   #isFirstListing = true;
   #wake = (): void => undefined;
 
@@ -80,15 +80,16 @@ class Watch {
     this.#dependencies = dependencies;
     this.#target = target;
     this.#signal = signal;
-    const paths = new Set('keys' in target ? target.keys.map(encodeKey) : []);
+    const encodedKeys = new Set('keys' in target ? target.keys.map(encodeKey) : []);
     const prefix = 'prefix' in target ? encodeKey(target.prefix) : undefined;
-    this.#isWatched = (path) => (prefix === undefined ? paths.has(path) : path.startsWith(prefix));
+    this.#isWatched = (encodedKey) =>
+      prefix === undefined ? encodedKeys.has(encodedKey) : encodedKey.startsWith(prefix);
   }
 
   /** Schedules a read of a key that may have changed. `undefined` means that any key may have changed. */
   onChange(key: Key | undefined): void {
-    if (key === undefined) this.#isAllDue = true;
-    else if (this.#isWatched(encodeKey(key))) this.#due.set(encodeKey(key), key);
+    if (key === undefined) this.#needsFullRead = true;
+    else if (this.#isWatched(encodeKey(key))) this.#dirtyKeys.set(encodeKey(key), key);
     else return;
     this.#wake();
   }
@@ -98,79 +99,86 @@ class Watch {
    * it is retried in the next iteration of the watch loop.
    */
   async *list(): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
-    if (!this.#isAllDue) return;
+    if (!this.#needsFullRead) return;
     const target = this.#target;
     const isFirst = this.#isFirstListing;
-    this.#isAllDue = this.#isFirstListing = false;
-    for (const [path, { key }] of this.#states) this.#due.set(path, key);
+    this.#needsFullRead = this.#isFirstListing = false;
+    for (const [encodedKey, { key }] of this.#states) this.#dirtyKeys.set(encodedKey, key);
     try {
       for await (const key of 'keys' in target ? target.keys : this.#dependencies.list(target.prefix))
-        this.#due.set(encodeKey(key), key);
+        this.#dirtyKeys.set(encodeKey(key), key);
     } catch (error) {
-      if (!isTemporary(error) || 'keys' in target) throw error;
-      this.#isAllDue = true;
+      if (!isTransient(error) || 'keys' in target) throw error;
+      this.#needsFullRead = true;
       // Drop the pending reads: they would wait for the same failed nodes, and the next listing schedules them again.
-      this.#due.clear();
+      this.#dirtyKeys.clear();
       if (isFirst) yield { key: target.prefix, error };
     }
   }
 
   /** Reads the keys that are due, and yields those that have changed. */
   async *read(): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
-    const keys = Array.from(this.#due, ([path, key]) => ({ path, key }));
-    this.#due.clear();
-    const outcomes = await mapSettled<Key, { readonly path: string; readonly key: Key }, ClientResponse>(
-      keys,
-      ({ path, key }) => this.#dependencies.read(key, this.#states.get(path)?.etag),
-    );
+    const keys = Array.from(this.#dirtyKeys, ([encodedKey, key]) => ({ encodedKey, key }));
+    this.#dirtyKeys.clear();
+    const outcomes = await mapSettled<
+      Key,
+      { readonly encodedKey: string; readonly key: Key },
+      ClientResponse
+    >(keys, ({ encodedKey, key }) => this.#dependencies.read(key, this.#states.get(encodedKey)?.etag));
     this.#signal?.throwIfAborted();
     for (const outcome of outcomes) if (this.#recordOutcome(outcome)) yield outcome;
   }
 
   /** Resolves when a key is due to be read, because it may have changed or expired. */
-  async waitUntilDue(): Promise<void> {
+  async waitForChange(): Promise<void> {
     const { failover } = this.#dependencies;
     for (;;) {
       let delayMs = Infinity;
-      for (const [path, { key, expiresAtMs = Infinity, deadline = Infinity }] of this.#states) {
+      for (const [encodedKey, { key, expiresAtMs = Infinity, deadline = Infinity }] of this.#states) {
         if (expiresAtMs === Infinity) continue;
         const remainingMs = Math.min(failover.wallMsUntil(expiresAtMs), failover.remainingMs(deadline));
-        if (remainingMs <= 0) this.#due.set(path, key);
+        if (remainingMs <= 0) this.#dirtyKeys.set(encodedKey, key);
         delayMs = Math.min(delayMs, remainingMs, expiryCheckMsMax);
       }
-      if (this.#isAllDue || this.#due.size > 0) return;
+      if (this.#needsFullRead || this.#dirtyKeys.size > 0) return;
       await failover.sleep(delayMs, this.#signal, new Promise((resolve) => (this.#wake = resolve)));
     }
   }
 
   /** Records the outcome of a read, and returns whether to report it to the application. */
   #recordOutcome({ key, result: response, error }: KeyOutcome<Key, ClientResponse>): boolean {
-    const path = encodeKey(key);
-    const previous = this.#states.get(path);
+    const encodedKey = encodeKey(key);
+    const previous = this.#states.get(encodedKey);
     if (error !== undefined) {
-      const shouldReport = previous === undefined || !isTemporary(error);
-      if (shouldReport) this.#states.set(path, { key });
-      if (isTemporary(error)) this.#due.set(path, key);
+      const shouldReport = previous === undefined || !isTransient(error);
+      if (shouldReport) this.#states.set(encodedKey, { key });
+      if (isTransient(error)) this.#dirtyKeys.set(encodedKey, key);
       return shouldReport;
     }
     if (response.status === 304) return false;
-    const current = response.status === 404 ? { key, state: '' } : this.#parseKeyState(key, response);
-    if (current.state === previous?.state) return false;
-    if (current.state === '' && 'prefix' in this.#target) return this.#states.delete(path);
-    this.#states.set(path, current);
+    const current = response.status === 404 ? { key, changeToken: '' } : this.#parseKeyState(key, response);
+    if (current.changeToken === previous?.changeToken) return false;
+    if (current.changeToken === '' && 'prefix' in this.#target) return this.#states.delete(encodedKey);
+    this.#states.set(encodedKey, current);
     return true;
   }
 
   #parseKeyState(key: Key, { headers }: ClientResponse): KeyState {
     const etag = headers.get('etag') ?? undefined;
     // A key with several siblings has a causal context, but no ETag.
-    const state = etag ?? headers.get('x-causal-context') ?? '';
+    const changeToken = etag ?? headers.get('x-causal-context') ?? '';
     const expiresAtMs = Number(headers.get('x-expires-at') ?? Infinity);
     const ttlMs = expiresAtMs - (parseVersionTimestampMs(parseEtag(etag ?? null)) || 0);
-    return { key, state, etag, expiresAtMs, deadline: this.#dependencies.failover.deadlineAfter(ttlMs) };
+    return {
+      key,
+      changeToken,
+      etag,
+      expiresAtMs,
+      deadline: this.#dependencies.failover.deadlineAfter(ttlMs),
+    };
   }
 }
 
-function isTemporary(error: unknown): error is StoreError {
+function isTransient(error: unknown): error is StoreError {
   return error instanceof StoreError && !isPermanentError(error);
 }
