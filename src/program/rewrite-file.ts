@@ -17,7 +17,7 @@ import { describeCause } from './system-error.ts';
  * How long to wait for the lock. A rewrite takes milliseconds, so a `.new` file that exists for this long must have been left by a power
  * loss or a killed command.
  */
-const waitMsMax = 10_000;
+const lockTimeoutMs = 10_000;
 const lockPollMs = 50;
 
 /**
@@ -61,7 +61,7 @@ async function createExclusively(copyPath: string): Promise<void> {
       return await file.close();
     } catch (error) {
       if (errnoOf(error) !== 'EEXIST') throw error;
-      if (waitedMs >= waitMsMax) {
+      if (waitedMs >= lockTimeoutMs) {
         throw new Error(
           `${copyPath} was left by an interrupted edit; compare it with the original, then delete it`,
           {
@@ -90,11 +90,11 @@ async function createIfMissing(path: string, permissionsFrom: string): Promise<v
 
 /** Overwrites a file, and restores its old contents if the write fails midway, for example on a full disk. */
 async function overwriteOrRestore(path: string, bytes: Buffer): Promise<void> {
-  const before = await readFile(path);
+  const originalBytes = await readFile(path);
   try {
     await overwrite(path, bytes);
   } catch (error) {
-    await overwrite(path, before);
+    await overwrite(path, originalBytes);
     throw error;
   }
 }

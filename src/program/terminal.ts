@@ -55,12 +55,12 @@ export function handleOutputErrors(onError: (error: Error) => void): void {
   process.stderr.on('error', () => undefined);
 }
 
-/** Formats rows as an aligned table. The first row is the header. Columns named in `numbers` are right-aligned. */
+/** Formats rows as an aligned table. The first row is the header. Columns named in `numericColumns` are right-aligned. */
 export function formatTable(
   rows: readonly (readonly string[])[],
-  { numbers = [] }: { readonly numbers?: readonly string[] } = {},
+  { numericColumns = [] }: { readonly numericColumns?: readonly string[] } = {},
 ): string {
-  const heading = rows[0] ?? [];
+  const header = rows[0] ?? [];
   const widths: number[] = [];
   for (const row of rows) {
     row.forEach((cell, column) => (widths[column] = Math.max(widths[column] ?? 0, cell.length)));
@@ -70,7 +70,7 @@ export function formatTable(
       row
         .map((cell, column) => {
           const width = widths[column] ?? 0;
-          return numbers.includes(heading[column] ?? '') ? cell.padStart(width) : cell.padEnd(width);
+          return numericColumns.includes(header[column] ?? '') ? cell.padStart(width) : cell.padEnd(width);
         })
         .join('  ')
         .trimEnd(),

@@ -188,7 +188,7 @@ export class TestCluster implements AsyncDisposable {
     const problems = await waitUntilConnected(running, waitMs);
     const isInSync = await waitUntil(
       async () => {
-        const hints = await Promise.all(running.map((node) => new KeyClient(node.address).hintCount()));
+        const hints = await Promise.all(running.map((node) => new KeyClient(node.address).fetchHintCount()));
         return hints.every((count) => count === 0);
       },
       { timeoutMs: waitMs },

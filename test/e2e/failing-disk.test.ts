@@ -99,7 +99,7 @@ test('with one full disk of three, quorums are met by the others and a write to 
     const key = `fill-${Math.random()}`;
     const all = await cluster.client('n1').put(key, value, '?w=3');
     if (hasStatus(all, 204)) {
-      const held = await cluster.client('n3').localRecord(key);
+      const held = await cluster.client('n3').fetchLocalRecord(key);
       assert.equal(held.kind, 'value', 'a write was acknowledged as held by a node without space');
       return false;
     }

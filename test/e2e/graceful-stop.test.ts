@@ -62,7 +62,7 @@ test('a clean stop leaves a checkpoint, and the next start takes it', { skip: wi
   const n1 = await serveNode(cluster, 'n1');
   const snapshotBytes = await snapshotBytesOf('n1');
   assert.ok(snapshotBytes > snapshotBytesBefore, 'the stop before this start wrote no checkpoint');
-  const record = await cluster.client('n1').localRecord('under-way-1');
+  const record = await cluster.client('n1').fetchLocalRecord('under-way-1');
   assert.equal(record.kind, 'value');
   n1.child.kill('SIGINT');
   const { code, stderr } = await n1.ended;

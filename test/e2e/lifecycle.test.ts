@@ -74,7 +74,7 @@ test('after up the nodes see each other, also where each can meet the quorums al
     for (const id of alone.ids) {
       const others = alone.ids.filter((other) => other !== id);
       assert.deepEqual(
-        (await alone.client(id).peersUp()).toSorted(),
+        (await alone.client(id).fetchLivePeers()).toSorted(),
         others,
         `${id} after: ${stdout}${stderr}`,
       );

@@ -37,7 +37,7 @@ export async function findMissingKeys(
   await waitUntil(
     async () => {
       await eachInParallel([...missing], readers, async (key) => {
-        const record = await node.localRecord(key);
+        const record = await node.fetchLocalRecord(key);
         if (record.kind !== 'value') return;
         if (valueOf === undefined || record.value.toString() === valueOf(key)) missing.delete(key);
       });

@@ -133,7 +133,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
       /peer\.unreachable .*the other end does not speak TLS/.test(await logOf('n1')),
     { timeoutMs: waitTimeoutMs },
   );
-  assert.deepEqual(await cluster.client('n2').peersUp(), []);
+  assert.deepEqual(await cluster.client('n2').fetchLivePeers(), []);
   const metrics = await cluster.client('n3').request('GET', '/metrics');
   assert.ok(hasStatus(metrics, 200));
   assert.match(metrics.body.toString(), /^mini_dynamo_events_total\{event="peers\.refused"\} [1-9]/m);

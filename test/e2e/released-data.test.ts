@@ -136,7 +136,7 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
       assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
       for (const key of ['later', 'session']) assert.equal(await redis.pexpiretime(key), 4_102_444_800_000);
       assert.ok(
-        await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, {
+        await waitUntil(async () => (await cluster.client('n1').fetchHintCount()) === 0, {
           timeoutMs: waitTimeoutMs,
         }),
       );
@@ -155,7 +155,7 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
     },
     async (cluster) => {
       await cluster.start('n1');
-      assert.ok((await cluster.client('n1').hintCount()) > 0);
+      assert.ok((await cluster.client('n1').fetchHintCount()) > 0);
     },
   ));
 
@@ -189,7 +189,7 @@ test('three nodes open the data of commit c19ced35, with its field expiries, hin
     const page = await callRouteOrUndefined(cluster.node('n3').address, 'GET /cluster');
     assert.ok(stored.includes(`"id":"${page?.cluster_id}"`));
     assert.ok(
-      await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, {
+      await waitUntil(async () => (await cluster.client('n1').fetchHintCount()) === 0, {
         timeoutMs: waitTimeoutMs,
       }),
     );

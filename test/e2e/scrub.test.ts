@@ -41,7 +41,7 @@ test('a scrub finds a changed byte on the disk of one node, and the other replic
   assert.match(output, /^n3: repaired; fetched 1 record from other replicas$/m);
   // The coordinator may have hints too.
   assert.match(output, /^n1: 2\d records, .* read; 0 corrupt, /m);
-  assert.equal((await cluster.client('n3').localRecord('key 7')).kind, 'value');
+  assert.equal((await cluster.client('n3').fetchLocalRecord('key 7')).kind, 'value');
   assert.match(await succeeds('scrub', 'n3'), /; 0 corrupt, /);
 });
 

@@ -66,7 +66,7 @@ async function clientOf(worker: number): Promise<KeyClient> {
 async function holdersOf(key: string): Promise<readonly number[]> {
   const holders: number[] = [];
   for (const worker of [1, 2]) {
-    if ((await (await clientOf(worker)).localRecord(key)).kind === 'value') holders.push(worker);
+    if ((await (await clientOf(worker)).fetchLocalRecord(key)).kind === 'value') holders.push(worker);
   }
   return holders;
 }

@@ -81,7 +81,8 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
   if (keep === undefined) return;
   const { removed, retained } = await series.rotate(basename(folder), keep);
   for (const oldBackup of removed) printLine(`${oldBackup} was removed.`);
-  for (const other of retained) printDiagnostic(`${other.folder} is kept because ${other.reason}.`);
+  for (const retainedBackup of retained)
+    printDiagnostic(`${retainedBackup.folder} is kept because ${retainedBackup.reason}.`);
   if (retained.length > 0)
     printDiagnostic(
       'Delete these when you no longer need them. Give each cluster a folder of its own: "latest" links to the newest backup of any cluster.',
@@ -113,14 +114,16 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
   const cluster = await callRoute(seed, 'GET /debug/cluster');
   const isSingleNode = options.node !== undefined && options.all !== true;
   const nodes = isSingleNode ? [seed] : await findLiveMembers(seed, cluster, options);
-  const { nodes: backedUp, missing } = await takeBackup({
+  const { nodes: backedUpNodes, missing } = await takeBackup({
     folder,
     nodes,
     writeQuorum: cluster.quorum.w,
-    onNode: ({ id, files }, linked) => {
+    onNode: ({ id, files }, linkedCount) => {
       const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
       const space =
-        linked === files.length ? 'hard-linked, no extra space' : `${files.length - linked} files copied`;
+        linkedCount === files.length
+          ? 'hard-linked, no extra space'
+          : `${files.length - linkedCount} files copied`;
       printLine(`${id}: ${formatBytes(bytes)} (${space})`);
     },
   }).catch((error: unknown) => {
@@ -130,7 +133,8 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
     }
     throw error;
   });
-  const partialScope = backedUp.length === 1 ? `${backedUp[0]?.id} only` : `${backedUp.length} nodes`;
+  const partialScope =
+    backedUpNodes.length === 1 ? `${backedUpNodes[0]?.id} only` : `${backedUpNodes.length} nodes`;
   const scope =
     missing.length === 0 ? 'the whole cluster' : `${partialScope} (not included: ${missing.join(', ')})`;
   printLine(`${folder} is a backup of ${scope}.`);

@@ -38,7 +38,7 @@ async function demo(): Promise<void> {
 /** Runs scenarios on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
 async function runOnCluster(
   cluster: TemporaryCluster,
-  selected: readonly DemoScenario[],
+  selectedScenarios: readonly DemoScenario[],
   steps: StepRunner,
 ): Promise<void> {
   const interrupt = (): void => {
@@ -47,7 +47,7 @@ async function runOnCluster(
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   const gap = steps.passed === 0 ? '' : '\n';
   printLine(`${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
-  const failedTitle = await runScenarios(cluster, selected, steps);
+  const failedTitle = await runScenarios(cluster, selectedScenarios, steps);
   if (failedTitle !== undefined) {
     await cluster.kill(...cluster.ids);
     throw new CommandFailure(
@@ -61,7 +61,7 @@ async function runOnCluster(
 /** Starts the cluster and runs the scenarios in order. Returns the title of the first failed scenario, or undefined if all pass. */
 async function runScenarios(
   cluster: TemporaryCluster,
-  selected: readonly DemoScenario[],
+  selectedScenarios: readonly DemoScenario[],
   steps: StepRunner,
 ): Promise<string | undefined> {
   const isUp = await steps.step('three nodes are up and ready', async () => {
@@ -69,7 +69,7 @@ async function runScenarios(
     await cluster.waitForPeers();
   });
   if (!isUp) return 'Start';
-  for (const scenario of selected) {
+  for (const scenario of selectedScenarios) {
     steps.heading(scenario.title);
     if (!(await scenario.run(cluster, steps))) return scenario.title;
   }

@@ -32,25 +32,25 @@ export const devCommand = withExamples(
 async function dev({ nodes, keep }: DevOptions): Promise<void> {
   const stopRequested = createDeferred<void>();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopRequested.resolve());
-  const keepIn = keep === undefined ? undefined : resolve(keep);
-  if (keepIn !== undefined) await mkdir(keepIn, { recursive: true });
+  const dataFolder = keep === undefined ? undefined : resolve(keep);
+  if (dataFolder !== undefined) await mkdir(dataFolder, { recursive: true });
   // Allow `FLUSHALL`, because developers and test suites want to empty the store between runs.
   const settings = { redisFlush: true, groups: ['{}', 'bull:'] };
   // Keep the event loop alive. The nodes are separate processes, so without this timer the command would exit.
   const keepAliveTimer = setInterval(() => undefined, 60_000);
-  const cluster = await TestCluster.create({ count: nodes, settings, keepIn, firstPort });
+  const cluster = await TestCluster.create({ count: nodes, settings, keepIn: dataFolder, firstPort });
   try {
-    const started = cluster.start(...cluster.nodes).then(() => printUsage(cluster, keepIn));
+    const started = cluster.start(...cluster.nodes).then(() => printFirstSteps(cluster, dataFolder));
     await Promise.race([started, stopRequested.promise]);
     await stopRequested.promise;
-    if (keepIn !== undefined) await cluster.stop(...cluster.nodes);
+    if (dataFolder !== undefined) await cluster.stop(...cluster.nodes);
   } finally {
     await cluster.close();
     clearInterval(keepAliveTimer);
   }
 }
 
-function printUsage(cluster: TestCluster, keepIn: string | undefined): void {
+function printFirstSteps(cluster: TestCluster, dataFolder: string | undefined): void {
   const [first = '', second = first] = cluster.nodes;
   const rows = cluster.nodes.map((node) => [node, cluster.url(node), cluster.redisUrl(node)]);
   printLine(formatTable([['NODE', 'HTTP', 'REDIS'], ...rows]));
@@ -60,6 +60,6 @@ function printUsage(cluster: TestCluster, keepIn: string | undefined): void {
   printLine(`  curl ${cluster.url(second)}/kv/greeting`);
   printLine('');
   printLine(
-    `Press Ctrl+C to stop the cluster${keepIn === undefined ? ' and delete its data' : `; its data is kept in ${keepIn}`}.`,
+    `Press Ctrl+C to stop the cluster${dataFolder === undefined ? ' and delete its data' : `; its data is kept in ${dataFolder}`}.`,
   );
 }

@@ -78,21 +78,21 @@ async function kill(ids: readonly string[], options: ClusterLocation): Promise<v
 async function stopAll(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
-  method: {
+  strategy: {
     readonly command: string;
     readonly stop: (node: ClusterNode) => Promise<StopOutcome>;
     readonly killed: string;
   },
 ): Promise<void> {
-  const outcomes = await Promise.all(nodes.map((node) => method.stop(node)));
-  const messages = { 'not-running': 'was not running', ended: 'stopped', killed: method.killed };
+  const outcomes = await Promise.all(nodes.map((node) => strategy.stop(node)));
+  const messages = { 'not-running': 'was not running', ended: 'stopped', killed: strategy.killed };
   for (const [index, { id }] of nodes.entries()) {
     const outcome = outcomes[index] ?? 'not-running';
     if (outcome !== 'still-running') printLine(`${id} ${messages[outcome]}`);
   }
   const nodesWithOutcome = (outcome: StopOutcome): ClusterNode[] =>
     nodes.filter((_, index) => outcomes[index] === outcome);
-  (await explainNotRunning(cluster, nodesWithOutcome('not-running'), method.command)).forEach(
+  (await explainNotRunning(cluster, nodesWithOutcome('not-running'), strategy.command)).forEach(
     printDiagnostic,
   );
   const remaining = nodesWithOutcome('still-running').map(({ id }) => id);
@@ -108,8 +108,8 @@ async function findProcessesToKill(
   node: ClusterNode,
 ): Promise<readonly RunningProcess[]> {
   if (node.worker === undefined || node.worker.number === 1) return findProcesses(cluster, node);
-  const running = await findProcess(cluster, node);
-  return running === undefined ? [] : [running];
+  const nodeProcess = await findProcess(cluster, node);
+  return nodeProcess === undefined ? [] : [nodeProcess];
 }
 
 /**

@@ -71,9 +71,9 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
       });
     });
   };
-  let refused = 0;
+  let failedCount = 0;
   const onRefused = (key: Uint8Array, reason: string): void => {
-    refused++;
+    failedCount++;
     printDiagnostic(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
   };
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
@@ -97,7 +97,8 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
     );
   }
   failUnlessDone(result);
-  if (refused > 0) throw new CommandFailure(`${refused} keys could not be read, and are not in the export.`);
+  if (failedCount > 0)
+    throw new CommandFailure(`${failedCount} keys could not be read, and are not in the export.`);
 }
 
 /** Creates a new file or, if `append`, opens the file for appending. Never overwrites existing data. */

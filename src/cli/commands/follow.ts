@@ -72,13 +72,20 @@ async function followServer(
   server: RedisServer,
   options: FollowCommandOptions,
 ): Promise<void> {
-  const { copied, refused, extra, lost, isSynced, silentMs } = await follow({
+  const {
+    copied,
+    refused: refusedKeys,
+    extra,
+    lost: lostKeys,
+    isSynced,
+    silentMs,
+  } = await follow({
     ...nodeOptions(options),
     ...{ server, task, folder: options.folder },
     deleteExtra: options.delete === true,
     acceptLoss: options.acceptLoss === true,
   });
-  const [firstLost] = lost;
+  const [firstLost] = lostKeys;
   const isCaughtUp = isSynced && firstLost === undefined;
   printLine(
     `${copied} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
@@ -99,10 +106,10 @@ async function followServer(
       : [
           `Some copied keys, such as ${firstLost}, are now missing from the cluster. Run the same command to copy all keys again.`,
         ]),
-    ...(refused.size === 0 ? [] : [`${refused.size} keys could not be written.`]),
+    ...(refusedKeys.size === 0 ? [] : [`${refusedKeys.size} keys could not be written.`]),
     ...(extra === 0 ? [] : [`${extra} keys exist in the cluster but not on the server.`]),
   ];
-  if (refused.size > 0) for (const [key, reason] of refused) printDiagnostic(`${key}: ${reason}`);
+  if (refusedKeys.size > 0) for (const [key, reason] of refusedKeys) printDiagnostic(`${key}: ${reason}`);
   if (problems.length === 0) return;
   if (options.skip !== true) throw new CommandFailure(problems.join(' '));
   printDiagnostic(problems.join(' '));
@@ -158,6 +165,6 @@ function withCertificates(server: RedisServer, { cacert, cert, key }: FollowComm
     throw new UsageFailure(`--cacert, --cert and --key require TLS. Use rediss://${formatAddress(address)}.`);
   if ((cert === undefined) !== (key === undefined))
     throw new UsageFailure('--cert and --key must be given together.');
-  const shown = cert === undefined || key === undefined ? undefined : { cert, key };
-  return { ...server, address: { ...address, tls: { ca: cacert, clientCertificate: shown } } };
+  const clientCertificate = cert === undefined || key === undefined ? undefined : { cert, key };
+  return { ...server, address: { ...address, tls: { ca: cacert, clientCertificate } } };
 }

@@ -77,25 +77,25 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     return await peek(await gunzipIfNeeded(source()));
   };
   const progress = (): number => (bytes === 0 ? 0 : bytesRead / bytes);
-  const first = await open();
-  const isRedisFormat = isRedisFile(first.start);
+  const firstPass = await open();
+  const isRedisFormat = isRedisFile(firstPass.start);
   let entries: AsyncIterable<ImportEntry>;
   if (isRedisFormat) {
     const expiries = new DeferredExpiries();
     if (file !== undefined) {
       // Validate the whole file first, so that corruption is detected before anything is written.
-      let keys = 0;
-      for await (const _ of readRedisFile(first.all, { sender, expiries })) {
-        keys++;
-        task.progress(progress(), () => `${keys} keys checked`);
+      let keyCount = 0;
+      for await (const _ of readRedisFile(firstPass.all, { sender, expiries })) {
+        keyCount++;
+        task.progress(progress(), () => `${keyCount} keys checked`);
         if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
       }
     }
-    const { all } = file === undefined ? first : await open();
+    const { all } = file === undefined ? firstPass : await open();
     entries = readRedisFile(all, { sender, expiries });
   } else {
     const bytesMax = programLimits.importLineBytesMax;
-    entries = toImportEntries(splitJsonEntries(readLines(first.all, bytesMax), bytesMax));
+    entries = toImportEntries(splitJsonEntries(readLines(firstPass.all, bytesMax), bytesMax));
   }
   const errors: string[] = [];
   const result = await importKeys({

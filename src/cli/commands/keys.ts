@@ -105,9 +105,9 @@ async function get(key: string, options: ClientOptions): Promise<void> {
   await writeBytes(reply.body);
   if (reply.status === 300) {
     const context = reply.header('x-causal-context') ?? '';
-    const replace = formatClusterCommand(options, 'put', key, '…', '--context', context);
+    const replaceCommand = formatClusterCommand(options, 'put', key, '…', '--context', context);
     throw new CommandFailure(
-      `${key} has several values, all shown here. To replace them with one value: ${replace}`,
+      `${key} has several values, all shown here. To replace them with one value: ${replaceCommand}`,
     );
   }
 }

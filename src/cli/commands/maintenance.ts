@@ -62,8 +62,10 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
   const before = await fetchWireBytes(node);
   let lastPrinted = '';
   const { peers } = await runJob(node, 'repair', { body }, (report) => {
-    const line = report.peers.map(({ id, state, pulled, pushed }) => `${id} ${state} ${pulled}/${pushed}`);
-    const text = `${node.name}: ${line.join(', ')} (fetched/sent)`;
+    const peerSummaries = report.peers.map(
+      ({ id, state, pulled, pushed }) => `${id} ${state} ${pulled}/${pushed}`,
+    );
+    const text = `${node.name}: ${peerSummaries.join(', ')} (fetched/sent)`;
     if (text !== lastPrinted) printDiagnostic(text);
     lastPrinted = text;
   });
@@ -92,8 +94,8 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
 
 /** The bytes that the node has exchanged with other replicas for anti-entropy since it started. */
 async function fetchWireBytes(node: InspectedNode): Promise<number> {
-  const { owners } = await callRoute(node, 'GET /debug/ae');
-  return owners.reduce((sum, replica) => sum + replica.sent_bytes + replica.received_bytes, 0);
+  const { owners: replicas } = await callRoute(node, 'GET /debug/ae');
+  return replicas.reduce((sum, replica) => sum + replica.sent_bytes + replica.received_bytes, 0);
 }
 
 const repairWaitMs = 30_000;
@@ -111,12 +113,12 @@ export const scrubCommand = withExamples(
 
 async function scrub(ids: readonly string[], options: InspectOptions): Promise<void> {
   const nodes = await chooseNodes(ids, options);
-  const status = formatClusterCommand(options, 'status');
-  throwIfAnyFailed(await Promise.allSettled(nodes.map((node) => scrubNode(node, status))));
+  const statusCommand = formatClusterCommand(options, 'status');
+  throwIfAnyFailed(await Promise.allSettled(nodes.map((node) => scrubNode(node, statusCommand))));
 }
 
-/** Scrubs one node, and waits until any corrupt records are repaired. `status` is the command line that the error message suggests. */
-async function scrubNode(node: InspectedNode, status: string): Promise<void> {
+/** Scrubs one node, and waits until any corrupt records are repaired. `statusCommand` is the command line that the error message suggests. */
+async function scrubNode(node: InspectedNode, statusCommand: string): Promise<void> {
   const before = await callRoute(node, 'GET /debug/ae');
   let reportedBytes = 0;
   const report = await runJob(node, 'scrub', {}, ({ records, bytes }) => {
@@ -142,7 +144,7 @@ async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   if (!isRepaired) {
     throw new CommandFailure(
       `${node.name}: ${corrupt} records are corrupt, and ${repaired} were fetched from other replicas within ` +
-        `${repairWaitMs / 1_000} s. For details, run ${status} or see /debug/ae`,
+        `${repairWaitMs / 1_000} s. For details, run ${statusCommand} or see /debug/ae`,
     );
   }
   printLine(

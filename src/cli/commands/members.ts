@@ -47,7 +47,7 @@ async function members(options: InspectOptions): Promise<void> {
   formatRemovedMembers(page).forEach((text) => printLine(text));
   const progress = formatProgress(page);
   if (progress !== '') printLine(`A membership change is in progress: ${progress}.`);
-  else if (page.members.some(({ wish }) => wish !== null)) {
+  else if (page.members.some(({ wish: stagedChange }) => stagedChange !== null)) {
     printLine(`A membership change is planned. To review it: ${formatClusterCommand(options, 'plan')}`);
   }
 }
@@ -82,8 +82,8 @@ export const applyCommand = withExamples(
 );
 
 async function apply(version: number, options: ApplyOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  const plan = await member.request('GET /cluster/plan');
+  const admin = await createAdminClient(options);
+  const plan = await admin.request('GET /cluster/plan');
   // If `version` is outdated, print nothing: the cluster rejects the request below.
   if (plan.version === version && !plan.changing) printLine(`${formatPlanSummary(plan)}.`);
   const startedMs = performance.now();
@@ -94,24 +94,29 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
     process.exit(exitCodes.failed);
   });
   const body = { version, accept_loss: options.acceptLoss === true };
-  await member.request('POST /cluster/apply', body);
-  await waitForRebalance(member, plan);
+  await admin.request('POST /cluster/apply', body);
+  await waitForRebalance(admin, plan);
   for (const node of new Set(
-    plan.members.flatMap(({ node: id, wish }) => (wish?.go === 'leave' ? [id] : [])),
+    plan.members.flatMap(({ node: id, wish: stagedChange }) => (stagedChange?.go === 'leave' ? [id] : [])),
   )) {
     printLine(`${node} has left: its process exits automatically, and its data is no longer needed.`);
   }
   printLine(`Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
 }
 
-async function waitForRebalance(member: ClusterAdminClient, plan: PlanPage): Promise<void> {
+async function waitForRebalance(admin: ClusterAdminClient, plan: PlanPage): Promise<void> {
   let [lastProgress, lastPrintedMs] = ['', Number.NEGATIVE_INFINITY];
   for (;;) {
-    const { page } = await member.cluster();
+    const { page } = await admin.cluster();
     const progress = formatProgress(page);
     if (progress === '') {
-      const owned = new Map(page.members.map(({ id, owns }) => [id, owns]));
-      if (plan.members.every(({ id, will_own: willOwn }) => (owned.get(id) ?? 0) === willOwn)) return;
+      const partitionCounts = new Map(page.members.map(({ id, owns }) => [id, owns]));
+      if (
+        plan.members.every(
+          ({ id, will_own: plannedCount }) => (partitionCounts.get(id) ?? 0) === plannedCount,
+        )
+      )
+        return;
       throw new CommandFailure('The membership change was cancelled, or superseded by another change.');
     }
     const nowMs = performance.now();
@@ -172,10 +177,10 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
       'Give --accept-loss to "apply" instead. "remove" only plans the change, unless --without-majority is set.',
     );
   }
-  const member = await createAdminClient(options);
+  const admin = await createAdminClient(options);
   const body = { members: ids, accept_loss: options.acceptLoss === true };
-  await member.request('POST /cluster/give-up', body);
-  const { page } = await member.cluster();
+  await admin.request('POST /cluster/give-up', body);
+  const { page } = await admin.cluster();
   printLine(`${ids.join(', ')}: removed. The remaining members now own all partitions:`);
   printLine(formatMembersTable(page));
 }
@@ -223,8 +228,8 @@ export const cancelCommand = withExamples(
 );
 
 async function cancel(options: InspectOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  await member.request('POST /cluster/cancel');
+  const admin = await createAdminClient(options);
+  await admin.request('POST /cluster/cancel');
   printLine('Cancelled. Partitions keep their previous owners, and new members stay in the cluster.');
 }
 
@@ -238,24 +243,24 @@ export const upgradeCommand = withExamples(
 );
 
 async function upgrade(options: InspectOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  const { level } = await member.request('POST /cluster/upgrade');
+  const admin = await createAdminClient(options);
+  const { level } = await admin.request('POST /cluster/upgrade');
   printLine(
     `The cluster has compatibility level ${level}. Every member must run a version that supports it.`,
   );
 }
 
 /** Shows which data the plan would move, and the command that applies it. */
-async function showPlan(member: ClusterAdminClient, options: InspectOptions): Promise<void> {
-  const plan = await member.request('GET /cluster/plan');
+async function showPlan(admin: ClusterAdminClient, options: InspectOptions): Promise<void> {
+  const plan = await admin.request('GET /cluster/plan');
   if (plan.changing) {
     printLine(
       `A membership change is in progress. To monitor it: ${formatClusterCommand(options, 'members')}`,
     );
     return;
   }
-  const isLeaving = ({ wish, owns }: PlanPage['members'][number]): boolean =>
-    wish?.go === 'leave' && owns === 0;
+  const isLeaving = ({ wish: stagedChange, owns }: PlanPage['members'][number]): boolean =>
+    stagedChange?.go === 'leave' && owns === 0;
   for (const { id } of plan.members.filter(isLeaving))
     printLine(`${id} owns no partitions, so it leaves immediately.`);
   const members = plan.members.filter((row) => !isLeaving(row));
@@ -278,8 +283,8 @@ interface PlannedChange {
 }
 
 /** Adds the requested changes to the plan, and shows the plan. */
-async function planChanges(wishes: readonly PlannedChange[], options: InspectOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  await member.request('POST /cluster/wishes', { wishes });
-  await showPlan(member, options);
+async function planChanges(changes: readonly PlannedChange[], options: InspectOptions): Promise<void> {
+  const admin = await createAdminClient(options);
+  await admin.request('POST /cluster/wishes', { wishes: changes });
+  await showPlan(admin, options);
 }

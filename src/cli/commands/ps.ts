@@ -25,10 +25,10 @@ async function ps(options: ClusterLocation): Promise<void> {
 }
 
 async function buildRow(cluster: LocalCluster, node: ClusterNode): Promise<readonly string[]> {
-  const [running, state] = await Promise.all([findProcess(cluster, node), probeState(node)]);
-  const uptime = running === undefined ? '-' : formatDuration(Date.now() - running.startedAtMs);
-  const stateText = running === undefined ? describeNotRunning(state) : state.text;
-  return [node.id, formatAddresses(node), String(running?.pid ?? '-'), uptime, stateText];
+  const [nodeProcess, state] = await Promise.all([findProcess(cluster, node), probeState(node)]);
+  const uptime = nodeProcess === undefined ? '-' : formatDuration(Date.now() - nodeProcess.startedAtMs);
+  const stateText = nodeProcess === undefined ? describeNotRunning(state) : state.text;
+  return [node.id, formatAddresses(node), String(nodeProcess?.pid ?? '-'), uptime, stateText];
 }
 
 interface NodeState {

@@ -53,8 +53,8 @@ export const regionsCommand = withExamples(
 );
 
 async function show(options: InspectOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  const { nodes } = await member.cluster();
+  const admin = await createAdminClient(options);
+  const { nodes } = await admin.cluster();
   const pages = await Promise.all(
     nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
   );
@@ -66,24 +66,24 @@ interface AddOptions extends InspectOptions {
 }
 
 async function add(name: string, address: Address, { here, ...options }: AddOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  const remoteMember = new ClusterAdminClient([address], { nodes: [], tls: undefined });
-  await waitUntil(async () => (await isStable(member)) && (await isStable(remoteMember)), {
+  const admin = await createAdminClient(options);
+  const remoteAdmin = new ClusterAdminClient([address], { nodes: [], tls: undefined });
+  await waitUntil(async () => (await isStable(admin)) && (await isStable(remoteAdmin)), {
     timeoutMs: stableWaitMsMax,
     intervalMs: 200,
   });
   // Fetch these pages after the wait, because a cluster's description of itself (`offer`) can change until the cluster is ready.
   const [localRegions, remoteRegions] = [
-    await member.request('GET /cluster/regions'),
-    await remoteMember.request('GET /cluster/regions'),
+    await admin.request('GET /cluster/regions'),
+    await remoteAdmin.request('GET /cluster/regions'),
   ];
   const home = here ?? localRegions.here;
   if (home === null) throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
-  const other = { name: home, ...localRegions.offer };
+  const homeRegion = { name: home, ...localRegions.offer };
   // Configure the new, empty region first. It then stops accepting writes, and waits for the local region.
-  await remoteMember.request('POST /cluster/regions', { here: name, home, is_empty: true, other });
+  await remoteAdmin.request('POST /cluster/regions', { here: name, home, is_empty: true, other: homeRegion });
   const follower = { name, ...remoteRegions.offer };
-  await member.request('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
+  await admin.request('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
   printLine(
     `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started. To monitor it: ${formatClusterCommand(options, 'regions')}`,
   );
@@ -93,8 +93,8 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
  * Whether the cluster is stable: it has an id, all its nodes are up and have fetched their partitions, and no rebalance or key migration is
  * running.
  */
-async function isStable(member: ClusterAdminClient): Promise<boolean> {
-  const { page } = await member.cluster();
+async function isStable(admin: ClusterAdminClient): Promise<boolean> {
+  const { page } = await admin.cluster();
   const areMembersReady = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
   const awaitsId = page.cluster_id === null && page.level >= featureLevels.clusterIds;
   return areMembersReady && !awaitsId && !page.changing && page.groups_taking_in.length === 0;
@@ -105,8 +105,8 @@ interface RemoveOptions extends InspectOptions {
 }
 
 async function remove(name: string, { acceptLoss, ...options }: RemoveOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  await member.request('POST /cluster/regions/remove', { name, accept_loss: acceptLoss === true });
+  const admin = await createAdminClient(options);
+  await admin.request('POST /cluster/regions/remove', { name, accept_loss: acceptLoss === true });
   printLine(
     `This cluster continues without ${name}, and accepts all writes. The nodes of ${name} exit when they learn of the removal.`,
   );

@@ -109,8 +109,8 @@ class RollingRestart {
 
   /** Sorts the nodes that are down to the front, because no running node can be stopped safely until they are back up. */
   async #sortDownFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
-    const running = await Promise.all(nodes.map((node) => findMainProcess(this.#cluster, node)));
-    const isDown = (_: ClusterNode, index: number): boolean => running[index] === undefined;
+    const processes = await Promise.all(nodes.map((node) => findMainProcess(this.#cluster, node)));
+    const isDown = (_: ClusterNode, index: number): boolean => processes[index] === undefined;
     return [...nodes.filter(isDown), ...nodes.filter((node, index) => !isDown(node, index))];
   }
 

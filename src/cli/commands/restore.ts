@@ -158,7 +158,7 @@ async function resolveTargets(
   ids: readonly string[],
   options: RestoreOptions,
 ): Promise<readonly RestoreTarget[]> {
-  const targetFor = (id: string, dataDirectory: string): RestoreTarget => {
+  const createTarget = (id: string, dataDirectory: string): RestoreTarget => {
     const node = manifest.nodes.find((candidate) => candidate.id === id);
     if (node !== undefined) return { node, dataDirectory, startsEmpty: false };
     throw new CommandFailure(
@@ -180,7 +180,7 @@ async function resolveTargets(
       if (missing !== undefined)
         return [{ node: { id: missing, files: [] }, dataDirectory, startsEmpty: true }];
     }
-    return [targetFor(id, resolve(options.to))];
+    return [createTarget(id, resolve(options.to))];
   }
   const cluster = await openLocalCluster(options);
   const { nodes } = cluster.settings;
@@ -200,7 +200,7 @@ async function resolveTargets(
   if (ids.length === 0) requireComplete(manifest, options);
   return selected.map((node) => {
     const dataDirectory = dataDirectoryOf(cluster, node);
-    if (ids.length > 0 || !missing.has(node.id)) return targetFor(node.id, dataDirectory);
+    if (ids.length > 0 || !missing.has(node.id)) return createTarget(node.id, dataDirectory);
     return { node: { id: node.id, files: [] }, dataDirectory, startsEmpty: true };
   });
 }

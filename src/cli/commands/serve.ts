@@ -180,7 +180,7 @@ async function runServer(options: ServeOptions): Promise<void> {
   });
   const sighup = new SighupHandler(log, observer);
   const context = { observer, sighup };
-  const settings = await resolveServeSettings(options, freeAddresses);
+  const settings = await resolveServeSettings(options, addressFinder);
   // Workers share one log, so each line includes the worker's id.
   if (isWorker) fields['node'] = settings.config.id;
   exitOnUncaughtErrors(observer);
@@ -384,7 +384,7 @@ function exitOnUncaughtErrors(observer: Observer): void {
   process.on('unhandledRejection', exitHandler('unhandled_rejection'));
 }
 
-const freeAddresses: AddressFinder = {
+const addressFinder: AddressFinder = {
   async listen() {
     const port = await findFirstFreePort(standalonePortMin, standalonePortMax);
     if (port !== undefined) return { host: standaloneHost, port };

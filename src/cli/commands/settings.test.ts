@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { literalWarnings, settingsCommand } from './settings.ts';
+import { cachePrefixWarnings, settingsCommand } from './settings.ts';
 
 test('a comma-separated list ignores spaces after commas, and a JSON list keeps them', () => {
   const read = (list: string): unknown => {
@@ -29,10 +29,10 @@ test('cache sizes are parsed as prefix=size, where the prefix may be empty, or a
 });
 
 test('a cache that looks like a pattern, a quotation or two caches gets a warning', () => {
-  assert.deepEqual(literalWarnings(['', 'cache:', 'a=b']), []);
-  assert.equal(literalWarnings(['cache:*', 'cache:*:html', '"cache:"', 'cache:=2GB&page:']).length, 4);
+  assert.deepEqual(cachePrefixWarnings(['', 'cache:', 'a=b']), []);
+  assert.equal(cachePrefixWarnings(['cache:*', 'cache:*:html', '"cache:"', 'cache:=2GB&page:']).length, 4);
   assert.match(
-    literalWarnings(['cache:*']).join(),
+    cachePrefixWarnings(['cache:*']).join(),
     /^The cache prefix cache:\* matches only keys with a literal \* in them/,
   );
 });

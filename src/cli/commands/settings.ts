@@ -1,7 +1,7 @@
 /** `mini-dynamo settings`: shows the cluster-wide settings, and changes them online. */
 
 import { sizeWarnings } from '../../frontends/schemas/caches-schema.ts';
-import { withAmbiguousNumbersQuoted } from '../../program/json/json-file.ts';
+import { quoteAmbiguousNumbers } from '../../program/json/json-file.ts';
 import { formatCaches, formatRemovedPrefixes, formatSettings } from '../output/settings-text.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
@@ -63,21 +63,21 @@ async function settings({
   acceptLoss,
   ...options
 }: SettingsOptions): Promise<void> {
-  const member = await createAdminClient(options);
-  const before = await member.request('GET /cluster');
+  const admin = await createAdminClient(options);
+  const before = await admin.request('GET /cluster');
   const changes = { siblings, groups, homes };
   const isChanged = Object.values(changes).some((value) => value !== undefined);
   if (caches !== undefined) {
-    printLine(formatCaches(await member.request('POST /cluster/settings', { caches })));
-    for (const warning of [...literalWarnings(Object.keys(caches)), ...sizeWarnings(caches)])
+    printLine(formatCaches(await admin.request('POST /cluster/settings', { caches })));
+    for (const warning of [...cachePrefixWarnings(Object.keys(caches)), ...sizeWarnings(caches)])
       printDiagnostic(warning);
   }
   if (!isChanged && caches === undefined) {
-    const cacheSummary = formatCaches(await member.request('GET /debug/persist'));
+    const cacheSummary = formatCaches(await admin.request('GET /debug/persist'));
     printLine([formatSettings(before), cacheSummary].filter((text) => text !== '').join('\n'));
   }
   if (!isChanged) return;
-  const after = await member.request('POST /cluster/settings', { ...changes, accept_loss: acceptLoss });
+  const after = await admin.request('POST /cluster/settings', { ...changes, accept_loss: acceptLoss });
   printLine(formatSettings(after));
   const removalWarning = formatRemovedPrefixes(before, after);
   if (removalWarning !== '') printDiagnostic(removalWarning);
@@ -87,7 +87,7 @@ async function settings({
  * Warns about cache prefixes that contain a wildcard, a quote, or `=` and a size. Prefixes are matched literally, so such a prefix would
  * probably match no keys, and its limit would have no effect.
  */
-export function literalWarnings(prefixes: readonly string[]): readonly string[] {
+export function cachePrefixWarnings(prefixes: readonly string[]): readonly string[] {
   return prefixes.flatMap((prefix) => {
     const [suspicious] = /[*"']|=\s*\d/.exec(prefix) ?? [];
     if (suspicious === undefined) return [];
@@ -116,7 +116,7 @@ function parsePairs(text: string, formatError: (entry: string) => string): Reado
   const trimmed = text.trim();
   if (trimmed.startsWith('{')) {
     try {
-      return JSON.parse(withAmbiguousNumbersQuoted(trimmed)) as Readonly<Record<string, unknown>>;
+      return JSON.parse(quoteAmbiguousNumbers(trimmed)) as Readonly<Record<string, unknown>>;
     } catch {
       // Not JSON: fall through, and parse it as prefix=value pairs.
     }

@@ -90,21 +90,33 @@ interface Row {
 }
 
 async function fetchRow(node: InspectedNode): Promise<Row> {
-  const [health, readiness, persist, hints, ring, peers, ae, floor, load, requests, regions, spare] =
-    await Promise.all([
-      checkHealth(node.address),
-      checkReadiness(node.address),
-      callRouteOrUndefined(node.address, 'GET /debug/persist'),
-      callRouteOrUndefined(node.address, 'GET /debug/hints'),
-      callRouteOrUndefined(node.address, 'GET /debug/ring'),
-      callRouteOrUndefined(node.address, 'GET /debug/peers'),
-      callRouteOrUndefined(node.address, 'GET /debug/ae'),
-      callRouteOrUndefined(node.address, 'GET /debug/floor'),
-      callRouteOrUndefined(node.address, 'GET /debug/load'),
-      callRouteOrUndefined(node.address, 'GET /debug/requests', { query: { of: 'node' } }),
-      callRouteOrUndefined(node.address, 'GET /cluster/regions'),
-      fetchSafeToStop(node.address),
-    ]);
+  const [
+    health,
+    readiness,
+    storage,
+    hints,
+    ring,
+    peers,
+    antiEntropy,
+    floor,
+    load,
+    requests,
+    regions,
+    safeToStop,
+  ] = await Promise.all([
+    checkHealth(node.address),
+    checkReadiness(node.address),
+    callRouteOrUndefined(node.address, 'GET /debug/persist'),
+    callRouteOrUndefined(node.address, 'GET /debug/hints'),
+    callRouteOrUndefined(node.address, 'GET /debug/ring'),
+    callRouteOrUndefined(node.address, 'GET /debug/peers'),
+    callRouteOrUndefined(node.address, 'GET /debug/ae'),
+    callRouteOrUndefined(node.address, 'GET /debug/floor'),
+    callRouteOrUndefined(node.address, 'GET /debug/load'),
+    callRouteOrUndefined(node.address, 'GET /debug/requests', { query: { of: 'node' } }),
+    callRouteOrUndefined(node.address, 'GET /cluster/regions'),
+    fetchSafeToStop(node.address),
+  ]);
   const up = health.kind !== 'no-reply';
   const partitions = ring?.partitions_per_node[peers?.id ?? node.name];
   return {
@@ -115,33 +127,33 @@ async function fetchRow(node: InspectedNode): Promise<Row> {
       formatAddress(node.address),
       up ? 'yes' : 'no',
       readiness.kind === 'ok' ? 'yes' : 'no',
-      String(persist?.keys ?? emptyCell),
-      persist === undefined ? emptyCell : formatBytes(persist.wal_bytes),
+      String(storage?.keys ?? emptyCell),
+      storage === undefined ? emptyCell : formatBytes(storage.wal_bytes),
       String(hints?.count ?? emptyCell),
       String(partitions ?? emptyCell),
       peersCell(peers),
-      inSyncCell(ae),
+      inSyncCell(antiEntropy),
       floorCell(floor, Date.now()),
-      authoritativeCell(ae),
-      spare === undefined || spare === 'unknown' ? emptyCell : spare.spare ? 'yes' : 'no',
+      authoritativeCell(antiEntropy),
+      safeToStop === undefined || safeToStop === 'unknown' ? emptyCell : safeToStop.spare ? 'yes' : 'no',
     ],
     warnings: [
       ...formatWarnings(node, health),
       ...(up ? formatWarnings(node, readiness) : []),
       ...loadWarnings(peers?.id ?? node.name, load),
       ...certificateWarnings(peers?.id ?? node.name, peers, Date.now()),
-      ...repairWarnings(peers?.id ?? node.name, ae, floor),
+      ...repairWarnings(peers?.id ?? node.name, antiEntropy, floor),
       ...hintWarnings(peers?.id ?? node.name, hints),
       ...requestWarnings(peers?.id ?? node.name, requests),
     ],
-    restartBlockers: spare === undefined || spare === 'unknown' ? [] : spare.waiting_for,
+    restartBlockers: safeToStop === undefined || safeToStop === 'unknown' ? [] : safeToStop.waiting_for,
     state: {
       id: peers?.id ?? node.name,
       node: node.node ?? peers?.id ?? node.name,
       isUp: up,
       healthCode: health.kind === 'failed' ? health.code : undefined,
-      safeToStop: spare === 'unknown' ? undefined : spare,
-      ...{ ring, peers, ae, floor, hints, load, regions },
+      safeToStop: safeToStop === 'unknown' ? undefined : safeToStop,
+      ...{ ring, peers, antiEntropy, floor, hints, load, regions },
     },
   };
 }

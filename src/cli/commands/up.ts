@@ -64,8 +64,8 @@ async function up(options: UpOptions): Promise<void> {
 async function formatNodeTable(cluster: LocalCluster): Promise<string> {
   const rows = await Promise.all(
     cluster.settings.nodes.map(async (node) => {
-      const running = await findProcess(cluster, node);
-      return [node.id, formatAddresses(node), String(running?.pid ?? '-'), 'ready'];
+      const nodeProcess = await findProcess(cluster, node);
+      return [node.id, formatAddresses(node), String(nodeProcess?.pid ?? '-'), 'ready'];
     }),
   );
   return formatTable([['NODE', 'ADDRESS', 'PID', 'STATE'], ...rows]);

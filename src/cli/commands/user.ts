@@ -80,7 +80,7 @@ export const userCommand = withExamples(
 
 async function add(rawName: string, options: AddOptions): Promise<void> {
   const name = rawName.normalize('NFC');
-  const { read, write, channels, monitor = false, admin = false, into } = options;
+  const { read, write, channels, monitor = false, admin = false, into: nodesFile } = options;
   if (read.length + write.length + channels.length === 0 && !monitor && !admin) {
     throw new UsageFailure(
       `Specify the permissions of ${name} with --read, --write, --channels, --monitor or --admin.`,
@@ -90,7 +90,7 @@ async function add(rawName: string, options: AddOptions): Promise<void> {
     if (!users.has(name) || options.replace === true) return;
     throw new CommandFailure(`${path} already has a user ${name}: pass --replace, or choose another name.`);
   };
-  const stored = await readUsers(into);
+  const stored = await readUsers(nodesFile);
   rejectDuplicate(stored);
   const token = options.token === true ? generateToken() : undefined;
   const secret = await createSecret(name, options, token);
@@ -102,7 +102,7 @@ async function add(rawName: string, options: AddOptions): Promise<void> {
     ...(monitor && { monitor }),
     ...(admin && { admin }),
   };
-  const users = await updateUsers(into, (current) => {
+  const users = await updateUsers(nodesFile, (current) => {
     rejectDuplicate(current);
     return new Map(current.users).set(name, user);
   });
@@ -111,7 +111,7 @@ async function add(rawName: string, options: AddOptions): Promise<void> {
     `${name} was saved to ${stored.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
   );
   if (![...users.values()].some((other) => other.admin === true)) {
-    const fileArgs = into === defaultConfigPath ? [] : ['--into', into];
+    const fileArgs = nodesFile === defaultConfigPath ? [] : ['--into', nodesFile];
     const command = formatCommandLine('user', 'add', 'ops', '--admin', ...fileArgs);
     printDiagnostic(
       `There is no admin user yet, but maintenance commands and the console require one. To add one: ${command}`,
@@ -158,15 +158,15 @@ async function readPipedPassword(): Promise<string> {
   }
 }
 
-async function remove(rawName: string, { from }: { readonly from: string }): Promise<void> {
+async function remove(rawName: string, { from: nodesFile }: { readonly from: string }): Promise<void> {
   const name = rawName.normalize('NFC');
-  await updateUsers(from, ({ users, path }) => {
+  await updateUsers(nodesFile, ({ users, path }) => {
     const others = new Map(users);
     if (!others.delete(name)) throw new CommandFailure(`${path} has no user ${name}.`);
     if (others.size > 0) return others;
     throw new CommandFailure(
       `${name} is the last user, and removing it would disable authentication. ` +
-        `If that is intended, delete "users" from ${from} and restart the nodes.`,
+        `If that is intended, delete "users" from ${nodesFile} and restart the nodes.`,
     );
   });
   printDiagnostic(
@@ -174,8 +174,8 @@ async function remove(rawName: string, { from }: { readonly from: string }): Pro
   );
 }
 
-async function list({ from }: { readonly from: string }): Promise<void> {
-  const { users, path } = await readUsers(from);
+async function list({ from: nodesFile }: { readonly from: string }): Promise<void> {
+  const { users, path } = await readUsers(nodesFile);
   if (users.size === 0) {
     printDiagnostic(`${path} has no users: anyone who can connect to a node has full access.`);
     return;

@@ -53,7 +53,7 @@ function runHandoff(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
   return runSteps(steps, [
     ['no node stores any hints', () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0)],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
-    ['a write is still acknowledged', () => putAt(cluster, 'n1', key, 'written without n2')],
+    ['a write is still acknowledged', () => putVia(cluster, 'n1', key, 'written without n2')],
     [
       'another node stores a hint for n2: the hint count rises',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count > 0),
@@ -73,10 +73,10 @@ function runHandoff(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
 function runDelete(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const key = 'story-2';
   return runSteps(steps, [
-    ['a key is written', () => putAt(cluster, 'n1', key, 'old value')],
+    ['a key is written', () => putVia(cluster, 'n1', key, 'old value')],
     ['n2 has it on its own disk', () => expectLocal(cluster, 'n2', key, 'old value')],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
-    ['the key is deleted while n2 is down', () => deleteAt(cluster, 'n1', key)],
+    ['the key is deleted while n2 is down', () => deleteVia(cluster, 'n1', key)],
     ['n2, which still has the old value, is started again', () => cluster.start('n2')],
     [
       'no node ever returns the old value while n2 learns of the delete',
@@ -94,7 +94,7 @@ function runCatchUp(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
     [
       `${missedWrites} keys are written while n3 is down`,
       async () => {
-        for (const key of keys) await putAt(cluster, 'n1', key, `value of ${key}`);
+        for (const key of keys) await putVia(cluster, 'n1', key, `value of ${key}`);
       },
     ],
     ['n3 is started again', () => startAndConnect(cluster, 'n3')],
@@ -115,8 +115,8 @@ function runCatchUpWithoutHints(cluster: TemporaryCluster, steps: StepRunner): P
     [
       `${missedWrites} keys are written while n3 is down, and one is deleted`,
       async () => {
-        for (const key of keys) await putAt(cluster, 'n1', key, `value of ${key}`);
-        await deleteAt(cluster, 'n1', 'story-5-1');
+        for (const key of keys) await putVia(cluster, 'n1', key, `value of ${key}`);
+        await deleteVia(cluster, 'n1', 'story-5-1');
       },
     ],
     ['no node stores a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
@@ -134,7 +134,7 @@ function runCatchUpWithoutHints(cluster: TemporaryCluster, steps: StepRunner): P
 function runRestart(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: restartKeyCount }, (_, index) => `story-4-${index + 1}`);
   const write = async (generation: string): Promise<void> => {
-    for (const key of keys) await putAt(cluster, 'n1', key, `${key} ${generation}`);
+    for (const key of keys) await putVia(cluster, 'n1', key, `${key} ${generation}`);
   };
   const readAll = async (generation: string): Promise<void> => {
     for (const key of keys) await expectRead(cluster, 'n2', key, `${key} ${generation}`);
@@ -168,12 +168,12 @@ async function startAndConnect(cluster: TemporaryCluster, ...ids: readonly strin
   await cluster.waitForPeers();
 }
 
-async function putAt(cluster: TemporaryCluster, id: string, key: string, value: string): Promise<void> {
+async function putVia(cluster: TemporaryCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).put(key, value);
   expect(hasStatus(reply, 204), `PUT ${key} at ${id} returned ${formatStatus(reply)}`);
 }
 
-async function deleteAt(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
+async function deleteVia(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
   const reply = await cluster.client(id).delete(key);
   expect(hasStatus(reply, 204), `DELETE ${key} at ${id} returned ${formatStatus(reply)}`);
 }
@@ -196,8 +196,8 @@ async function expectHints(
   let count = 0;
   const isMet = await waitUntil(
     async () => {
-      const counts = await Promise.all(ids.map((id) => cluster.client(id).hintCount()));
-      count = counts.reduce((sum, each) => sum + each, 0);
+      const counts = await Promise.all(ids.map((id) => cluster.client(id).fetchHintCount()));
+      count = counts.reduce((sum, nodeCount) => sum + nodeCount, 0);
       return condition(count);
     },
     { timeoutMs: repairTimeoutMs },
@@ -210,7 +210,7 @@ async function expectLocal(cluster: TemporaryCluster, id: string, key: string, v
   let actual = 'nothing';
   const found = await waitUntil(
     async () => {
-      const record = await client.localRecord(key);
+      const record = await client.fetchLocalRecord(key);
       actual = record.kind === 'value' ? record.value.toString() : record.kind;
       return actual === value;
     },
@@ -226,7 +226,7 @@ async function expectTombstone(cluster: TemporaryCluster, id: string, key: strin
   let actual = '';
   const found = await waitUntil(
     async () => {
-      actual = (await cluster.client(id).localRecord(key)).kind;
+      actual = (await cluster.client(id).fetchLocalRecord(key)).kind;
       return actual === 'tombstone';
     },
     { timeoutMs: repairTimeoutMs },
@@ -252,7 +252,7 @@ async function expectNoStaleReads(cluster: TemporaryCluster, key: string): Promi
         reads += 1;
       }
       if (responders.size < cluster.ids.length) return false;
-      return (await cluster.client('n2').localRecord(key)).kind === 'tombstone';
+      return (await cluster.client('n2').fetchLocalRecord(key)).kind === 'tombstone';
     },
     { timeoutMs: repairTimeoutMs },
   );

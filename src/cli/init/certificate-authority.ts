@@ -15,8 +15,8 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
-const authorityDays = 3_650;
-const certificateDays = 365;
+const caValidityDays = 3_650;
+const certificateValidityDays = 365;
 const dayMs = 86_400_000;
 /** A certificate is valid from an hour ago, so that machines whose clocks lag behind this one accept it. */
 const backdatingMs = 3_600_000;
@@ -35,7 +35,7 @@ export async function createAuthority(clusterName: string): Promise<KeyPair> {
     'basicConstraints = critical, CA:TRUE',
     'keyUsage = critical, keyCertSign, cRLSign',
   ]);
-  const cert = await sign({ key, config }, '-selfsign -keyfile key', Date.now() + authorityDays * dayMs);
+  const cert = await sign({ key, config }, '-selfsign -keyfile key', Date.now() + caValidityDays * dayMs);
   return { cert, key };
 }
 
@@ -55,7 +55,7 @@ export async function issueCertificate(
     `subjectAltName = ${altNames.join(', ')}`,
   ]);
   const files = { key, config, 'ca.crt': authority.cert, 'ca.key': authority.key };
-  const endMs = Math.min(Date.now() + certificateDays * dayMs, certificateExpiryMs(authority.cert));
+  const endMs = Math.min(Date.now() + certificateValidityDays * dayMs, certificateExpiryMs(authority.cert));
   const cert = await sign(files, '-cert ca.crt -keyfile ca.key', endMs);
   return { cert, key };
 }

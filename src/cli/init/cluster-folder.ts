@@ -98,27 +98,27 @@ export async function addMachines(
   const authority = await readAuthority(folder);
   const nodesPath = join(folder, 'nodes.json');
   const nodesText = await readJsonText(nodesPath, '');
-  const listed = parseMachinesFromFile(nodesText, nodesPath);
-  const existing = await listMachines(folder);
+  const listedMachines = parseMachinesFromFile(nodesText, nodesPath);
+  const existingNames = await listMachines(folder);
   const shared = {
     'users.json': await readJsonText(join(folder, 'users.json'), ''),
     'ca.crt': await read(folder, 'ca.crt'),
     'admin.env': await read(folder, 'admin.env'),
   };
-  const common = await commonAltNames(folder, existing);
-  const allMachines = [...listed, ...machines.filter((machine) => !isKnown(machine, listed))];
+  const sharedAltNames = await commonAltNames(folder, existingNames);
+  const allMachines = [...listedMachines, ...machines.filter((machine) => !isKnown(machine, listedMachines))];
   const files = {};
   for (const machine of machines) {
-    const joinAddress = listed.find(({ name }) => name !== machine.name)?.address;
+    const joinAddress = listedMachines.find(({ name }) => name !== machine.name)?.address;
     if (joinAddress === undefined)
       throw new UsageFailure(`${nodesPath} has no other machine through which ${machine.name} could join.`);
-    const isListed = isKnown(machine, listed);
+    const isListed = isKnown(machine, listedMachines);
     const machineNodesText = isListed ? nodesText : withMachine(nodesText, machine);
     parseNodesFile(machineNodesText, nodesPath);
     const options = {
       shared: { ...shared, 'nodes.json': machineNodesText },
       authority,
-      hosts: [...common, ...hosts],
+      hosts: [...sharedAltNames, ...hosts],
       joinAddress,
       allMachines,
     };
@@ -137,25 +137,25 @@ export async function renewCertificates(
   hosts: readonly string[],
 ): Promise<{ readonly machines: readonly Machine[]; readonly expiresMs: number }> {
   const authority = await readAuthority(folder);
-  const existing = await listMachines(folder);
-  const unknown = names.find((name) => !existing.includes(name));
-  if (unknown !== undefined || existing.length === 0) {
+  const existingNames = await listMachines(folder);
+  const unknownName = names.find((name) => !existingNames.includes(name));
+  if (unknownName !== undefined || existingNames.length === 0) {
     throw new UsageFailure(
-      `${folder} has no folder for ${unknown ?? 'any machine'}. Machines found: ${existing.join(', ') || 'none'}.`,
+      `${folder} has no folder for ${unknownName ?? 'any machine'}. Machines found: ${existingNames.join(', ') || 'none'}.`,
     );
   }
-  const selected = names.length === 0 ? existing : [...new Set(names)];
+  const selectedNames = names.length === 0 ? existingNames : [...new Set(names)];
   const files: Record<string, string> = {};
   const machines: Machine[] = [];
   let expiresMs = Infinity;
-  for (const name of selected) {
-    const listed = parseMachinesFromFile(
+  for (const name of selectedNames) {
+    const listedMachines = parseMachinesFromFile(
       await read(folder, `${name}/nodes.json`),
       join(folder, name, 'nodes.json'),
     );
-    machines.push(...listed.filter((machine) => machine.name === name));
-    const previous = subjectAltNames(await read(folder, `${keyPairPath(name)}.crt`));
-    const pair = await issueCertificate(authority, name, [...previous, ...hosts]);
+    machines.push(...listedMachines.filter((machine) => machine.name === name));
+    const previousAltNames = subjectAltNames(await read(folder, `${keyPairPath(name)}.crt`));
+    const pair = await issueCertificate(authority, name, [...previousAltNames, ...hosts]);
     expiresMs = Math.min(expiresMs, certificateExpiryMs(pair.cert));
     Object.assign(files, keyPairFiles(name, pair));
   }
@@ -168,23 +168,23 @@ export async function renewCertificates(
  * not expired, so that nodes and clients can accept both while the certificates are renewed.
  */
 export async function replaceAuthority(folder: string): Promise<void> {
-  const previous = splitCertificates(await read(folder, 'ca.crt')).filter(
+  const previousCerts = splitCertificates(await read(folder, 'ca.crt')).filter(
     (cert) => certificateExpiryMs(cert) > Date.now(),
   );
   const nodesPath = join(folder, 'nodes.json');
   const { config } = parseNodesFile(await readJsonText(nodesPath, ''), nodesPath);
   const { cert, key } = await createAuthority(config.clusterName);
   const paths = ['ca.crt', ...(await listMachines(folder)).map((name) => `${name}/ca.crt`)];
-  const trusted = [cert, ...previous].join('');
-  await replace(folder, { ...Object.fromEntries(paths.map((path) => [path, trusted])), 'ca.key': key });
+  const caBundle = [cert, ...previousCerts].join('');
+  await replace(folder, { ...Object.fromEntries(paths.map((path) => [path, caBundle])), 'ca.key': key });
 }
 
 /** Writes `files`, and moves those that they replace to a subfolder. */
 async function replace(folder: string, files: Files): Promise<void> {
-  const retired = join(folder, `retired.${new Date().toISOString().replaceAll(':', '')}`);
+  const retiredFolder = join(folder, `retired.${new Date().toISOString().replaceAll(':', '')}`);
   for (const path of Object.keys(files)) {
-    await mkdir(dirname(join(retired, path)), { recursive: true, mode: 0o700 });
-    if (existsSync(join(folder, path))) await rename(join(folder, path), join(retired, path));
+    await mkdir(dirname(join(retiredFolder, path)), { recursive: true, mode: 0o700 });
+    if (existsSync(join(folder, path))) await rename(join(folder, path), join(retiredFolder, path));
     await writeFile(join(folder, path), files[path] ?? '', { flag: 'wx', mode: 0o600 });
   }
 }
@@ -206,7 +206,7 @@ async function createMachineFiles(
     host: address.host,
     port: chooseSentinelPorts(allMachines).get(name) ?? defaultSentinelPort,
   });
-  const serve = [
+  const serveFlags = [
     `--id ${name}`,
     // A machine's own host name often resolves to a loopback address, so listen on all interfaces.
     ...(isHostName ? [`--listen :${address.port}`] : []),
@@ -214,7 +214,7 @@ async function createMachineFiles(
   ];
   const unit = (await read(deployFolder, 'mini-dynamo.service'))
     .replace(/^# %l .*\n/m, '')
-    .replace('--id %l', serve.join(' '))
+    .replace('--id %l', serveFlags.join(' '))
     .replace(
       /^Environment=.*\n/m,
       '$&# The port for Sentinel clients. It is a variable because earlier releases would refuse the flag.\n' +
@@ -242,12 +242,12 @@ function chooseSentinelPorts(machines: readonly Machine[]): ReadonlyMap<string, 
   // A host name may lead to the same machine as another name or address, which is certain only for loopback.
   const canonicalHost = ({ host }: Address): string =>
     /^(?:localhost|127\.[\d.]+|::1)$/.test(host) ? 'localhost' : host;
-  const taken = new Set(machines.map(({ address }) => `${canonicalHost(address)} ${address.port}`));
+  const usedAddresses = new Set(machines.map(({ address }) => `${canonicalHost(address)} ${address.port}`));
   return new Map(
     machines.map(({ name, address }) => {
       let port = defaultSentinelPort;
-      while (taken.has(`${canonicalHost(address)} ${port}`)) port++;
-      taken.add(`${canonicalHost(address)} ${port}`);
+      while (usedAddresses.has(`${canonicalHost(address)} ${port}`)) port++;
+      usedAddresses.add(`${canonicalHost(address)} ${port}`);
       return [name, port];
     }),
   );
@@ -314,12 +314,12 @@ function formatList(entries: readonly unknown[]): string {
  * Whether the nodes file lists the machine. Throws `UsageFailure` if the file gives the machine a different address, because the other
  * machines would keep connecting to the old address.
  */
-function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolean {
-  const known = listed.find((other) => other.name === name);
-  if (known === undefined || formatAddress(known.address) === formatAddress(address))
-    return known !== undefined;
+function isKnown({ name, address }: Machine, listedMachines: readonly Machine[]): boolean {
+  const listedMachine = listedMachines.find((other) => other.name === name);
+  if (listedMachine === undefined || formatAddress(listedMachine.address) === formatAddress(address))
+    return listedMachine !== undefined;
   throw new UsageFailure(
-    `The other machines know ${name} as ${formatAddress(known.address)}. To use another address, add the machine under a new name ` +
+    `The other machines know ${name} as ${formatAddress(listedMachine.address)}. To use another address, add the machine under a new name ` +
       `and let it replace ${name}.`,
   );
 }

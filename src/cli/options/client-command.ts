@@ -61,10 +61,10 @@ export async function chooseTarget(options: ClientOptions): Promise<Address> {
   // share.
   const addressOf = (node: ClusterNode): Address =>
     options.node === undefined ? clientAddressOf(node) : node.address;
-  const probed = await chooseNode(candidates.map(addressOf));
-  if (probed.kind === 'found') return probed.address;
+  const probeResult = await chooseNode(candidates.map(addressOf));
+  if (probeResult.kind === 'found') return probeResult.address;
   const failures = candidates.map(
-    (node, index) => `  ${node.id} at ${formatAddress(addressOf(node))}: ${probed.messages[index]}`,
+    (node, index) => `  ${node.id} at ${formatAddress(addressOf(node))}: ${probeResult.messages[index]}`,
   );
   throw new CommandFailure(
     [`No node of ${settings.path ?? options.config} answers. Is the cluster up?`, ...failures].join('\n'),

@@ -51,8 +51,8 @@ async function createClientFromFile(settings: ClusterSettings): Promise<ClusterA
   const { chooseNode } = await import('../../program/api-client/choose-node.ts');
   const addresses = settings.nodes.map(({ address }) => address);
   // Probe first, because every request to a dead machine would wait for the full timeout.
-  const probed = addresses.length > 1 ? await chooseNode(addresses) : undefined;
-  const first = probed?.kind === 'found' ? [probed.address] : [];
+  const probeResult = addresses.length > 1 ? await chooseNode(addresses) : undefined;
+  const first = probeResult?.kind === 'found' ? [probeResult.address] : [];
   return new ClusterAdminClient([...new Set([...first, ...addresses])], settings);
 }
 

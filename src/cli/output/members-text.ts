@@ -9,7 +9,7 @@ import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/respons
 type Member = ClusterPage['members'][number];
 
 /** Formats a table with one row per member. */
-export function formatMembersTable({ members, changing }: ClusterPage): string {
+export function formatMembersTable({ members, changing: isChanging }: ClusterPage): string {
   const hasZones = members.some(({ zone }) => zone !== '');
   const rows = members
     .toSorted(byId)
@@ -20,10 +20,10 @@ export function formatMembersTable({ members, changing }: ClusterPage): string {
       ...(hasZones ? [member.zone] : []),
       String(member.weight),
       String(member.owns),
-      formatState(member, members, changing),
+      formatState(member, members, isChanging),
     ]);
   const heading = ['NODE', 'ADDRESS', 'VERSION', ...(hasZones ? ['ZONE'] : []), 'WEIGHT', 'OWNS', 'STATE'];
-  return formatTable([heading, ...rows], { numbers: ['WEIGHT', 'OWNS'] });
+  return formatTable([heading, ...rows], { numericColumns: ['WEIGHT', 'OWNS'] });
 }
 
 /** Describes the cluster's compatibility level, and what is needed to raise it. */
@@ -48,12 +48,19 @@ export function formatClusterId({ cluster_id: clusterId, level, members }: Clust
 }
 
 /** Compares ids in natural order, so that n10 sorts after n9. */
-function byId(remaining: { readonly id: string }, right: { readonly id: string }): number {
-  return remaining.id.localeCompare(right.id, 'en', { numeric: true });
+function byId(left: { readonly id: string }, right: { readonly id: string }): number {
+  return left.id.localeCompare(right.id, 'en', { numeric: true });
 }
 
-function formatState(member: Member, members: readonly Member[], changing: boolean): string {
-  const { id, heard_by: seenBy, silent_ms: silentMs, wish, owns, to_fetch: toFetch } = member;
+function formatState(member: Member, members: readonly Member[], isChanging: boolean): string {
+  const {
+    id,
+    heard_by: seenBy,
+    silent_ms: silentMs,
+    wish: stagedChange,
+    owns: partitionCount,
+    to_fetch: toFetch,
+  } = member;
   // Find the live members that receive no heartbeats from this member. Members that are down cannot report, so skip them.
   const unreachableFrom = members.filter(
     (other) => other.id !== id && isAlive(other) && !seenBy.includes(other.id),
@@ -70,8 +77,9 @@ function formatState(member: Member, members: readonly Member[], changing: boole
         : `up, but unreachable from ${unreachableFrom.map((other) => other.id).join(', ')}`,
     );
   if (toFetch > 0) parts.push(`fetching ${toFetch} partitions`);
-  if (wish?.go === 'leave' && owns === 0 && !changing) parts.push('handing over its remaining data');
-  else if (wish !== null) parts.push(formatPlannedChange(wish));
+  if (stagedChange?.go === 'leave' && partitionCount === 0 && !isChanging)
+    parts.push('handing over its remaining data');
+  else if (stagedChange !== null) parts.push(formatPlannedChange(stagedChange));
   return parts.join(', ');
 }
 
@@ -89,10 +97,10 @@ export function formatRemovedMembers({ removed }: ClusterPage): readonly string[
   );
 }
 
-function formatPlannedChange(wish: NonNullable<Member['wish']>): string {
-  const { go, replaced_by: successor, weight, zone } = wish;
+function formatPlannedChange(stagedChange: NonNullable<Member['wish']>): string {
+  const { go: departure, replaced_by: successor, weight, zone } = stagedChange;
   if (successor !== undefined) return `to be replaced by ${successor}`;
-  if (go !== undefined) return go === 'leave' ? 'to leave' : 'to be removed';
+  if (departure !== undefined) return departure === 'leave' ? 'to leave' : 'to be removed';
   return [
     ...(weight === undefined ? [] : [`to get weight ${weight}`]),
     ...(zone === undefined ? [] : [`to move to zone ${zone === '' ? 'none' : zone}`]),
@@ -101,35 +109,40 @@ function formatPlannedChange(wish: NonNullable<Member['wish']>): string {
 
 /** Summarises a plan in one sentence, such as `n4 joins: 192 of 768 copies move, about 1.2 GiB`. */
 export function formatPlanSummary(plan: PlanPage): string {
-  const { moving, copies, bytes } = plan;
+  const { moving: movingCount, copies, bytes } = plan;
   const size = bytes === null || bytes === 0 ? '' : `, about ${formatBytes(bytes)}`;
   const changes = formatChanges(plan);
-  return `${changes === '' ? '' : `${changes}: `}${moving} of ${copies} copies move${size}`;
+  return `${changes === '' ? '' : `${changes}: `}${movingCount} of ${copies} copies move${size}`;
 }
 
 /** Whether the plan is empty, so that applying it would change nothing. */
-export function isEmptyPlan({ moving, members }: PlanPage): boolean {
-  return moving === 0 && members.every(({ wish }) => wish === null);
+export function isEmptyPlan({ moving: movingCount, members }: PlanPage): boolean {
+  return movingCount === 0 && members.every(({ wish: stagedChange }) => stagedChange === null);
 }
 
 function formatChanges({ members }: PlanPage): string {
-  const changes = members.flatMap(({ node, wish, owns, will_own: willOwn }) => {
-    if (wish === null)
-      return owns === 0 && willOwn > 0 && !isSuccessor(node, members) ? [`${node} joins`] : [];
-    const { go, replaced_by: successor, weight, zone } = wish;
-    if (successor !== undefined) return [`${findNodeId(successor, members)} replaces ${node}`];
-    if (go !== undefined) return [go === 'leave' ? `${node} leaves` : `${node} is removed`];
-    return [
-      ...(weight === undefined ? [] : [`${node} gets weight ${weight}`]),
-      ...(zone === undefined ? [] : [`${node} moves to zone ${zone === '' ? 'none' : zone}`]),
-    ];
-  });
+  const changes = members.flatMap(
+    ({ node, wish: stagedChange, owns: partitionCount, will_own: plannedCount }) => {
+      if (stagedChange === null)
+        return partitionCount === 0 && plannedCount > 0 && !isSuccessor(node, members)
+          ? [`${node} joins`]
+          : [];
+      const { go: departure, replaced_by: successor, weight, zone } = stagedChange;
+      if (successor !== undefined) return [`${findNodeId(successor, members)} replaces ${node}`];
+      if (departure !== undefined) return [departure === 'leave' ? `${node} leaves` : `${node} is removed`];
+      return [
+        ...(weight === undefined ? [] : [`${node} gets weight ${weight}`]),
+        ...(zone === undefined ? [] : [`${node} moves to zone ${zone === '' ? 'none' : zone}`]),
+      ];
+    },
+  );
   return [...new Set(changes)].join(', ');
 }
 
 function isSuccessor(node: string, members: PlanPage['members']): boolean {
   return members.some(
-    ({ wish }) => wish?.replaced_by !== undefined && findNodeId(wish.replaced_by, members) === node,
+    ({ wish: stagedChange }) =>
+      stagedChange?.replaced_by !== undefined && findNodeId(stagedChange.replaced_by, members) === node,
   );
 }
 
@@ -140,39 +153,53 @@ function findNodeId(id: string, members: PlanPage['members']): string {
 export function formatPlanTable({ members }: PlanPage): string {
   const rows = members
     .toSorted(byId)
-    .map(({ id, owns, will_own: willOwn }) => [id, String(owns), String(willOwn)]);
-  return formatTable([['NODE', 'OWNS', 'WILL OWN'], ...rows], { numbers: ['OWNS', 'WILL OWN'] });
+    .map(({ id, owns: partitionCount, will_own: plannedCount }) => [
+      id,
+      String(partitionCount),
+      String(plannedCount),
+    ]);
+  return formatTable([['NODE', 'OWNS', 'WILL OWN'], ...rows], { numericColumns: ['OWNS', 'WILL OWN'] });
 }
 
 /** Returns warnings about the risks of applying a plan. */
-export function planWarnings({ endangered, crowded }: PlanPage): readonly string[] {
+export function planWarnings({
+  endangered: atRiskPartitions,
+  crowded: multiMoveCount,
+}: PlanPage): readonly string[] {
   return [
-    ...(endangered.length === 0
+    ...(atRiskPartitions.length === 0
       ? []
       : [
-          `Writes may be lost in partitions ${formatPartitions(endangered)}: too few of their replicas can hand over their data. ` +
+          `Writes may be lost in partitions ${formatPartitions(atRiskPartitions)}: too few of their replicas can hand over their data. ` +
             'Start the missing nodes, or apply the plan with --accept-loss.',
         ]),
-    ...(crowded === 0
+    ...(multiMoveCount === 0
       ? []
       : [
-          `${crowded} partitions get several new owners at once: requests for their keys may wait until the new owners have ` +
+          `${multiMoveCount} partitions get several new owners at once: requests for their keys may wait until the new owners have ` +
             'fetched the data.',
         ]),
   ];
 }
 
 /** Describes the progress of a membership change; empty if none is in progress. */
-export function formatProgress({ changing, members }: ClusterPage): string {
-  if (changing) {
-    const fetching = members.filter(({ gains }) => gains > 0);
-    const done = fetching.map(
-      ({ id, gains, to_fetch: toFetch }) => `${id} has ${gains - toFetch} of ${gains}`,
+export function formatProgress({ changing: isChanging, members }: ClusterPage): string {
+  if (isChanging) {
+    const fetching = members.filter(({ gains: incomingCount }) => incomingCount > 0);
+    const memberProgress = fetching.map(
+      ({ id, gains: incomingCount, to_fetch: toFetch }) =>
+        `${id} has ${incomingCount - toFetch} of ${incomingCount}`,
     );
     const down = fetching.filter((member) => !isAlive(member)).map(({ id }) => id);
     const waiting = down.length === 0 ? '' : `; waiting for ${down.join(', ')} (down)`;
-    return done.length === 0 ? 'switching owners' : `${done.join(', ')} partitions${waiting}`;
+    return memberProgress.length === 0
+      ? 'switching owners'
+      : `${memberProgress.join(', ')} partitions${waiting}`;
   }
-  const leaving = members.filter(({ wish, owns }) => wish?.go === 'leave' && owns === 0).map(({ id }) => id);
+  const leaving = members
+    .filter(
+      ({ wish: stagedChange, owns: partitionCount }) => stagedChange?.go === 'leave' && partitionCount === 0,
+    )
+    .map(({ id }) => id);
   return leaving.length === 0 ? '' : `${leaving.join(', ')} is handing over its remaining data`;
 }

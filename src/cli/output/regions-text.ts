@@ -9,18 +9,18 @@ export type RegionsPage = RouteReply<'GET /cluster/regions'>;
 /** Formats a table with one row per region. `pages` holds one reply from each node of the local region. */
 export function formatRegionsTable(pages: readonly RegionsPage[]): string {
   const [page] = pages;
-  const { here = null, home = null, others = [] } = page ?? {};
-  if (here === null) return 'This cluster is the only region.';
-  const state = here === home ? 'this region, accepts the writes' : `this region, follows ${home}`;
-  const rows = others.map((other) => {
-    const reports = pages.flatMap((report) => report.others.filter(({ name }) => name === other.name));
+  const { here: localRegion = null, home = null, others: remoteRegions = [] } = page ?? {};
+  if (localRegion === null) return 'This cluster is the only region.';
+  const state = localRegion === home ? 'this region, accepts the writes' : `this region, follows ${home}`;
+  const rows = remoteRegions.map((region) => {
+    const reports = pages.flatMap((report) => report.others.filter(({ name }) => name === region.name));
     const up = new Set(reports.flatMap((report) => report.up));
-    return [other.name, `${up.size} of ${other.nodes.length}`, formatState(reports, here, home)];
+    return [region.name, `${up.size} of ${region.nodes.length}`, formatState(reports, localRegion, home)];
   });
-  return formatTable([['REGION', 'NODES UP', 'STATE'], [here, '', state], ...rows]);
+  return formatTable([['REGION', 'NODES UP', 'STATE'], [localRegion, '', state], ...rows]);
 }
 
-function formatState(reports: RegionsPage['others'], here: string, home: string | null): string {
+function formatState(reports: RegionsPage['others'], localRegion: string, home: string | null): string {
   const problem = reports.every((report) => report.problem !== '') ? reports[0]?.problem : undefined;
   const [isHome, silentMs] = [
     reports[0]?.name === home,
@@ -28,8 +28,9 @@ function formatState(reports: RegionsPage['others'], here: string, home: string 
   ];
   const role = isHome ? 'accepts the writes' : `follows ${home}`;
   if (reports.every(({ up }) => up.length === 0)) {
-    const since = silentMs === Infinity ? 'not reached yet' : `unreachable for ${formatDuration(silentMs)}`;
-    return `${since} (${role}); tombstones are kept until it reconnects`;
+    const outageText =
+      silentMs === Infinity ? 'not reached yet' : `unreachable for ${formatDuration(silentMs)}`;
+    return `${outageText} (${role}); tombstones are kept until it reconnects`;
   }
   if (problem !== undefined) return `${role}; replication is blocked: ${problem}`;
   const lagsMs = reports.flatMap((report) => (isHome ? report.behind_ms : report.lag_ms) ?? []);
@@ -41,7 +42,7 @@ function formatState(reports: RegionsPage['others'], here: string, home: string 
     ...reports.map((report) => (isHome ? report.behind_partitions : report.lag_partitions) ?? 0),
   );
   const scope = partitions === 0 ? '' : ` in ${partitions} partitions`;
-  return `${role}${isHome ? `; ${here} is` : ','} ${lagText}${scope}${formatClockSkew(reports)}`;
+  return `${role}${isHome ? `; ${localRegion} is` : ','} ${lagText}${scope}${formatClockSkew(reports)}`;
 }
 
 function formatClockSkew(reports: RegionsPage['others']): string {

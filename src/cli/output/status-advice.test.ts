@@ -16,7 +16,7 @@ function member(id: string, changes: Partial<MemberState> = {}, unheard = ''): M
   const peers = ids
     .filter((other) => other !== id)
     .map((other) => ({ id: other, up: other !== unheard, encrypted: false }));
-  return { id, node: id, isUp: true, peers: { id, tls: null, peers }, ae: inSync, ...changes };
+  return { id, node: id, isUp: true, peers: { id, tls: null, peers }, antiEntropy: inSync, ...changes };
 }
 
 function adviceFor(...members: readonly MemberState[]): string {
@@ -31,7 +31,7 @@ test('a healthy cluster gets no advice', () => {
 });
 
 test('a down member gets one piece of advice, to start or remove it, and no advice to repair', () => {
-  const advice = adviceFor(member('n1', { ae: rebuilding }, 'n3'), member('n2', {}, 'n3'), silent);
+  const advice = adviceFor(member('n1', { antiEntropy: rebuilding }, 'n3'), member('n2', {}, 'n3'), silent);
   assert.match(advice, /^Start n3\. .*: mini-dynamo remove n3$/);
   assert.match(adviceFor(member('n1', {}, 'n3')), /^Start n3\./);
 });
@@ -55,9 +55,12 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
     [{ healthCode: 'DISK_FULL' }, /disk space on n1/],
     [{ healthCode: 'DISK_SLOW' }, /replace the disk/],
     [{ healthCode: 'CLOCK_BEHIND' }, /clock of n1/],
-    [{ ae: rebuilding }, /mini-dynamo repair$/],
-    [{ ae: { ...rebuilding, enabled: false } }, /^Anti-entropy is off at n1.*mini-dynamo repair$/],
-    [{ ae: { ...inSync, foreign: { records: 2, hints: 0, last_error: '' } } }, /mini-dynamo members$/],
+    [{ antiEntropy: rebuilding }, /mini-dynamo repair$/],
+    [{ antiEntropy: { ...rebuilding, enabled: false } }, /^Anti-entropy is off at n1.*mini-dynamo repair$/],
+    [
+      { antiEntropy: { ...inSync, foreign: { records: 2, hints: 0, last_error: '' } } },
+      /mini-dynamo members$/,
+    ],
     [{ hints: { count: 1, last_error: 'refused' } }, /mini-dynamo health$/],
     [{ regions: { others: [{ name: 'us', problem: 'silent' }] } }, /region us.*mini-dynamo regions$/],
     [{ safeToStop: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],

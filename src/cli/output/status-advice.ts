@@ -21,7 +21,7 @@ export interface MemberState {
   readonly healthCode?: string | undefined;
   readonly ring?: Pick<RouteReply<'GET /debug/ring'>, 'removed'> | undefined;
   readonly peers?: RouteReply<'GET /debug/peers'> | undefined;
-  readonly ae?: AntiEntropyPage | undefined;
+  readonly antiEntropy?: AntiEntropyPage | undefined;
   readonly floor?: RouteReply<'GET /debug/floor'> | undefined;
   readonly hints?: RouteReply<'GET /debug/hints'> | undefined;
   readonly load?: Pick<RouteReply<'GET /debug/load'>, 'queued'> | undefined;
@@ -146,15 +146,17 @@ function blockingKeyAdvice({ id, floor }: MemberState, command: CommandFormatter
   return [`Make sure that all replicas of ${name} are up, then overwrite or delete it.${details}`];
 }
 
-function repairAdvice({ id, ae, hints }: MemberState, command: CommandFormatter): readonly string[] {
-  const isOutOfSync = ae !== undefined && (!ae.evidence.complete || ae.owners.some(({ level }) => !level));
-  const automatic =
-    ae?.enabled === false
+function repairAdvice({ id, antiEntropy, hints }: MemberState, command: CommandFormatter): readonly string[] {
+  const isOutOfSync =
+    antiEntropy !== undefined &&
+    (!antiEntropy.evidence.complete || antiEntropy.owners.some(({ level: isInSync }) => !isInSync));
+  const lead =
+    antiEntropy?.enabled === false
       ? `Anti-entropy is off at ${id}, so repair the replicas`
       : 'Anti-entropy brings the replicas in sync. To repair them';
-  const pendingHandoffs = (ae?.foreign?.records ?? 0) + (ae?.foreign?.hints ?? 0);
+  const pendingHandoffs = (antiEntropy?.foreign?.records ?? 0) + (antiEntropy?.foreign?.hints ?? 0);
   return [
-    ...(isOutOfSync ? [`${automatic} now: ${command('repair')}`] : []),
+    ...(isOutOfSync ? [`${lead} now: ${command('repair')}`] : []),
     ...(pendingHandoffs > 0
       ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
       : []),

@@ -12,10 +12,10 @@ type Copy = WhyReply['hints'][number] | NonNullable<WhyReply['nodes'][number]['c
 type Node = WhyReply['nodes'][number];
 
 /** Formats the key's placement, one line per relevant node and per hint, and a conclusion. */
-export function formatWhy(why: WhyReply): string {
-  const { token, partition, owners, fallbacks, newest, collection, hints } = why;
+export function formatWhy(report: WhyReply): string {
+  const { token, partition, owners: replicas, fallbacks, newest, collection, hints } = report;
   const lines = [
-    `token ${token}, partition ${partition}, owners ${owners.join(' ')}` +
+    `token ${token}, partition ${partition}, owners ${replicas.join(' ')}` +
       (fallbacks.length === 0 ? '' : `, fallbacks ${fallbacks.join(' ')}`),
   ];
   if (newest !== null) {
@@ -29,13 +29,13 @@ export function formatWhy(why: WhyReply): string {
     const { type, elements, bytes } = collection;
     lines.push(`${type.replace('_', ' ')} of ${elements} elements, about ${formatBytes(bytes)}`);
   }
-  const relevant = why.nodes.filter(isRelevant);
+  const relevant = report.nodes.filter(isRelevant);
   const heading = ['NODE', 'ROLE', 'HOLDS', 'VERSION', 'SIZE', 'CHECKSUM', 'SOURCE'];
   lines.push('', formatTable([heading, ...relevant.map(formatRow)]));
   for (const hint of hints) {
     lines.push(`hint: ${hint.holder} keeps ${describe(hint)} for ${hint.target} (${formatDot(hint)})`);
   }
-  lines.push(...formatSiblings(why), '', summarizeWhy(why));
+  lines.push(...formatSiblings(report), '', summarizeWhy(report));
   return lines.join('\n');
 }
 
@@ -47,10 +47,13 @@ function formatSiblings({ nodes }: WhyReply): string[] {
     for (const sibling of copy?.siblings ?? []) {
       const name = formatDot(sibling);
       replicasByDot.set(name, [...(replicasByDot.get(name) ?? []), id]);
-      const until = sibling.expires_at_ms === undefined ? '' : `, ${describe(sibling)}`;
+      const expiryText = sibling.expires_at_ms === undefined ? '' : `, ${describe(sibling)}`;
       const time = new Date(sibling.ts).toISOString();
       const size = formatBytes(sibling.bytes);
-      lines.set(name, `sibling ${name}, ${size}, written through ${sibling.writer_id} at ${time}${until}`);
+      lines.set(
+        name,
+        `sibling ${name}, ${size}, written through ${sibling.writer_id} at ${time}${expiryText}`,
+      );
     }
   }
   return [...lines].map(([name, line]) => `${line}: on ${replicasByDot.get(name)?.join(' ')}`);

@@ -159,7 +159,7 @@ export function parseScenario(text: string, path: string): Scenario {
   const result = scenarioSchema.safeParse(raw);
   const problems = result.success
     ? findContradictions(result.data.plan)
-    : formatProblems(raw, result.error, fieldsAt);
+    : formatProblems(raw, result.error, knownFields);
   if (problems.length > 0 || !result.success) {
     throw new StoreError('CONFIG_INVALID', problems.map((problem) => `${path}: ${problem}`).join('\n'));
   }
@@ -216,7 +216,7 @@ function findContradictions(plan: SwarmPlan): string[] {
   return checks.filter(([isViolated]) => isViolated).map(([, problem]) => problem);
 }
 
-function fieldsAt(path: readonly PropertyKey[]): string[] {
+function knownFields(path: readonly PropertyKey[]): string[] {
   let schema: unknown = scenarioSchema;
   for (const segment of path)
     schema = schema instanceof z.ZodObject ? schema.shape[String(segment)] : undefined;

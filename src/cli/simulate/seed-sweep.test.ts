@@ -51,9 +51,9 @@ describe('sweeping over seeds', () => {
     const two = await sweep({ ...small, jobs: 2 });
     assert.equal(two.digest, one.digest);
     assert.deepEqual([one.failure, one.totals.seeds, two.totals.seeds], [undefined, 3, 3]);
-    assert.deepEqual([one.totals.repeated, two.totals.repeated], [1, 0]);
+    assert.deepEqual([one.totals.reruns, two.totals.reruns], [1, 0]);
     assert.equal(two.totals.operations, one.totals.operations);
-    assert.deepEqual(two.totals.sometimes.entries(), one.totals.sometimes.entries());
+    assert.deepEqual(two.totals.coverage.entries(), one.totals.coverage.entries());
     assert.notEqual((await sweep({ ...small, from: 6, seeds: 2 })).digest, one.digest);
   });
 

@@ -36,8 +36,8 @@ export interface SweepTotals {
   faults: number;
   virtualMicros: number;
   /** The number of seeds that were run twice to check determinism. */
-  repeated: number;
-  readonly sometimes: Coverage;
+  reruns: number;
+  readonly coverage: Coverage;
 }
 
 export interface SweepResult {
@@ -63,12 +63,12 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
     acknowledged: 0,
     faults: 0,
     virtualMicros: 0,
-    repeated: 0,
-    sometimes: new Coverage(),
+    reruns: 0,
+    coverage: new Coverage(),
   };
   const hashes = new Map<number, string>();
   const end = options.from + options.seeds;
-  const last = options.from + Math.max(options.seeds, coverageSeedsMax);
+  const coverageEnd = options.from + Math.max(options.seeds, coverageSeedsMax);
   let next = options.from;
   let failure: SeedReport | undefined;
   const onReport = (report: SeedReport): void => {
@@ -80,7 +80,7 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
   };
   const blockSeeds = Math.min(blockSeedsMax, Math.ceil(options.seeds / (4 * options.jobs)));
   const needsCoverage = (): boolean =>
-    next < last && options.requiredCounters?.some((name) => totals.sometimes.read(name) === 0) === true;
+    next < coverageEnd && options.requiredCounters?.some((name) => totals.coverage.read(name) === 0) === true;
   const runBlocks = async (runner: Pick<SeedRunner, 'run'>): Promise<void> => {
     while (
       failure === undefined &&
@@ -107,8 +107,8 @@ function add(totals: SweepTotals, report: SeedReport): void {
   totals.acknowledged += report.acknowledged;
   totals.faults += report.faults;
   totals.virtualMicros += report.virtualMicros;
-  totals.repeated += report.secondTraceHash === undefined ? 0 : 1;
-  for (const [name, count] of report.counts) totals.sometimes.count(name, count);
+  totals.reruns += report.secondTraceHash === undefined ? 0 : 1;
+  for (const [name, count] of report.counts) totals.coverage.count(name, count);
 }
 
 /** Adds a violation if two runs of one seed differ, because one seed must always give the same history. */

@@ -49,12 +49,13 @@ export interface SimulateOptions {
 
 /** Runs the command; throws `CommandFailure` when a guarantee is violated. */
 export async function simulateSeeds(options: SimulateOptions): Promise<void> {
-  const loaded = options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
-  const from = options.seed ?? loaded?.seed ?? 1;
-  if (options.print === true) return printLine(formatScenario(resolveScenario(from, loaded)));
+  const loadedScenario =
+    options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
+  const firstSeed = options.seed ?? loadedScenario?.seed ?? 1;
+  if (options.print === true) return printLine(formatScenario(resolveScenario(firstSeed, loadedScenario)));
   const seeds = resolveSeedCount(options);
-  if (from + seeds - 1 > seedMax && seeds !== Infinity) {
-    throw new UsageFailure(`The last seed would be ${from + seeds - 1}; seeds go up to ${seedMax}.`);
+  if (firstSeed + seeds - 1 > seedMax && seeds !== Infinity) {
+    throw new UsageFailure(`The last seed would be ${firstSeed + seeds - 1}; seeds go up to ${seedMax}.`);
   }
   const { trace, history } = options;
   if ((trace !== undefined || history !== undefined) && seeds !== 1) {
@@ -62,38 +63,38 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
       '--trace and --history require a single seed: select it with --seed or --scenario.',
     );
   }
-  const singleRun = { seed: from, plan: loaded?.plan };
+  const singleRun = { seed: firstSeed, plan: loadedScenario?.plan };
   if (trace !== undefined) printDiagnostic(`wrote ${await writeTrace(trace, singleRun)} events to ${trace}`);
   if (history !== undefined)
     printDiagnostic(`wrote ${await writeHistory(history, singleRun)} operations to ${history}`);
   const jobs = options.jobs ?? availableParallelism();
   const progress = createProgress(seeds);
   const result = await sweepSeeds({
-    from,
-    seeds: Math.min(seeds, seedMax - from + 1),
+    from: firstSeed,
+    seeds: Math.min(seeds, seedMax - firstSeed + 1),
     deadlineMs: performance.now() + (options.minutes ?? Infinity) * 60_000,
     jobs,
-    plan: loaded?.plan,
+    plan: loadedScenario?.plan,
     rerunEvery: options.twice === true ? 1 : rerunEvery,
     requiredCounters: options.rarePaths === true ? rarePaths : [],
     onProgress: progress.show,
   });
   progress.end(result.totals);
   if (options.counters === true) {
-    for (const [name, count] of result.totals.sometimes.entries()) printLine(`${count}\t${name}`);
+    for (const [name, count] of result.totals.coverage.entries()) printLine(`${count}\t${name}`);
   }
   const { failure } = result;
   if (failure !== undefined) {
-    const scenario = resolveScenario(failure.seed, loaded);
-    printDiagnostic(await describeFailure({ failure, plan: loaded?.plan, options }));
+    const scenario = resolveScenario(failure.seed, loadedScenario);
+    printDiagnostic(await describeFailure({ failure, plan: loadedScenario?.plan, options }));
     if (options.shrink !== undefined) await shrinkFailure({ failure, scenario, jobs, file: options.shrink });
     throw new CommandFailure(`seed ${failure.seed} violated a guarantee.`);
   }
-  reportSuccess(result, loaded);
+  reportSuccess(result, loadedScenario);
 }
 
-function resolveScenario(seed: number, loaded: Scenario | undefined): Scenario {
-  return { ...loaded, seed, plan: loaded?.plan ?? derivePlan(seed) };
+function resolveScenario(seed: number, loadedScenario: Scenario | undefined): Scenario {
+  return { ...loadedScenario, seed, plan: loadedScenario?.plan ?? derivePlan(seed) };
 }
 
 function resolveSeedCount(options: SimulateOptions): number {
@@ -102,16 +103,16 @@ function resolveSeedCount(options: SimulateOptions): number {
   return options.seed === undefined && options.scenario === undefined ? programLimits.simulatedSeeds : 1;
 }
 
-function reportSuccess({ totals, digest }: SweepResult, loaded: Scenario | undefined): void {
-  const missed = rarePaths.filter((name) => totals.sometimes.read(name) === 0);
-  if (loaded === undefined && totals.seeds >= seedsForRarePaths && missed.length > 0) {
+function reportSuccess({ totals, digest }: SweepResult, loadedScenario: Scenario | undefined): void {
+  const missed = rarePaths.filter((name) => totals.coverage.read(name) === 0);
+  if (loadedScenario === undefined && totals.seeds >= seedsForRarePaths && missed.length > 0) {
     throw new CommandFailure(
       `✘ the faults are too weak. These rare code paths were never reached: ${missed.join(', ')}`,
     );
   }
   printLine(
     `✔ no guarantee violated in ${totals.seeds} ${totals.seeds === 1 ? 'seed' : 'seeds'}; ` +
-      `${totals.repeated} run twice with the same trace; digest of all traces ${digest}`,
+      `${totals.reruns} run twice with the same trace; digest of all traces ${digest}`,
   );
 }
 
@@ -121,7 +122,7 @@ function createProgress(seeds: number): {
   readonly end: (totals: SweepTotals) => void;
 } {
   const { isTTY } = process.stderr;
-  const everyMs = isTTY ? ttyProgressIntervalMs : logProgressIntervalMs;
+  const intervalMs = isTTY ? ttyProgressIntervalMs : logProgressIntervalMs;
   const startMs = performance.now();
   let lastPrintedMs = startMs;
   const write = (totals: SweepTotals, lineEnd: string): void => {
@@ -131,7 +132,7 @@ function createProgress(seeds: number): {
   };
   return {
     show: (totals) => {
-      if (performance.now() - lastPrintedMs >= everyMs) write(totals, '');
+      if (performance.now() - lastPrintedMs >= intervalMs) write(totals, '');
     },
     end: (totals) => write(totals, '\n'),
   };

@@ -73,16 +73,16 @@ async function findFailingSeed(options: {
   const { runners, plan, firstSeed, guarantee } = options;
   const last = Math.min(firstSeed + seedsPerPlan - 1, seedMax);
   let next = firstSeed;
-  let found: number | undefined;
+  let failingSeed: number | undefined;
   const onReport = (report: SeedReport): void => {
     const isViolated = report.violations.some((violation) => violation.guarantee === guarantee);
-    if (isViolated && report.seed < (found ?? Infinity)) found = report.seed;
+    if (isViolated && report.seed < (failingSeed ?? Infinity)) failingSeed = report.seed;
   };
   const runSeeds = async (runner: SeedRunner): Promise<void> => {
-    while (found === undefined && next <= last && performance.now() < options.deadlineMs) {
+    while (failingSeed === undefined && next <= last && performance.now() < options.deadlineMs) {
       await runner.run({ from: next++, count: 1, plan, twiceOneIn: 0 }, onReport);
     }
   };
   await Promise.all(runners.map(runSeeds));
-  return found;
+  return failingSeed;
 }

@@ -6,7 +6,7 @@ import type { Address } from '../address.ts';
 import { checkHealth, type ProbeResult } from './health-check.ts';
 
 /** For this long, nodes are probed one at a time, in order of preference. After that, all are probed concurrently. */
-const preferenceMs = 1_000;
+const sequentialProbeMs = 1_000;
 /** The timeout of a probe. It is generous, because a distant or busy node can take seconds to open a TLS connection. */
 const probeTimeoutMs = 15_000;
 
@@ -25,10 +25,10 @@ export async function chooseNode(addresses: readonly Address[]): Promise<NodeCho
     probes.set(address, result);
     return result;
   };
-  const preferenceTimeout = sleep(preferenceMs, undefined, { signal }).catch(() => undefined);
+  const sequentialTimeout = sleep(sequentialProbeMs, undefined, { signal }).catch(() => undefined);
   try {
     for (const address of addresses) {
-      if ((await Promise.race([probe(address), preferenceTimeout]))?.kind === 'ok')
+      if ((await Promise.race([probe(address), sequentialTimeout]))?.kind === 'ok')
         return { kind: 'found', address };
     }
     // Fall back to any node that answers. An unhealthy node may still be useful: with a full disk, it still serves reads.
@@ -38,7 +38,10 @@ export async function chooseNode(addresses: readonly Address[]): Promise<NodeCho
         if (result.kind !== 'no-reply') resolve({ kind: 'found', address });
         return result.kind === 'no-reply' ? result.message : '';
       });
-      Promise.all(messages).then((all) => resolve({ kind: 'no-reply', messages: all }), reject);
+      Promise.all(messages).then(
+        (errorMessages) => resolve({ kind: 'no-reply', messages: errorMessages }),
+        reject,
+      );
     });
   } finally {
     controller.abort();

@@ -50,7 +50,7 @@ export class KeyClient {
   }
 
   /** Reads the node's local copy of a key with `POST /internal/get`, which contacts no other node. */
-  async localRecord(key: string): Promise<LocalRecord> {
+  async fetchLocalRecord(key: string): Promise<LocalRecord> {
     const reply = await callRoute(toInspectedNode(this.#address), 'POST /internal/get', { body: { key } });
     if (!reply.found) return { kind: 'nothing' };
     if (reply.record.deleted) return { kind: 'tombstone' };
@@ -58,11 +58,11 @@ export class KeyClient {
   }
 
   /** The number of hints that this node stores for other nodes. */
-  async hintCount(): Promise<number> {
+  async fetchHintCount(): Promise<number> {
     return (await callRoute(toInspectedNode(this.#address), 'GET /debug/hints')).count;
   }
 
-  async peersUp(): Promise<readonly string[]> {
+  async fetchLivePeers(): Promise<readonly string[]> {
     const { peers } = await callRoute(toInspectedNode(this.#address), 'GET /debug/peers');
     return peers.filter((peer) => peer.up).map((peer) => peer.id);
   }

@@ -29,7 +29,7 @@ export async function runJob<Name extends JobName>(
 export async function pollJob<Name extends JobName>(
   node: InspectedNode,
   job: Name,
-  started: { readonly number: number },
+  startReply: { readonly number: number },
   onProgress: (report: JobReport<Name>) => void = () => undefined,
 ): Promise<JobReport<Name>> {
   for (let lastReplyMs = performance.now(); ;) {
@@ -41,7 +41,7 @@ export async function pollJob<Name extends JobName>(
     }
     lastReplyMs = performance.now();
     const status = unwrapOutcome(node, outcome);
-    if (status.number !== started.number)
+    if (status.number !== startReply.number)
       throw new CommandFailure(`${node.name} restarted while the job was running`);
     if (status.state === 'failed') throw new CommandFailure(`${node.name}: ${status.error}`);
     if (status.state !== 'running') return reportSchemas[job].parse(status);

@@ -42,7 +42,7 @@ export function parseJson(source: string, path: string): unknown {
     });
   }
   const duplicates = findDuplicateFields(text);
-  if (duplicates.length === 0) return JSON.parse(withAmbiguousNumbersQuoted(text));
+  if (duplicates.length === 0) return JSON.parse(quoteAmbiguousNumbers(text));
   const problems = duplicates.map((field) => `${path}: ${field} is given twice; keep one of them`);
   throw new StoreError('CONFIG_INVALID', problems.join('\n'));
 }
@@ -51,7 +51,7 @@ export function parseJson(source: string, path: string): unknown {
  * Turns numbers such as `2.000` in valid JSON into strings. `JSON.parse` would read `2.000` as 2, and schema validation could then no
  * longer detect that the dot may be a thousands separator.
  */
-export function withAmbiguousNumbersQuoted(json: string): string {
+export function quoteAmbiguousNumbers(json: string): string {
   return json.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
     /^[1-9]\d{0,2}\.000$/.test(token) ? `"${token}"` : token,
   );

@@ -24,8 +24,8 @@ export function withMember(json: string, name: string, value: string): string {
     trailer.includes('//') && !detectMemberWhitespace(json).includes('\n')
       ? '\n'
       : detectMemberWhitespace(json);
-  const added = `${whitespace}${JSON.stringify(name)}: ${value}`;
-  return `${json.slice(0, end)}${comma}${trailer}${added}${rest.slice(trailer.length)}${json.slice(closeIndex)}`;
+  const newMember = `${whitespace}${JSON.stringify(name)}: ${value}`;
+  return `${json.slice(0, end)}${comma}${trailer}${newMember}${rest.slice(trailer.length)}${json.slice(closeIndex)}`;
 }
 
 /** Removes the member `name` from the text of an object. Comments around the member are preserved. */
@@ -34,12 +34,12 @@ export function withoutMember(json: string, name: string): string {
   const index = members.findIndex((candidate) => candidate.name === name);
   const member = members[index];
   if (member === undefined) return json;
-  const commaAfter = ({ end }: Member): number | undefined => {
-    const found = /^\s*,/.exec(withoutComments(json).slice(end));
-    return found === null ? undefined : end + found[0].length - 1;
+  const findCommaAfter = ({ end }: Member): number | undefined => {
+    const match = /^\s*,/.exec(withoutComments(json).slice(end));
+    return match === null ? undefined : end + match[0].length - 1;
   };
   const previous = members[index - 1];
-  const comma = commaAfter(member) ?? (previous && commaAfter(previous));
+  const comma = findCommaAfter(member) ?? (previous && findCommaAfter(previous));
   const rest = comma === undefined ? json : json.slice(0, comma) + json.slice(comma + 1);
   const shift = comma !== undefined && comma < member.start ? 1 : 0;
   const before = rest.slice(0, member.start - shift).replace(/[ \t]+$/, '');
@@ -66,11 +66,11 @@ export function withValue(json: string, value: unknown): string {
   for (const [name, memberValue] of Object.entries(value)) {
     if (Object.hasOwn(current, name) && JSON.stringify(current[name]) === JSON.stringify(memberValue))
       continue;
-    const before = memberText(text, name);
+    const oldText = memberText(text, name);
     text = withMember(
       text,
       name,
-      before === undefined ? formatInlineJson(memberValue) : withValue(before, memberValue),
+      oldText === undefined ? formatInlineJson(memberValue) : withValue(oldText, memberValue),
     );
   }
   for (const name of Object.keys(current)) if (!Object.hasOwn(value, name)) text = withoutMember(text, name);
@@ -89,10 +89,10 @@ export function formatInlineJson(value: unknown): string {
 
 /** The whitespace that precedes each member of the object, such as a newline and two spaces. */
 export function detectMemberWhitespace(json: string): string {
-  const [, before = '', blanked = ' '] = /^(\s*\{)(\s*)"/.exec(toStrictJson(json)) ?? [];
-  const lineEnd = /\r?\n(?=[ \t]*$)/.exec(blanked);
-  if (lineEnd === null) return blanked.slice(0, 1);
-  return /^\r?\n[ \t]*/.exec(json.slice(before.length + lineEnd.index))?.[0] ?? lineEnd[0];
+  const [, opening = '', whitespace = ' '] = /^(\s*\{)(\s*)"/.exec(toStrictJson(json)) ?? [];
+  const lineEnd = /\r?\n(?=[ \t]*$)/.exec(whitespace);
+  if (lineEnd === null) return whitespace.slice(0, 1);
+  return /^\r?\n[ \t]*/.exec(json.slice(opening.length + lineEnd.index))?.[0] ?? lineEnd[0];
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -7,17 +7,17 @@
 
 import type * as z from 'zod';
 
-/** Returns one message for each validation error and each unknown field. `fieldsAt` lists the allowed fields of the object at a path. */
+/** Returns one message for each validation error and each unknown field. `listAllowedFields` lists the allowed fields of the object at a path. */
 export function formatProblems(
   raw: unknown,
   error: z.ZodError,
-  fieldsAt: (path: readonly PropertyKey[]) => readonly string[],
+  listAllowedFields: (path: readonly PropertyKey[]) => readonly string[],
 ): string[] {
   return error.issues.flatMap((issue) => {
     if (issue.code === 'unrecognized_keys') {
       return issue.keys.map((key) => {
         const field = formatPath([...issue.path, key]);
-        return `${field} is not a known setting; the allowed settings are ${fieldsAt(issue.path).join(', ')}`;
+        return `${field} is not a known setting; the allowed settings are ${listAllowedFields(issue.path).join(', ')}`;
       });
     }
     const value = valueAt(raw, issue.path);
@@ -29,8 +29,8 @@ export function formatProblems(
 
 /** Formats a value for an error message. Fields named `password` or `token` are redacted, since the message may end up in a log. */
 function formatValue(name: PropertyKey | undefined, value: unknown): string {
-  const redact = (field: string, inner: unknown): unknown =>
-    /^(?:password|token)$/.test(field) ? '…' : inner;
+  const redact = (field: string, fieldValue: unknown): unknown =>
+    /^(?:password|token)$/.test(field) ? '…' : fieldValue;
   return shorten(JSON.stringify(redact(String(name), value), redact));
 }
 

@@ -172,7 +172,7 @@ async function describeUnseenPeers(
 ): Promise<string | undefined> {
   let peersUp: readonly string[];
   try {
-    peersUp = await new KeyClient(node.address).peersUp();
+    peersUp = await new KeyClient(node.address).fetchLivePeers();
   } catch (error) {
     if (error instanceof AuthFailure) throw error;
     return `${formatNode(node)} did not report which peers are up: ${errorMessageOf(error)}`;

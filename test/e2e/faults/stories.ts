@@ -81,7 +81,7 @@ const pause: Story = {
     await sleep(outlastMs);
     await expectStored(cluster, load, since, ['n1', 'n3']);
     const isHinted = async (): Promise<boolean> =>
-      (await cluster.client('n1').hintCount()) + (await cluster.client('n3').hintCount()) > 0;
+      (await cluster.client('n1').fetchHintCount()) + (await cluster.client('n3').fetchHintCount()) > 0;
     const hinted = await waitUntil(isHinted, { timeoutMs: waitTimeoutMs });
     assert.ok(hinted, 'nobody keeps a hint for the node that is stopped');
     cluster.resume('n2');
