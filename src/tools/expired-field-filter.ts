@@ -20,32 +20,32 @@ export class ExpiredFieldFilter {
   /** Whether any part has been returned. False after the last part means that all fields have expired. */
   hasContent = false;
   /** The number of fields removed from earlier parts. */
-  #removed = 0;
+  #removedCount = 0;
   /** The latest part that has fields. It is held back because it becomes the last part if all later fields have expired. */
-  #buffered: ExportedPart | undefined;
+  #bufferedPart: ExportedPart | undefined;
 
   /** Takes the next part, and returns the parts that are ready to be written. Fields that expired by `nowMs` are left out. */
   push(part: ExportedPart, nowMs: number): readonly ExportedPart[] {
     const isHash = kindByContentType.get(part.contentType ?? '') === 'hash';
     const filtered = isHash ? this.#withoutExpired(part, nowMs) : part;
-    const ready = [this.#buffered, filtered].filter((readyPart) => readyPart !== undefined);
-    this.#buffered = isHash && !part.isLast ? ready.pop() : undefined;
-    this.hasContent ||= ready.length > 0;
-    return ready.map((readyPart, index) => ({
+    const readyParts = [this.#bufferedPart, filtered].filter((readyPart) => readyPart !== undefined);
+    this.#bufferedPart = isHash && !part.isLast ? readyParts.pop() : undefined;
+    this.hasContent ||= readyParts.length > 0;
+    return readyParts.map((readyPart, index) => ({
       ...readyPart,
-      isLast: part.isLast && index === ready.length - 1,
+      isLast: part.isLast && index === readyParts.length - 1,
     }));
   }
 
   #withoutExpired(part: ExportedPart, nowMs: number): ExportedPart | undefined {
     const { value, contentType = '' } = part;
-    const first = (part.first ?? 0) - this.#removed;
+    const firstIndex = (part.firstIndex ?? 0) - this.#removedCount;
     const hash = isExpiringHash({ value, contentType })
       ? decodeCollection({ value, contentType }, Infinity)
       : undefined;
-    if (hash?.kind !== 'hash') return { ...part, first };
-    const stored = hash.size;
-    this.#removed += stored - hash.hideExpired(nowMs).size;
-    return hash.size === 0 ? undefined : { ...part, ...encodeCollection(hash, Infinity), first };
+    if (hash?.kind !== 'hash') return { ...part, firstIndex };
+    const storedCount = hash.size;
+    this.#removedCount += storedCount - hash.hideExpired(nowMs).size;
+    return hash.size === 0 ? undefined : { ...part, ...encodeCollection(hash, Infinity), firstIndex };
   }
 }

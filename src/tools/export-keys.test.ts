@@ -30,8 +30,8 @@ test('an unreadable key is reported and the export continues, but a node that is
       onRefused: (key, reason) => void refused.push(`${Buffer.from(key).toString()}: ${reason}`),
       write: async (part) => void lines.push(await Promise.resolve(formatLine(part))),
     });
-  const { keys, next, wasMigrating } = await exportAll();
-  assert.deepEqual([keys, next, lines.length, wasMigrating], [2, undefined, 2, false]);
+  const { keyCount, next, wasMigrating } = await exportAll();
+  assert.deepEqual([keyCount, next, lines.length, wasMigrating], [2, undefined, 2, false]);
   assert.match(refused.join(), /^rotten: .*damaged/);
 
   node.currentReadiness = { ready: false, read: false, write: false, message: 'no peers' };
@@ -46,7 +46,7 @@ test('an export during a migration into key groups warns that keys may be missin
   using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const write = (): Promise<void> => Promise.resolve();
   const onRefused = (): void => undefined;
-  const { keys, wasMigrating } = await exportKeys({
+  const { keyCount, wasMigrating } = await exportKeys({
     client,
     task: new LongTask(),
     prefix: '',
@@ -54,5 +54,5 @@ test('an export during a migration into key groups warns that keys may be missin
     onRefused,
     write,
   });
-  assert.deepEqual([keys, wasMigrating], [1, true]);
+  assert.deepEqual([keyCount, wasMigrating], [1, true]);
 });

@@ -17,7 +17,12 @@ import {
   parseReply,
 } from '../program/api-client/reply-fields.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachConcurrently, KeyRefused, type HttpReply, type RetryingClient } from './retrying-client.ts';
+import {
+  forEachConcurrently,
+  KeyRefusedError,
+  type HttpReply,
+  type RetryingClient,
+} from './retrying-client.ts';
 import { ExpiredFieldFilter, type ExportedPart } from './expired-field-filter.ts';
 import type { KeyVersion } from './version-writer.ts';
 
@@ -41,7 +46,7 @@ export interface ExportOptions {
 }
 
 export interface ExportResult {
-  readonly keys: number;
+  readonly keyCount: number;
   /** Whether keys may be missing because the user lacks permission to read them. */
   readonly isPartial: boolean;
   /**
@@ -56,7 +61,7 @@ export interface ExportResult {
 
 export async function exportKeys(options: ExportOptions): Promise<ExportResult> {
   const { client, task, prefix, onRefused, write } = options;
-  let keys = 0;
+  let keyCount = 0;
   let isPartial = false;
   let wasMigrating = await isMigratingKeys(client);
   let next = options.from ?? firstCursor;
@@ -67,23 +72,23 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
       await forEachConcurrently(page.keys, async (fields) => {
         const key = parseKeyFields(fields);
         try {
-          if (await writeKey(client, key, write)) keys++;
+          if (await writeKey(client, key, write)) keyCount++;
         } catch (error) {
-          if (!(error instanceof KeyRefused) && !(error instanceof StoreError)) throw error;
+          if (!(error instanceof KeyRefusedError) && !(error instanceof StoreError)) throw error;
           onRefused(key, error.message);
         }
       });
       if (page.cursor === null) {
         wasMigrating ||= await isMigratingKeys(client);
-        return { keys, isPartial, wasMigrating, next: undefined };
+        return { keyCount, isPartial, wasMigrating, next: undefined };
       }
       next = page.cursor;
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      return { keys, isPartial, wasMigrating, next, failure: error };
+      return { keyCount, isPartial, wasMigrating, next, failure: error };
     }
-    task.progress(Number.parseInt(next.slice(0, 8), 16) / 2 ** 32, () => `${keys} keys`);
-    if (task.isInterrupted) return { keys, isPartial, wasMigrating, next };
+    task.progress(Number.parseInt(next.slice(0, 8), 16) / 2 ** 32, () => `${keyCount} keys`);
+    if (task.isInterrupted) return { keyCount, isPartial, wasMigrating, next };
   }
 }
 
@@ -106,9 +111,9 @@ export async function fetchKeyNames(client: RetryingClient, cursor: string): Pro
   return { names: page.keys.map((fields) => parseKeyFields(fields)), next: page.cursor };
 }
 
-type Page = z.infer<typeof keysSchema>;
+type KeysPage = z.infer<typeof keysSchema>;
 
-async function fetchKeysPage(client: RetryingClient, prefix: string, cursor: string): Promise<Page> {
+async function fetchKeysPage(client: RetryingClient, prefix: string, cursor: string): Promise<KeysPage> {
   const path = `/keys?cursor=${cursor}&prefix=${encodeURIComponent(prefix)}`;
   const reply = await client.send({ method: 'GET', path });
   if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
@@ -130,25 +135,28 @@ async function writeKey(
   write: ExportOptions['write'],
 ): Promise<boolean> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
-    let tag: string | undefined;
-    const parts = new ExpiredFieldFilter();
-    for (let first = 0; ;) {
-      const read = await readPart(client, key, { first, tag });
-      if (read.status === 404 && first === 0) return false;
+    let etag: string | undefined;
+    const filter = new ExpiredFieldFilter();
+    for (let firstIndex = 0; ;) {
+      const reply = await readPart(client, key, { firstIndex, etag });
+      if (reply.status === 404 && firstIndex === 0) return false;
       // The key was modified or deleted after the previous part was read.
-      if (first > 0 && read.status !== 206) break;
-      if (read.status !== 200 && read.status !== 206)
-        throw new KeyRefused(formatErrorReply(read.status, read.body));
-      const [, last, size] = itemsRange.exec(read.headers['content-range'] ?? '') ?? [];
-      const isLast = last === undefined || Number(last) + 1 === Number(size);
-      for (const part of parts.push({ ...toKeyVersion(key, read), first, isLast }, currentTimeMs(read)))
+      if (firstIndex > 0 && reply.status !== 206) break;
+      if (reply.status !== 200 && reply.status !== 206)
+        throw new KeyRefusedError(formatErrorReply(reply.status, reply.body));
+      const [, lastIndex, size] = itemsRange.exec(reply.headers['content-range'] ?? '') ?? [];
+      const isLast = lastIndex === undefined || Number(lastIndex) + 1 === Number(size);
+      for (const part of filter.push(
+        { ...toKeyVersion(key, reply), firstIndex, isLast },
+        currentTimeMs(reply),
+      ))
         await write(part);
-      if (isLast) return parts.hasContent;
-      first = Number(last) + 1;
-      tag = read.headers.etag;
+      if (isLast) return filter.hasContent;
+      firstIndex = Number(lastIndex) + 1;
+      etag = reply.headers.etag;
     }
   }
-  throw new KeyRefused('the collection kept changing while it was being read in parts');
+  throw new KeyRefusedError('the collection kept changing while it was being read in parts');
 }
 
 /**
@@ -160,13 +168,13 @@ function currentTimeMs({ headers }: HttpReply): number {
   return Number.isNaN(nodeMs) ? Date.now() : Math.min(Date.now(), nodeMs + 1_000);
 }
 
-/** Reads the whole value, or the part of a large collection that starts at element `first`. */
+/** Reads the whole value, or the part of a large collection that starts at element `firstIndex`. */
 async function readPart(
   client: RetryingClient,
   key: Uint8Array,
-  { first, tag }: { readonly first: number; readonly tag: string | undefined },
+  { firstIndex, etag }: { readonly firstIndex: number; readonly etag: string | undefined },
 ): Promise<HttpReply> {
-  const headers = { range: `items=${first}-`, ...(tag === undefined ? {} : { 'if-match': tag }) };
+  const headers = { range: `items=${firstIndex}-`, ...(etag === undefined ? {} : { 'if-match': etag }) };
   const read = (type: string): Promise<HttpReply> =>
     client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
   const reply = await read(accept);

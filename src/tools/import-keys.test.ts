@@ -101,9 +101,9 @@ test('invalid lines are reported and the rest is written; if nearly all are inva
 test('all elements of a collection are imported except oversized ones, in one part or several', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 600_000 });
   const items = ['a', 'b', 'x'.repeat(700_000), 'c', 'd'];
-  const partOf = (first: number, part: readonly string[]): ImportEntry => ({
-    ...{ number: first + 1, bytes: 0, name: () => `Part ${first}` },
-    read: () => ({ key: Buffer.from('l'), ...encodeCollection(new List(part), Infinity), first }),
+  const partOf = (firstIndex: number, part: readonly string[]): ImportEntry => ({
+    ...{ number: firstIndex + 1, bytes: 0, name: () => `Part ${firstIndex}` },
+    read: () => ({ key: Buffer.from('l'), ...encodeCollection(new List(part), Infinity), firstIndex }),
   });
   using client = new RetryingClient({ host: '127.0.0.1', port: harness.port });
   const missing = /^Part \d: 1 element was skipped: .*600000 bytes/;

@@ -7,11 +7,11 @@ import { CommandFailure } from '../program/command-failure.ts';
 import { parseLine } from './json-line.ts';
 import { BoundedNumberSet } from './bounded-number-set.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachConcurrently, KeyRefused, type RetryingClient } from './retrying-client.ts';
+import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
 import {
   concurrentModificationMessage,
   checkRefusals,
-  ElementsSkipped,
+  ElementsSkippedError,
   zeroCounts,
   totalCount,
   writeVersion,
@@ -43,7 +43,7 @@ export interface ImportEntry {
 export interface ExecutableEntry {
   /** Entries with the same key run in order. An entry without a key never runs concurrently with another entry. */
   readonly key: Uint8Array | undefined;
-  /** Executes the entry. Throws `KeyRefused` if the cluster rejects it. */
+  /** Executes the entry. Throws `KeyRefusedError` if the cluster rejects it. */
   readonly run: () => Promise<void>;
 }
 
@@ -134,29 +134,34 @@ class ImportRun {
     const { number, bytes, name } = entry;
     const write = this.#read(entry);
     // Entries for the same key must be written in order, so they go into separate batches.
-    const key = write instanceof StoreError ? undefined : write.key && hashKey(write.key);
-    const isBarrier = !(write instanceof StoreError) && key === undefined;
+    const keyHash = write instanceof StoreError ? undefined : write.key && hashKey(write.key);
+    const isBarrier = !(write instanceof StoreError) && keyHash === undefined;
     const isFull = this.#batch.length >= batchEntriesMax || this.#batchBytes + bytes > batchBytesMax;
-    if (isBarrier || isFull || (key !== undefined && this.#batchKeyHashes.has(key))) await this.flush();
+    if (isBarrier || isFull || (keyHash !== undefined && this.#batchKeyHashes.has(keyHash)))
+      await this.flush();
     this.#batch.push({ number, name, write });
     this.#batchBytes += bytes;
-    if (key !== undefined) this.#batchKeyHashes.add(key);
+    if (keyHash !== undefined) this.#batchKeyHashes.add(keyHash);
     if (isBarrier) await this.flush();
   }
 
   async flush(): Promise<void> {
     const batch = this.#batch;
     [this.#batch, this.#batchBytes, this.#batchKeyHashes] = [[], 0, new Set()];
-    const done = new Set<number>();
+    const finishedNumbers = new Set<number>();
     const invalid = batch.filter(({ write }) => write instanceof StoreError);
     const { skipErrors, isRedisFormat, onError } = this.#options;
-    const refuse = ({ number, name, write }: ParsedEntry, error: Error, others: number): void => {
-      done.add(number);
+    const refuse = ({ number, name, write }: ParsedEntry, error: Error, otherEntryCount: number): void => {
+      finishedNumbers.add(number);
       this.counts.refused++;
       onError(name(), error.message);
       if (skipErrors === true || (isRedisFormat === true && write instanceof StoreError)) return;
       const { refused: _, ...accepted } = this.counts;
-      checkRefusals('entries cannot be imported', ++this.#unexpectedErrors, totalCount(accepted) + others);
+      checkRefusals(
+        'entries cannot be imported',
+        ++this.#unexpectedErrors,
+        totalCount(accepted) + otherEntryCount,
+      );
     };
     try {
       for (const entry of invalid) {
@@ -167,15 +172,15 @@ class ImportRun {
         if (write instanceof StoreError) return;
         try {
           await this.#write(write);
-          done.add(number);
+          finishedNumbers.add(number);
         } catch (error) {
-          if (!(error instanceof KeyRefused)) throw error;
+          if (!(error instanceof KeyRefusedError)) throw error;
           refuse(entry, error, 0);
         }
       });
     } finally {
       const last = batch.at(-1);
-      const firstUnfinished = batch.find(({ number }) => !done.has(number));
+      const firstUnfinished = batch.find(({ number }) => !finishedNumbers.has(number));
       if (last !== undefined) this.next = firstUnfinished?.number ?? last.number + 1;
     }
     const { task, progress } = this.#options;
@@ -191,14 +196,14 @@ class ImportRun {
       this.counts.written++;
       return;
     }
-    const { first = 0, key } = write;
+    const { firstIndex = 0, key } = write;
     const keyHash = hashKey(key);
     const outcome = await this.#writeVersion(write, keyHash);
-    if (first > 0) {
+    if (firstIndex > 0) {
       if (outcome !== 'newer' || !this.#openCollections.has(keyHash)) return;
       // The cluster has a newer version, so it will also reject the remaining parts. Report the conflict only once.
       this.#openCollections.delete(keyHash);
-      throw new KeyRefused(concurrentModificationMessage);
+      throw new KeyRefusedError(concurrentModificationMessage);
     }
     this.counts[outcome]++;
     if (outcome === 'written' && isCollection(write)) this.#openCollections.add(keyHash);
@@ -210,17 +215,17 @@ class ImportRun {
    * large.
    */
   async #writeVersion(write: KeyVersion, keyHash: number): Promise<ImportOutcome> {
-    const { first = 0 } = write;
-    if (first === 0) this.#skippedElements.delete(keyHash);
-    const skipped = this.#skippedElements.get(keyHash) ?? 0;
+    const { firstIndex = 0 } = write;
+    if (firstIndex === 0) this.#skippedElements.delete(keyHash);
+    const skippedCount = this.#skippedElements.get(keyHash) ?? 0;
     try {
       return await writeVersion(
         this.#options.client,
-        skipped === 0 ? write : { ...write, first: first - skipped },
+        skippedCount === 0 ? write : { ...write, firstIndex: firstIndex - skippedCount },
       );
     } catch (error) {
-      if (error instanceof ElementsSkipped) {
-        this.#skippedElements.set(keyHash, skipped + error.count);
+      if (error instanceof ElementsSkippedError) {
+        this.#skippedElements.set(keyHash, skippedCount + error.count);
         this.#openCollections.add(keyHash);
       }
       throw error;

@@ -6,7 +6,7 @@
 import { CommandFailure } from '../program/command-failure.ts';
 import type { InputLine } from './line-reader.ts';
 
-const space = /^\s*/;
+const leadingSpace = /^\s*/;
 const loneBracket = /^\s*[[\]],?\s*$/;
 const openObject = /^\s*\{\s*$/;
 const trailingComma = /,\s*$/;
@@ -21,7 +21,7 @@ const bracketBytesMax = 256;
 interface OpenEntry {
   readonly number: number;
   /** The line that closes the entry: a brace with the indentation of the opening brace. */
-  readonly end: string;
+  readonly closingLine: string;
   readonly parts: Buffer[];
   length: number;
 }
@@ -31,28 +31,33 @@ export async function* splitJsonEntries(
   lines: AsyncIterable<InputLine>,
   entryBytesMax: number,
 ): AsyncGenerator<InputLine> {
-  let open: OpenEntry | undefined;
+  let openEntry: OpenEntry | undefined;
   for await (const { number, bytes } of lines) {
     const text = bytes.length > bracketBytesMax ? '' : bytes.toString('latin1');
-    if (open !== undefined) {
-      open.parts.push(bytes, lineFeed);
-      open.length += bytes.length + 1;
-      if (open.length > entryBytesMax) {
+    if (openEntry !== undefined) {
+      openEntry.parts.push(bytes, lineFeed);
+      openEntry.length += bytes.length + 1;
+      if (openEntry.length > entryBytesMax) {
         throw new CommandFailure(
-          `The entry that starts on line ${open.number} is too large or has no closing brace.`,
+          `The entry that starts on line ${openEntry.number} is too large or has no closing brace.`,
         );
       }
       // Formatters indent an object's closing brace to match its opening brace.
-      if (text.replace(trailingComma, '').trimEnd() !== open.end) continue;
-      yield { number: open.number, bytes: withoutComma(Buffer.concat(open.parts)) };
-      open = undefined;
+      if (text.replace(trailingComma, '').trimEnd() !== openEntry.closingLine) continue;
+      yield { number: openEntry.number, bytes: withoutComma(Buffer.concat(openEntry.parts)) };
+      openEntry = undefined;
     } else if (openObject.test(text)) {
-      open = { number, end: `${space.exec(text)?.[0] ?? ''}}`, parts: [bytes, lineFeed], length: 0 };
+      openEntry = {
+        number,
+        closingLine: `${leadingSpace.exec(text)?.[0] ?? ''}}`,
+        parts: [bytes, lineFeed],
+        length: 0,
+      };
     } else if (!loneBracket.test(text)) {
       yield { number, bytes: withoutBracket(withoutComma(bytes)) };
     }
   }
-  if (open !== undefined) yield { number: open.number, bytes: Buffer.concat(open.parts) };
+  if (openEntry !== undefined) yield { number: openEntry.number, bytes: Buffer.concat(openEntry.parts) };
 }
 
 const lineFeed = Buffer.from('\n');

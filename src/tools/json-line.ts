@@ -39,20 +39,20 @@ const fieldNames = [
   ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version', 'first'],
 ];
 
-export function formatLine(key: KeyVersion & { readonly value: Uint8Array }): string {
-  const { value, contentType = '', expiresAtMs = 0, version, first = 0 } = key;
+export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): string {
+  const { value, contentType = '', expiresAtMs = 0, version, firstIndex = 0 } = entry;
   const collection = decodeCollection({ value, contentType });
   const hash = collection?.kind === 'hash' ? collection : undefined;
   const keyExpiryMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
   const fields = [
-    JSON.stringify(toKeyFields(key.key)).slice(1, -1),
+    JSON.stringify(toKeyFields(entry.key)).slice(1, -1),
     collection === undefined ? valueField(value) : collectionField(collection),
     ...(collection !== undefined || contentType === '' ? [] : [field('content_type', contentType)]),
     ...(keyExpiryMs === 0 ? [] : [field('expires_at_ms', keyExpiryMs)]),
     ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesToJson(hash)}`] : []),
     ...(keyExpiryMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
     ...(version === undefined ? [] : [field('version', version)]),
-    ...(first === 0 ? [] : [field('first', first)]),
+    ...(firstIndex === 0 ? [] : [field('first', firstIndex)]),
   ];
   return `{${fields.join(',')}}\n`;
 }
@@ -60,28 +60,28 @@ export function formatLine(key: KeyVersion & { readonly value: Uint8Array }): st
 /** Parses a line. Throws a `StoreError`, such as `BAD_REQUEST`, that says what is wrong with the line. */
 export function parseLine(line: Uint8Array): KeyVersion {
   const fields = parseFields(line);
-  const text = (name: string): string | undefined => {
+  const stringField = (name: string): string | undefined => {
     const value = fields.get(name);
     if (value === undefined || typeof value === 'string') return value;
     throw invalidEntry(
       `${name} must be a string${name === 'value' ? '; to store JSON, encode it as a string' : ''}`,
     );
   };
-  const [keyText, keyBase64] = [text('key'), text('key_base64')];
+  const [keyText, keyBase64] = [stringField('key'), stringField('key_base64')];
   const key = parseKeyFields({
     ...(keyText === undefined ? {} : { key: keyText }),
     ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
   });
-  const versionText = text('version');
+  const versionText = stringField('version');
   const [dot, ...others] = parseEntityTags(versionText ?? '') ?? [];
   if (versionText !== undefined && (dot === undefined || others.length > 0))
     throw invalidEntry('version must be a single version id (ETag)');
   const version = dot && formatDot(dot);
-  const first = fields.get('first') ?? 0;
-  if (typeof first !== 'number' || !Number.isSafeInteger(first) || first < 0)
+  const firstIndex = fields.get('first') ?? 0;
+  if (typeof firstIndex !== 'number' || !Number.isSafeInteger(firstIndex) || firstIndex < 0)
     throw invalidEntry('first must be the number of preceding elements');
   const content = {
-    ...parseContent(fields, text),
+    ...parseContent(fields, stringField),
     expiresAtMs: parseExpiry(fields.get('expires_at_ms'), 'expires_at_ms'),
   };
   const lastFieldExpiryMs = parseExpiry(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
@@ -89,7 +89,7 @@ export function parseLine(line: Uint8Array): KeyVersion {
     key,
     ...(lastFieldExpiryMs === 0 ? content : withRecordExpiry(content, lastFieldExpiryMs)),
     version,
-    first,
+    firstIndex,
   };
 }
 
@@ -106,7 +106,7 @@ function parseExpiry(value: unknown, name: string): number {
 
 function parseContent(
   fields: ReadonlyMap<string, unknown>,
-  text: (name: string) => string | undefined,
+  stringField: (name: string) => string | undefined,
 ): { readonly value: Uint8Array; readonly contentType: string } {
   const presentFields = ['value', 'value_base64', ...Object.keys(kinds)].filter((name) => fields.has(name));
   const [name] = presentFields;
@@ -118,12 +118,12 @@ function parseContent(
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
   if (expiries !== undefined && name !== 'hash')
     throw invalidEntry('field_expires_at_ms is only valid for a hash');
-  const contentType = text('content_type') ?? '';
+  const contentType = stringField('content_type') ?? '';
   // The content type must be a valid HTTP header value.
   if (!/^[ -~]*$/.test(contentType)) throw invalidEntry('content_type must be printable ASCII');
-  if (name === 'value_base64') return { value: decodeBase64(text(name) ?? '', name), contentType };
+  if (name === 'value_base64') return { value: decodeBase64(stringField(name) ?? '', name), contentType };
   if (name === 'value') {
-    const value = text(name) ?? '';
+    const value = stringField(name) ?? '';
     if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
     throw invalidEntry('value contains an unpaired surrogate; use value_base64');
   }
@@ -189,19 +189,19 @@ function parseFields(line: Uint8Array): ReadonlyMap<string, unknown> {
  * is prefixed with `~` before parsing.
  */
 function parseHashInOrder(json: string): ReadonlyMap<string, unknown> {
-  let marked = '';
-  let copied = 0;
+  let prefixedJson = '';
+  let copiedLength = 0;
   let textStart: number | undefined;
   for (const { 0: token, index } of json.matchAll(quoteOrEscape)) {
     if (token !== '"') continue;
     colon.lastIndex = index + 1;
     if (textStart !== undefined && colon.test(json)) {
-      marked += `${json.slice(copied, textStart)}~`;
-      copied = textStart;
+      prefixedJson += `${json.slice(copiedLength, textStart)}~`;
+      copiedLength = textStart;
     }
     textStart = textStart === undefined ? index + 1 : undefined;
   }
-  const line = JSON.parse(marked + json.slice(copied)) as object;
+  const line = JSON.parse(prefixedJson + json.slice(copiedLength)) as object;
   const [, hash] = Object.entries(line).find(([name]) => name.toLowerCase() === '~hash') ?? [];
   return new Map(Object.entries(hash as object).map(([name, value]) => [name.slice(1), value]));
 }

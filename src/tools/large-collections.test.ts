@@ -90,7 +90,7 @@ function comparable(value: Collection | undefined): unknown {
 async function exported({ port }: Harness): Promise<readonly string[]> {
   using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const lines: string[] = [];
-  const { failure, keys } = await exportKeys({
+  const { failure, keyCount } = await exportKeys({
     client,
     task: new LongTask(),
     prefix: '',
@@ -99,7 +99,7 @@ async function exported({ port }: Harness): Promise<readonly string[]> {
     write: async (part) => void lines.push(await Promise.resolve(formatLine(part))),
   });
   assert.equal(failure, undefined);
-  assert.equal(keys, collections.length);
+  assert.equal(keyCount, collections.length);
   return lines;
 }
 

@@ -88,8 +88,8 @@ function* lineEnds(chunk: Buffer, from: number): Generator<number> {
  * corrupt.
  */
 export async function gunzipIfNeeded(source: Chunks): Promise<Chunks> {
-  const { start, all } = await peek(source);
-  if (start[0] !== 0x1f || start[1] !== 0x8b) return all;
+  const { head, all } = await peek(source);
+  if (head[0] !== 0x1f || head[1] !== 0x8b) return all;
   // Errors reach the caller when it iterates over the result.
   return mapZlibErrors(pipeline(Readable.from(all), createGunzip(), () => undefined));
 }
@@ -107,8 +107,8 @@ async function* mapZlibErrors(chunks: Chunks): AsyncGenerator<Buffer> {
 }
 
 async function* toUtf8(source: Chunks): AsyncGenerator<Buffer> {
-  const { start, all } = await peek(source);
-  const [first, second] = start;
+  const { head, all } = await peek(source);
+  const [first, second] = head;
   const isLittleEndian = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
   const isBigEndian = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0);
   if (isLittleEndian || isBigEndian) {
@@ -117,28 +117,28 @@ async function* toUtf8(source: Chunks): AsyncGenerator<Buffer> {
     yield Buffer.from(decoder.decode());
     return;
   }
-  let skipped = start.length === 3 && first === 0xef && second === 0xbb && start[2] === 0xbf ? 3 : 0;
+  let bomBytesLeft = head.length === 3 && first === 0xef && second === 0xbb && head[2] === 0xbf ? 3 : 0;
   for await (const chunk of all) {
-    const skip = Math.min(skipped, chunk.length);
-    skipped -= skip;
+    const skip = Math.min(bomBytesLeft, chunk.length);
+    bomBytesLeft -= skip;
     yield skip === 0 ? chunk : chunk.subarray(skip);
   }
 }
 
-/** Peeks at the input: `start` is its first three bytes (fewer if it is shorter), and `all` still yields every byte. */
-export async function peek(source: Chunks): Promise<{ readonly start: Buffer; readonly all: Chunks }> {
+/** Peeks at the input: `head` is its first three bytes (fewer if it is shorter), and `all` still yields every byte. */
+export async function peek(source: Chunks): Promise<{ readonly head: Buffer; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
-  const read: Buffer[] = [];
+  const peekedChunks: Buffer[] = [];
   let length = 0;
   while (length < 3) {
     const next = await chunks.next();
     if (next.done === true) break;
-    read.push(next.value);
+    peekedChunks.push(next.value);
     length += next.value.length;
   }
-  const all = async function* (): AsyncGenerator<Buffer> {
-    yield* read;
+  const allChunks = async function* (): AsyncGenerator<Buffer> {
+    yield* peekedChunks;
     for (let next = await chunks.next(); next.done !== true; next = await chunks.next()) yield next.value;
   };
-  return { start: Buffer.concat(read).subarray(0, 3), all: all() };
+  return { head: Buffer.concat(peekedChunks).subarray(0, 3), all: allChunks() };
 }

@@ -29,8 +29,8 @@ export class LongTask {
 
   /** Prints a rate-limited progress line, unless the text is unchanged. */
   show(text: () => string): void {
-    const everyMs = process.stderr.isTTY ? ttyIntervalMs : logIntervalMs;
-    if (performance.now() - this.#printedAtMs < everyMs) return;
+    const intervalMs = process.stderr.isTTY ? ttyIntervalMs : logIntervalMs;
+    if (performance.now() - this.#printedAtMs < intervalMs) return;
     this.#printedAtMs = performance.now();
     const line = text();
     if (line !== this.#lastLine) printProgress(line);
@@ -40,8 +40,8 @@ export class LongTask {
 
 function renderBar(fraction: number): string {
   if (!process.stderr.isTTY) return '';
-  const done = Math.floor(barCells * fraction);
-  return `${'█'.repeat(done)}${'░'.repeat(barCells - done)} `;
+  const filledCells = Math.floor(barCells * fraction);
+  return `${'█'.repeat(filledCells)}${'░'.repeat(barCells - filledCells)} `;
 }
 
 /** Formats the estimated time remaining; empty if there is no estimate yet. */
@@ -56,15 +56,15 @@ const omittedOptions = /^--(?:from|user)(?:=|$)/;
 
 /** Returns the "Resume with:" message: the current command line with `--from` set to `position`. */
 export function formatResumeHint(position: string, args: readonly string[] = process.argv.slice(2)): string {
-  const keptArgs = args.filter((arg, index) => {
+  const resumeArgs = args.filter((arg, index) => {
     const previous = args[index - 1] ?? '';
     return !omittedOptions.test(arg) && !(omittedOptions.test(previous) && !previous.includes('='));
   });
-  return `Resume with: ${formatCommandLine(...keptArgs, '--from', position)}`;
+  return `Resume with: ${formatCommandLine(...resumeArgs, '--from', position)}`;
 }
 
 /** Throws `CommandFailure` if the task has not finished. The message includes the command that resumes the task. */
-export function failUnlessDone({
+export function throwIfUnfinished({
   next,
   failure,
 }: {

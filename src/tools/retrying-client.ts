@@ -29,10 +29,10 @@ const concurrencyMax = 128;
 const connectionsMax = 64;
 
 /** The cluster cannot read or write this key, although it serves other keys. */
-export class KeyRefused extends CommandFailure {}
+export class KeyRefusedError extends CommandFailure {}
 
 /** The key was still unavailable when the retry timeout expired. */
-export class KeyUnavailable extends KeyRefused {}
+export class KeyUnavailableError extends KeyRefusedError {}
 
 export type HttpReply = Extract<NodeReply, { readonly kind: 'answered' }>;
 
@@ -48,7 +48,7 @@ export class RetryingClient implements Disposable {
   }
 
   /**
-   * Retries until it gets a reply that a retry would not change, and returns that reply. When the retry timeout expires, throws `KeyUnavailable`
+   * Retries until it gets a reply that a retry would not change, and returns that reply. When the retry timeout expires, throws `KeyUnavailableError`
    * if the node is ready to serve other requests, and `CommandFailure` otherwise.
    */
   async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<HttpReply> {
@@ -65,7 +65,7 @@ export class RetryingClient implements Disposable {
         return reply;
       if (performance.now() + backoffMs > deadlineMs) {
         const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
-        throw new (isKeySpecific ? KeyUnavailable : CommandFailure)(this.#describe(reply));
+        throw new (isKeySpecific ? KeyUnavailableError : CommandFailure)(this.#describe(reply));
       }
       await sleep(backoffMs);
     }

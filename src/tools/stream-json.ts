@@ -22,20 +22,20 @@ const id = z.string().transform((input, context) => {
   context.addIssue('expected a stream id');
   return z.NEVER;
 });
-const count = z.int().nonnegative();
+const countSchema = z.int().nonnegative();
 
-const group = z
+const groupSchema = z
   .object({
     name: text,
     last_id: id,
-    entries_read: count.nullable(),
-    consumers: z.array(z.tuple([text, count])),
-    pending: z.array(z.tuple([id, text, count, count])),
+    entries_read: countSchema.nullable(),
+    consumers: z.array(z.tuple([text, countSchema])),
+    pending: z.array(z.tuple([id, text, countSchema, countSchema])),
   })
-  .transform(({ name, last_id: lastId, entries_read: read, consumers, pending }) => ({
+  .transform(({ name, last_id: lastId, entries_read: entriesRead, consumers, pending }) => ({
     name,
     lastId,
-    entriesRead: read ?? undefined,
+    entriesRead: entriesRead ?? undefined,
     consumers: consumers.map(([consumerName, seenMs]) => ({ name: consumerName, seenMs })),
     pending: pending.map(([entry, consumer, deliveredMs, deliveries]) => ({
       id: entry,
@@ -45,13 +45,13 @@ const group = z
     })),
   }));
 
-const stream = z
+const streamSchema = z
   .object({
     entries: z.array(z.tuple([id, z.array(text)])),
     last_id: id,
     max_deleted_id: id,
-    entries_added: count,
-    groups: z.array(group),
+    entries_added: countSchema,
+    groups: z.array(groupSchema),
   })
   .transform(
     ({ entries, last_id: lastId, max_deleted_id: maxDeletedId, entries_added: entriesAdded, groups }) =>
@@ -66,7 +66,7 @@ const stream = z
 
 /** Parses a stream; undefined if `json` is not a valid stream. */
 export function parseStreamJson(json: unknown): Stream | undefined {
-  return stream.safeParse(json).data;
+  return streamSchema.safeParse(json).data;
 }
 
 /** Decodes a field, member or item to a string with one character per byte; undefined unless `text` is a well-formed string. */

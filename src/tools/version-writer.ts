@@ -10,7 +10,7 @@ import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { formatErrorReply } from '../program/api-client/reply-fields.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { KeyRefused, type HttpReply, type RetryingClient } from './retrying-client.ts';
+import { KeyRefusedError, type HttpReply, type RetryingClient } from './retrying-client.ts';
 
 /** Maximum size of a collection that is written in one request. Larger collections are written in parts. */
 const singleRequestBytesMax = 512 * 1024;
@@ -27,7 +27,7 @@ export interface KeyVersion {
   /** The causal context. Only keys that keep siblings accept one. An empty context adds a sibling without replacing any. */
   readonly context?: string;
   /** If the value is a part of a collection, the index of the part's first element. */
-  readonly first?: number | undefined;
+  readonly firstIndex?: number | undefined;
 }
 
 /**
@@ -59,24 +59,24 @@ export function formatCounts({
 }
 
 /**
- * Writes one version of a key. A large collection is written in parts. Throws `KeyRefused` if the cluster rejects the key, or another
+ * Writes one version of a key. A large collection is written in parts. Throws `KeyRefusedError` if the cluster rejects the key, or another
  * `CommandFailure` if the node is unavailable.
  */
 export async function writeVersion(client: RetryingClient, write: KeyVersion): Promise<ImportOutcome> {
-  const { value, contentType = '', first = 0 } = write;
+  const { value, contentType = '', firstIndex = 0 } = write;
   const isLarge = value !== undefined && value.length > singleRequestBytesMax;
   const collection = isLarge ? decodeCollection({ value, contentType }, Infinity) : undefined;
   if (collection !== undefined) return await writeParts(client, write, splitIntoChunks(collection));
-  if (first === 0) return await writeInOneRequest(client, write);
-  const added = await appendPart(client, write, first);
-  return added === 'duplicate' ? 'written' : added;
+  if (firstIndex === 0) return await writeInOneRequest(client, write);
+  const appendOutcome = await appendPart(client, write, firstIndex);
+  return appendOutcome === 'duplicate' ? 'written' : appendOutcome;
 }
 
 /** The value exceeds the size limit of the cluster. */
-class ValueTooLarge extends KeyRefused {}
+class ValueTooLargeError extends KeyRefusedError {}
 
 /** Some elements are too large for the cluster; all other elements were written. */
-export class ElementsSkipped extends KeyRefused {
+export class ElementsSkippedError extends KeyRefusedError {
   readonly count: number;
 
   constructor(count: number, reason: string) {
@@ -85,34 +85,36 @@ export class ElementsSkipped extends KeyRefused {
   }
 }
 
-/** Writes a collection part by part. Throws `ElementsSkipped` for oversized elements, after writing the rest. */
+/** Writes a collection part by part. Throws `ElementsSkippedError` for oversized elements, after writing the rest. */
 export async function writeParts(
   client: RetryingClient,
   write: Omit<KeyVersion, 'value'>,
   parts: Iterable<CollectionChunk> | AsyncIterable<CollectionChunk>,
 ): Promise<ImportOutcome> {
-  let written: ImportOutcome | undefined;
-  let [skipped, reason] = [0, ''];
+  let outcome: ImportOutcome | undefined;
+  let [skippedCount, reason] = [0, ''];
   for await (const { value, contentType, start, end } of parts) {
-    const first = (write.first ?? 0) + start - skipped;
+    const firstIndex = (write.firstIndex ?? 0) + start - skippedCount;
     const part = { ...write, value, contentType };
-    let next: ImportOutcome | 'duplicate';
+    let partOutcome: ImportOutcome | 'duplicate';
     try {
-      next = first === 0 ? await writeInOneRequest(client, part) : await appendPart(client, part, first);
+      partOutcome =
+        firstIndex === 0 ? await writeInOneRequest(client, part) : await appendPart(client, part, firstIndex);
     } catch (error) {
-      if (!(error instanceof ValueTooLarge)) throw error;
-      [skipped, reason] = [skipped + end - start, error.message];
+      if (!(error instanceof ValueTooLargeError)) throw error;
+      [skippedCount, reason] = [skippedCount + end - start, error.message];
       continue;
     }
-    if (next === 'expired') return next;
-    if (next === 'duplicate') continue;
+    if (partOutcome === 'expired') return partOutcome;
+    if (partOutcome === 'duplicate') continue;
     // When an interrupted import is resumed, `newer` is expected for the first parts. But once a part has been written, `newer` means that
     // a client modified the key.
-    if (next === 'newer' && written === 'written') throw new KeyRefused(concurrentModificationMessage);
-    written = next === 'written' ? next : (written ?? next);
+    if (partOutcome === 'newer' && outcome === 'written')
+      throw new KeyRefusedError(concurrentModificationMessage);
+    outcome = partOutcome === 'written' ? partOutcome : (outcome ?? partOutcome);
   }
-  if (skipped > 0) throw new ElementsSkipped(skipped, reason);
-  return written ?? 'newer';
+  if (skippedCount > 0) throw new ElementsSkippedError(skippedCount, reason);
+  return outcome ?? 'newer';
 }
 
 /** The error message for a collection that a client modified while its parts were being imported. */
@@ -123,17 +125,17 @@ export const concurrentModificationMessage =
 async function appendPart(
   client: RetryingClient,
   write: KeyVersion,
-  first: number,
+  firstIndex: number,
 ): Promise<'written' | 'duplicate' | 'newer'> {
   const { key, value = new Uint8Array(0), contentType = '', version } = write;
   const part = decodeCollection({ value, contentType });
-  if (part === undefined) throw new KeyRefused('only a collection can be written in parts');
+  if (part === undefined) throw new KeyRefusedError('only a collection can be written in parts');
   const reply = await client.send({
     method: 'POST',
     path: keyPath(key),
     headers: {
       'content-type': contentType,
-      'content-range': `items ${first}-${first + part.size - 1}/*`,
+      'content-range': `items ${firstIndex}-${firstIndex + part.size - 1}/*`,
       ...(version === undefined ? {} : { 'x-unless-newer-than': `"${version}"` }),
     },
     body: value,
@@ -150,11 +152,11 @@ async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Pro
     // survive. Sending an empty causal context makes the cluster reject the writes in that case.
     const siblings = decodeSiblings(value)?.siblings ?? [];
     const emptyContext = siblings.length > 1 ? { context: '' } : {};
-    const written: ImportOutcome[] = [];
+    const outcomes: ImportOutcome[] = [];
     for (const sibling of siblings) {
-      written.push(await writeVersion(client, { key, ...sibling, ...emptyContext }));
+      outcomes.push(await writeVersion(client, { key, ...sibling, ...emptyContext }));
     }
-    return written.includes('written') ? 'written' : 'expired';
+    return outcomes.includes('written') ? 'written' : 'expired';
   }
   const reply = await client.send({
     method: value === undefined ? 'DELETE' : 'PUT',
@@ -184,9 +186,9 @@ async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Pro
   throw toKeyRefused(reply);
 }
 
-function toKeyRefused({ status, body }: HttpReply): KeyRefused {
+function toKeyRefused({ status, body }: HttpReply): KeyRefusedError {
   const reason = formatErrorReply(status, body);
-  return status === 413 ? new ValueTooLarge(reason) : new KeyRefused(reason);
+  return status === 413 ? new ValueTooLargeError(reason) : new KeyRefusedError(reason);
 }
 
 /** Whether the write is a delete. For a key that keeps siblings, a delete is a value with a causal context but no siblings. */
@@ -202,7 +204,7 @@ async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boole
 }
 
 /** Throws `CommandFailure` if many keys have been rejected and they outnumber the other keys. The cause then probably affects all keys. */
-export function checkRefusals(message: string, refused: number, others: number): void {
-  if (refused < programLimits.importErrorsMax || refused <= others) return;
-  throw new CommandFailure(`${refused} ${message}; the rest were not attempted.`);
+export function checkRefusals(message: string, refusedCount: number, otherCount: number): void {
+  if (refusedCount < programLimits.importErrorsMax || refusedCount <= otherCount) return;
+  throw new CommandFailure(`${refusedCount} ${message}; the rest were not attempted.`);
 }

@@ -14,7 +14,7 @@ import { isStdoutOpen, printDiagnostic } from '../../program/terminal.ts';
 import { exportKeys } from '../../tools/export-keys.ts';
 import type { ExportedPart } from '../../tools/expired-field-filter.ts';
 import { formatLine } from '../../tools/json-line.ts';
-import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { CommandWriter } from '../../tools/redis-migration/command-writer.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
@@ -79,7 +79,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isStdoutOpen()) return;
-  const { keys, isPartial, wasMigrating } = result;
+  const { keyCount, isPartial, wasMigrating } = result;
   if (file !== undefined && output.errored === null) {
     output.end();
     await finished(output);
@@ -87,7 +87,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
     // A full disk may have left a partial line. Remove it, since a resumed export would append its first line to that fragment.
     await truncate(file, writtenBytes);
   }
-  printDiagnostic(`${keys} keys exported`);
+  printDiagnostic(`${keyCount} keys exported`);
   if (isPartial)
     printDiagnostic('This user lacks permission to read some keys. Only the readable keys were exported.');
   if (wasMigrating) {
@@ -96,7 +96,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
         'Export again once "mini-dynamo settings" no longer shows the migration.',
     );
   }
-  failUnlessDone(result);
+  throwIfUnfinished(result);
   if (failedCount > 0)
     throw new CommandFailure(`${failedCount} keys could not be read, and are not in the export.`);
 }

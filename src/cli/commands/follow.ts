@@ -73,12 +73,12 @@ async function followServer(
   options: FollowCommandOptions,
 ): Promise<void> {
   const {
-    copied,
+    copiedCount,
     refused: refusedKeys,
-    extra,
+    extraCount,
     lost: lostKeys,
     isSynced,
-    silentMs,
+    unresponsiveMs,
   } = await follow({
     ...nodeOptions(options),
     ...{ server, task, folder: options.folder },
@@ -88,14 +88,14 @@ async function followServer(
   const [firstLost] = lostKeys;
   const isCaughtUp = isSynced && firstLost === undefined;
   printLine(
-    `${copied} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
+    `${copiedCount} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
   );
   if (!isSynced)
     throw new CommandFailure(
       'Interrupted before all keys were copied. Run the same command to resume or start over.',
     );
-  if (silentMs > 0) {
-    const seconds = Math.round(silentMs / 1000);
+  if (unresponsiveMs > 0) {
+    const seconds = Math.round(unresponsiveMs / 1000);
     throw new CommandFailure(
       `The server has not responded for ${seconds} s. Writes that it accepted in that time are missing.`,
     );
@@ -107,7 +107,7 @@ async function followServer(
           `Some copied keys, such as ${firstLost}, are now missing from the cluster. Run the same command to copy all keys again.`,
         ]),
     ...(refusedKeys.size === 0 ? [] : [`${refusedKeys.size} keys could not be written.`]),
-    ...(extra === 0 ? [] : [`${extra} keys exist in the cluster but not on the server.`]),
+    ...(extraCount === 0 ? [] : [`${extraCount} keys exist in the cluster but not on the server.`]),
   ];
   if (refusedKeys.size > 0) for (const [key, reason] of refusedKeys) printDiagnostic(`${key}: ${reason}`);
   if (problems.length === 0) return;
@@ -126,11 +126,11 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
   const onDifference = (key: string, reason: string): void => {
     if (printedKeys++ < printedKeysMax) printLine(`${key}: ${reason}`);
   };
-  const { equal, different, busy } = await compareStores({ server, cluster, task, onDifference });
+  const { equal, different, inconclusive } = await compareStores({ server, cluster, task, onDifference });
   const busyNote =
-    busy === 0
+    inconclusive === 0
       ? ''
-      : ` ${busy} keys kept changing during the comparison: check again when the server is idle.`;
+      : ` ${inconclusive} keys kept changing during the comparison: check again when the server is idle.`;
   printLine(`${equal} keys are equal, ${different} differ.${busyNote}`);
   if (different > 0 && options.skip !== true)
     throw new CommandFailure('The data in the cluster differs from the data on the server.');

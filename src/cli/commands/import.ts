@@ -12,7 +12,7 @@ import { programLimits } from '../../program/program-limits.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import { toImportEntries, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
 import { splitJsonEntries } from '../../tools/json-entries.ts';
-import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
 import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.ts';
@@ -66,7 +66,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   using client = new RetryingClient(address);
   using sender = new CommandSender({ address, login: getCredentials() });
   let bytesRead = 0;
-  const open = async (): Promise<{ readonly start: Buffer; readonly all: Chunks }> => {
+  const open = async (): Promise<{ readonly head: Buffer; readonly all: Chunks }> => {
     bytesRead = 0;
     const source = async function* (): AsyncGenerator<Buffer> {
       for await (const chunk of chunks()) {
@@ -78,7 +78,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   };
   const progress = (): number => (bytes === 0 ? 0 : bytesRead / bytes);
   const firstPass = await open();
-  const isRedisFormat = isRedisFile(firstPass.start);
+  const isRedisFormat = isRedisFile(firstPass.head);
   let entries: AsyncIterable<ImportEntry>;
   if (isRedisFormat) {
     const expiries = new DeferredExpiries();
@@ -91,8 +91,8 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
         if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
       }
     }
-    const { all } = file === undefined ? firstPass : await open();
-    entries = readRedisFile(all, { sender, expiries });
+    const { all: allChunks } = file === undefined ? firstPass : await open();
+    entries = readRedisFile(allChunks, { sender, expiries });
   } else {
     const bytesMax = programLimits.importLineBytesMax;
     entries = toImportEntries(splitJsonEntries(readLines(firstPass.all, bytesMax), bytesMax));
@@ -113,7 +113,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   printLine(formatCounts(counts));
   for (const error of errors) printDiagnostic(error);
   if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
-  failUnlessDone(result);
+  throwIfUnfinished(result);
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
   const mayBeEmpty = isRedisFormat || options.from > 1 || file?.endsWith('.incr.aof') === true;
   // Empty input causes a warning, not an error, since exporting an empty cluster produces an empty file.

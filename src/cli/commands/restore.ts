@@ -18,7 +18,7 @@ import {
   readManifest,
   type BackupManifest,
 } from '../../tools/backup/backup-manifest.ts';
-import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { mergeBackup } from '../../tools/backup/merge-backup.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { restoreFolders, type RestoreTarget } from '../../tools/backup/restore-folders.ts';
@@ -113,7 +113,7 @@ async function merge(
   const { counts, refused } = result;
   printLine(formatCounts(counts));
   refused.lines.forEach(printDiagnostic);
-  failUnlessDone(result);
+  throwIfUnfinished(result);
   if (refused.count > 0) throw new CommandFailure(`${refused.count} keys were not written.`);
 }
 

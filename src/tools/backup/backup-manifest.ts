@@ -118,14 +118,14 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
     ...manifest,
     record: JSON.parse(serializeClusterRecord(manifest.record)) as unknown,
   });
-  const temporary = join(folder, pendingManifestName);
+  const temporaryPath = join(folder, pendingManifestName);
   {
-    await using file = await open(temporary, 'r+');
+    await using file = await open(temporaryPath, 'r+');
     // The manifest names each node too, so it is longer than the list that it overwrites.
     await file.writeFile(`${text}\n`);
     await file.sync();
   }
-  await rename(temporary, join(folder, manifestName));
+  await rename(temporaryPath, join(folder, manifestName));
   await syncFolder(folder);
 }
 
@@ -171,14 +171,14 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
 }
 
 /**
- * Verifies the size and checksum of each file, and throws `CommandFailure` at the first mismatch. If `copiedTo` is given, verifies the
+ * Verifies the size and checksum of each file, and throws `CommandFailure` at the first mismatch. If `copyFolder` is given, verifies the
  * copies in that folder instead, but errors still name the original file.
  */
 export async function verifyFiles(
   folder: string,
   nodes: readonly NodeBackup[],
   task: LongTask,
-  copiedTo?: string,
+  copyFolder?: string,
 ): Promise<void> {
   const files = nodes.flatMap(({ id, files: nodeFiles }) => nodeFiles.map((file) => ({ id, file })));
   const bytes = files.reduce((sum, { file }) => sum + file.bytes, 0);
@@ -186,7 +186,7 @@ export async function verifyFiles(
   for (const { id, file } of files) {
     if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
     task.progress(checkedBytes / bytes, () => 'verifying the backup');
-    await verifyFile(join(copiedTo ?? join(folder, id), file.path), file, join(folder, id, file.path));
+    await verifyFile(join(copyFolder ?? join(folder, id), file.path), file, join(folder, id, file.path));
     checkedBytes += file.bytes;
   }
 }

@@ -30,7 +30,7 @@ export interface PruneResult {
 interface ClusterIdentity {
   readonly id: string | undefined;
   /** The fingerprint of the initial placement. */
-  readonly founding: number;
+  readonly placementFingerprint: number;
   /** The id and the address of each member. */
   readonly members: readonly string[];
 }
@@ -62,8 +62,8 @@ export class BackupSeries {
   async removeInterrupted(): Promise<readonly string[]> {
     if (!existsSync(this.#folder)) return [];
     const folders = (await this.#listBackups()).map((name) => join(this.#folder, name));
-    const cleared = await Promise.all(folders.map((folder) => removeInterruptedBackup(folder)));
-    const removed = folders.filter((_, index) => cleared[index]);
+    const wereRemoved = await Promise.all(folders.map((folder) => removeInterruptedBackup(folder)));
+    const removed = folders.filter((_, index) => wereRemoved[index]);
     // A folder stays if somebody has put other files into it.
     await Promise.allSettled(removed.map((folder) => rmdir(folder)));
     return removed;
@@ -73,16 +73,16 @@ export class BackupSeries {
   async rotate(name: string, keep: number): Promise<PruneResult> {
     await this.#linkLatest(name);
     const identity = await readClusterIdentity(join(this.#folder, name));
-    const sameCluster: string[] = [];
+    const sameClusterFolders: string[] = [];
     const retained: PruneResult['retained'][number][] = [];
     // The new backup is treated as the newest, even if the clock was set back.
-    for (const other of (await this.#listBackups()).filter((candidate) => candidate !== name)) {
-      const folder = join(this.#folder, other);
+    for (const otherName of (await this.#listBackups()).filter((candidate) => candidate !== name)) {
+      const folder = join(this.#folder, otherName);
       const reason = await reasonToKeep(folder, identity);
-      if (reason === undefined) sameCluster.push(folder);
+      if (reason === undefined) sameClusterFolders.push(folder);
       else retained.push({ folder, reason });
     }
-    const removed = sameCluster.slice(keep - 1);
+    const removed = sameClusterFolders.slice(keep - 1);
     for (const folder of removed) {
       // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
       await rm(join(folder, manifestName), { force: true });
@@ -128,8 +128,8 @@ export class BackupSeries {
 }
 
 async function readClusterIdentity(folder: string): Promise<ClusterIdentity> {
-  const { id, founding, members } = (await readManifest(folder)).record;
-  return { id, founding, members: members.map((member) => `${member.id} ${member.address}`) };
+  const { id, founding: placementFingerprint, members } = (await readManifest(folder)).record;
+  return { id, placementFingerprint, members: members.map((member) => `${member.id} ${member.address}`) };
 }
 
 /**
@@ -147,7 +147,8 @@ async function reasonToKeep(folder: string, current: ClusterIdentity): Promise<s
   }
   // A cluster below compatibility level 5 has no id, and must still be able to prune its backups.
   const isSimilar =
-    other.founding === current.founding && other.members.some((member) => current.members.includes(member));
+    other.placementFingerprint === current.placementFingerprint &&
+    other.members.some((member) => current.members.includes(member));
   return current.id === undefined && isSimilar
     ? undefined
     : 'it has no cluster id, so it may be of another cluster';

@@ -16,7 +16,7 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest } from './backup-manifest.ts';
 import { openBackup, readCollectionParts } from './backup-folders.ts';
 import type { LongTask } from '../long-task.ts';
-import { forEachConcurrently, KeyRefused, type RetryingClient } from '../retrying-client.ts';
+import { forEachConcurrently, KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
 import {
   checkRefusals,
@@ -27,8 +27,8 @@ import {
   type ImportOutcome,
 } from '../version-writer.ts';
 
-const batchRecords = 1_000;
-const batchBytes = 4 * 1024 * 1024;
+const batchRecordsMax = 1_000;
+const batchBytesMax = 4 * 1024 * 1024;
 
 export interface MergeOptions {
   readonly folder: string;
@@ -60,9 +60,9 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   await using records = await openBackup(folders, partitions);
   const counts: Record<ImportOutcome, number> = { ...zeroCounts };
   const refused = new RefusedKeys();
-  const { groups = [], wholeGroups = [], siblings = [] } = manifest.record.settings ?? {};
+  const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
-  const isMigrating = groups.some((name) => !wholeGroups.includes(name));
+  const isMigrating = groups.some((name) => !migratedGroups.includes(name));
   const write = async (content: KeyContent): Promise<void> => {
     const { key, version: stored } = content;
     const { dot, tombstone, contentType, expiresAtMs, value } = stored;
@@ -87,7 +87,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
           : await writeParts(client, { key, version, expiresAtMs }, parts);
       counts[outcome]++;
     } catch (error) {
-      if (!(error instanceof KeyRefused) && !(error instanceof StoreError)) throw error;
+      if (!(error instanceof KeyRefusedError) && !(error instanceof StoreError)) throw error;
       refused.add(key, error.message);
     }
   };
@@ -136,7 +136,7 @@ async function* readBatches(
     for await (const page of records.readBatches(partition)) {
       batch.push(...page);
       bytes += page.reduce((sum, record) => sum + record.length, 0);
-      if (batch.length < batchRecords && bytes < batchBytes) continue;
+      if (batch.length < batchRecordsMax && bytes < batchBytesMax) continue;
       yield { records: batch, next: partition };
       batch = [];
       bytes = 0;

@@ -50,7 +50,7 @@ const nonStoreEntry =
   /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
 
 /** When running as root, chowns the restored files to the data directory's owner, such as a service account. */
-async function chownToOwnerOf(dataDirectory: string, folder: string): Promise<void> {
+async function chownToDirectoryOwner(dataDirectory: string, folder: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(dataDirectory);
   for (const name of ['', ...(await readdir(folder, { recursive: true }))]) {
@@ -96,33 +96,33 @@ async function stageFiles(
   target: RestoreTarget,
 ): Promise<void> {
   const { node, dataDirectory } = target;
-  const staging = join(dataDirectory, stagingName);
-  await rm(staging, { recursive: true, force: true });
-  await mkdir(staging, { recursive: true });
+  const stagingFolder = join(dataDirectory, stagingName);
+  await rm(stagingFolder, { recursive: true, force: true });
+  await mkdir(stagingFolder, { recursive: true });
   for (const { path } of node.files) {
     if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
-    const to = join(staging, path);
-    await mkdir(dirname(to), { recursive: true });
+    const targetPath = join(stagingFolder, path);
+    await mkdir(dirname(targetPath), { recursive: true });
     try {
-      await copyFile(join(folder, node.id, path), to, constants.COPYFILE_FICLONE);
+      await copyFile(join(folder, node.id, path), targetPath, constants.COPYFILE_FICLONE);
       // The backup's files may be read-only, but the node must be able to append to its copies.
-      await chmod(to, 0o600);
+      await chmod(targetPath, 0o600);
     } catch (error) {
       // `verifyFiles` reports missing files below.
       if (errnoOf(error) !== 'ENOENT') throw error;
       continue;
     }
-    await using file = await open(to, 'r+');
+    await using file = await open(targetPath, 'r+');
     await file.sync();
   }
   // Verify the copies rather than the originals, to also detect corruption during copying.
-  await verifyFiles(folder, [node], task, staging);
+  await verifyFiles(folder, [node], task, stagingFolder);
   const isFullRestore = isWholeCluster || targets.length === manifest.record.members.length;
   const record = isFullRestore ? restoredClusterRecord(manifest) : undefined;
-  await writeClusterFile(staging, target, { record, replicas: manifest.replicas });
-  await chownToOwnerOf(dataDirectory, staging);
+  await writeClusterFile(stagingFolder, target, { record, replicas: manifest.replicas });
+  await chownToDirectoryOwner(dataDirectory, stagingFolder);
   for (const name of new Set([...node.files.map(({ path }) => dirname(path)), '.'])) {
-    await syncFolder(join(staging, name));
+    await syncFolder(join(stagingFolder, name));
   }
 }
 
@@ -130,21 +130,21 @@ async function stageFiles(
  * Writes the cluster record if all members are restored together. A member that is restored alone learns the
  * record from its peers.
  *
- * A member that starts empty is recorded as not authoritative for any partition (`vouched` is empty). Otherwise it would look like a new
+ * A member that starts empty is recorded as not authoritative for any partition (`authoritativePartitions` is empty). Otherwise it would look like a new
  * node, and its "not found" replies would count towards read quorums.
  */
 async function writeClusterFile(
-  staging: string,
+  stagingFolder: string,
   { node, startsEmpty }: RestoreTarget,
   { record, replicas }: { readonly record: ClusterRecord | undefined; readonly replicas: number },
 ): Promise<void> {
   if (record === undefined && !startsEmpty) return;
   const isAuthoritative = record !== undefined && !startsEmpty;
-  const vouched = isAuthoritative
+  const authoritativePartitions = isAuthoritative
     ? initialAuthority(undefined, toPlacement(record, replicas), node.id)
     : new Set<number>();
-  const file = await ClusterFile.open(new FileDisk({ root: staging }));
-  await file.update(() => ({ ...(record && toStoredFields(record)), vouched }));
+  const file = await ClusterFile.open(new FileDisk({ root: stagingFolder }));
+  await file.update(() => ({ ...(record && toStoredFields(record)), vouched: authoritativePartitions }));
 }
 
 /** The cluster record for the restored members; undefined if the cluster still had its initial record. */
@@ -168,13 +168,13 @@ async function installStagedFiles(dataDirectory: string): Promise<readonly strin
   );
   if (existing.length > 0) {
     await mkdir(replacedFolder);
-    await chownToOwnerOf(dataDirectory, replacedFolder);
+    await chownToDirectoryOwner(dataDirectory, replacedFolder);
   }
   for (const name of existing) await rename(join(dataDirectory, name), join(replacedFolder, name));
-  const staging = join(dataDirectory, stagingName);
+  const stagingFolder = join(dataDirectory, stagingName);
   const priority = (name: string): number => ['log', partitionerMarkerPath].indexOf(name);
-  const names = (await readdir(staging)).toSorted((left, right) => priority(right) - priority(left));
-  for (const name of names) await rename(join(staging, name), join(dataDirectory, name));
+  const names = (await readdir(stagingFolder)).toSorted((left, right) => priority(right) - priority(left));
+  for (const name of names) await rename(join(stagingFolder, name), join(dataDirectory, name));
   await syncFolder(dataDirectory);
   return existing.length > 0 ? [replacedFolder] : [];
 }

@@ -30,7 +30,7 @@ import {
   type BackupFile,
   type NodeBackup,
 } from './backup-manifest.ts';
-import { ConsistentCutCoordinator } from './consistent-cut.ts';
+import { ConsistentCutCoordinator } from './consistent-cut-coordinator.ts';
 import { removeInterruptedBackup } from './interrupted-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 
@@ -51,7 +51,7 @@ export interface TakeBackupOptions {
   readonly nodes: readonly InspectedNode[];
   /** The write quorum W: each acknowledged write is on at least this many members. */
   readonly writeQuorum: number;
-  readonly onNode: (node: NodeBackup, linked: number) => void;
+  readonly onNode: (node: NodeBackup, linkedCount: number) => void;
 }
 
 /** Takes a backup. On failure, removes the partial backup and throws a `CommandFailure` that names each failed node. */
@@ -61,7 +61,7 @@ export async function takeBackup({
   writeQuorum,
   onNode,
 }: TakeBackupOptions): Promise<BackupResult> {
-  const made = new Date().toISOString();
+  const startedAt = new Date().toISOString();
   await lockFolder(folder);
   let release: ReleaseLock | undefined;
   try {
@@ -76,8 +76,8 @@ export async function takeBackup({
     }
     const { replicas, level = newest.copy.record.level } = newest.copy;
     const record = { ...newest.copy.record, level };
-    const owners = JSON.stringify(record.owners);
-    if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== owners)) {
+    const placementJson = JSON.stringify(record.owners);
+    if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== placementJson)) {
       // A key may have moved from a node that was copied later to a node that was copied earlier, and so be in neither copy.
       throw new CommandFailure(
         'Partitions moved while the nodes were being copied, so some keys could be missing.',
@@ -86,7 +86,7 @@ export async function takeBackup({
     const nodeBackups = copies.map(({ backup }) => backup);
     const missing = findMissingMembers({ record, nodes: nodeBackups });
     const isComplete = missing.length < writeQuorum;
-    await writeManifest(folder, { made, replicas, isComplete, record, nodes: nodeBackups });
+    await writeManifest(folder, { made: startedAt, replicas, isComplete, record, nodes: nodeBackups });
     return { nodes: nodeBackups, missing };
   } catch (error) {
     for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true, force: true });
@@ -100,9 +100,9 @@ export async function takeBackup({
 async function lockFolder(folder: string): Promise<void> {
   await removeInterruptedBackup(folder);
   await mkdir(folder, { recursive: true });
-  const isFirst = await beginManifest(folder);
-  if (isFirst && (await readdir(folder)).length === 1) return;
-  if (isFirst) await abortManifest(folder);
+  const isLocked = await beginManifest(folder);
+  if (isLocked && (await readdir(folder)).length === 1) return;
+  if (isLocked) await abortManifest(folder);
   throw new PermanentFailure(`${folder} is not empty. Choose a new folder for the backup.`);
 }
 
@@ -113,41 +113,41 @@ interface CopiedNode {
 
 type Destination = Pick<TakeBackupOptions, 'onNode'> & { readonly backupFolder: string };
 
-/** Requests a copy from each node, makes all copies end at the same moment (consistent-cut.ts), and collects their files. */
+/** Requests a copy from each node, makes all copies end at the same moment (consistent-cut-coordinator.ts), and collects their files. */
 async function copyNodes(
   nodes: readonly InspectedNode[],
   destination: Destination,
 ): Promise<readonly CopiedNode[]> {
   const input = nodes.length > 1 ? { query: { moment: 'common' } } : {};
-  const starts = await Promise.allSettled(
+  const startResults = await Promise.allSettled(
     nodes.map(async (node) => ({ node, job: await callRoute(node, 'POST /debug/backup', input) })),
   );
-  const started = fulfilledValues(starts);
+  const jobs = fulfilledValues(startResults);
   let isAnyCopyFinished = false;
-  const copying = Promise.allSettled(
-    started.map(async ({ node, job }) => {
+  const copiesFinished = Promise.allSettled(
+    jobs.map(async ({ node, job }) => {
       const copy = await pollJob(node, 'backup', job).finally(() => (isAnyCopyFinished = true));
       return { node, copy };
     }),
   );
-  using moment = new ConsistentCutCoordinator(nodes.length > 1 ? started.map(({ node }) => node) : []);
-  const marking =
-    started.length < nodes.length ? Promise.resolve(false) : moment.mark(() => isAnyCopyFinished);
-  const [marked] = await Promise.allSettled([marking]);
-  await Promise.allSettled([moment.finish()]);
-  const copyResults = await copying;
+  using coordinator = new ConsistentCutCoordinator(nodes.length > 1 ? jobs.map(({ node }) => node) : []);
+  const markPromise =
+    jobs.length < nodes.length ? Promise.resolve(false) : coordinator.mark(() => isAnyCopyFinished);
+  const [markResult] = await Promise.allSettled([markPromise]);
+  await Promise.allSettled([coordinator.finish()]);
+  const copyResults = await copiesFinished;
   try {
-    throwIfAnyFailed([...starts, ...copyResults, marked]);
-    if (marked.status === 'fulfilled' && !marked.value) {
+    throwIfAnyFailed([...startResults, ...copyResults, markResult]);
+    if (markResult.status === 'fulfilled' && !markResult.value) {
       throw new CommandFailure(
         'A node finished its copy before the others, so the backup could contain a partial transaction.',
       );
     }
-    const copied = await Promise.allSettled(
+    const collectResults = await Promise.allSettled(
       fulfilledValues(copyResults).map(({ node, copy }) => collectFiles(node, copy, destination)),
     );
-    throwIfAnyFailed(copied);
-    return fulfilledValues(copied);
+    throwIfAnyFailed(collectResults);
+    return fulfilledValues(collectResults);
   } finally {
     await Promise.all(
       // If this request fails, the node removes its copy automatically after a timeout.
@@ -175,31 +175,31 @@ async function collectFiles(
   const folder = join(backupFolder, copy.id);
   await recordNodeFolder(backupFolder, copy.id);
   await createNodeFolder(node, copy.id, folder);
-  const linked = new Set<string>();
+  const linkedPaths = new Set<string>();
   // Link all files before computing any checksum. Checksums are slow, and the node removes its copy after a period without requests for it.
   for (const { path } of copy.files) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
-    if (await tryLink(join(copy.folder, path), join(folder, path))) linked.add(path);
+    if (await tryLink(join(copy.folder, path), join(folder, path))) linkedPaths.add(path);
   }
   using client = new RetryingClient(node.address);
   const files: BackupFile[] = [];
   for (const file of copy.files) {
-    const to = join(folder, file.path);
-    if (!linked.has(file.path)) {
-      await fetchFile(client, { copy: copy.copy, ...file }, to).catch((error: unknown) => {
+    const targetPath = join(folder, file.path);
+    if (!linkedPaths.has(file.path)) {
+      await fetchFile(client, { copy: copy.copy, ...file }, targetPath).catch((error: unknown) => {
         const isDestinationFull = ['ENOSPC', 'EDQUOT'].includes(errnoOf(error) ?? '');
         throw new CommandFailure(`${isDestinationFull ? backupFolder : node.name}: ${describeCause(error)}`, {
           cause: error,
         });
       });
     }
-    files.push({ ...file, sha256: await computeSha256(to) });
+    files.push({ ...file, sha256: await computeSha256(targetPath) });
   }
   for (const name of new Set([...copy.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(folder, name));
   }
   const backup = { id: copy.id, files };
-  onNode(backup, linked.size);
+  onNode(backup, linkedPaths.size);
   return { copy, backup };
 }
 
@@ -238,9 +238,9 @@ async function tryLink(from: string, to: string): Promise<boolean> {
 async function fetchFile(
   client: RetryingClient,
   file: { readonly copy: string; readonly path: string; readonly bytes: number },
-  to: string,
+  targetPath: string,
 ): Promise<void> {
-  await using target = await open(to, 'wx');
+  await using target = await open(targetPath, 'wx');
   for (let receivedBytes = 0; receivedBytes < file.bytes;) {
     const query = new URLSearchParams({ copy: file.copy, path: file.path, from: String(receivedBytes) });
     const reply = await client.send({ method: 'GET', path: `/debug/backup/file?${query.toString()}` });

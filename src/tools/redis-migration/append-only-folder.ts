@@ -47,21 +47,24 @@ export function parseManifest(text: string, path: string): readonly string[] {
       `Line ${index + 1} of ${path} is truncated or corrupt: expected the fields "file", "seq" and "type" (b, i or h).`,
     );
   });
-  const [bases = [], increments = []] = ['b', 'i'].map((fileType) =>
+  const [baseFiles = [], incrementalFiles = []] = ['b', 'i'].map((fileType) =>
     lines.filter(({ type }) => type === fileType),
   );
-  if (bases.length > 1) throw new UsageFailure(`${path} lists more than one base file.`);
-  if (increments.some(({ sequence }, at) => sequence <= (increments[at - 1]?.sequence ?? 0)))
+  if (baseFiles.length > 1) throw new UsageFailure(`${path} lists more than one base file.`);
+  if (
+    incrementalFiles.some(({ sequence }, index) => sequence <= (incrementalFiles[index - 1]?.sequence ?? 0))
+  )
     throw new UsageFailure(`${path} lists incremental files out of order or more than once.`);
-  if (bases.length + increments.length === 0)
+  if (baseFiles.length + incrementalFiles.length === 0)
     throw new UsageFailure(`${path} lists no base or incremental file.`);
-  return [...bases, ...increments].map(({ file }) => file);
+  return [...baseFiles, ...incrementalFiles].map(({ file }) => file);
 }
 
 function parseLine(line: string): ManifestLine | undefined {
   const args = splitInlineArguments(Buffer.from(line))?.map(String) ?? [];
   const pairs = new Map<string, string | undefined>();
-  for (let at = 0; at < args.length; at += 2) pairs.set(args[at]?.toLowerCase() ?? '', args[at + 1]);
+  for (let index = 0; index < args.length; index += 2)
+    pairs.set(args[index]?.toLowerCase() ?? '', args[index + 1]);
   const [file, sequence = '', type = ''] = ['file', 'seq', 'type'].map((name) => pairs.get(name));
   // A duplicate field is rejected, because it means that a newline is missing between two lines.
   const isValid = pairs.size * 2 === args.length && /^\d+$/.test(sequence) && /^[bih]$/i.test(type);

@@ -8,7 +8,7 @@
  */
 
 import type { DatabaseClients } from './database-clients.ts';
-import { KeyRefused } from '../retrying-client.ts';
+import { KeyRefusedError } from '../retrying-client.ts';
 import { fieldArgs, groupByExpiry } from './field-args.ts';
 import { RedisError, type RedisReply, type Arg } from './resp.ts';
 import type { CommandSender } from './command-sender.ts';
@@ -60,8 +60,8 @@ export function findChangedElements(args: readonly Buffer[]): ChangedElements | 
   const [kind, first, step] = position;
   const isOption = (arg: Buffer): boolean =>
     name === 'zadd' && /^(?:nx|xx|gt|lt|ch|incr)$/i.test(String(arg));
-  const options = args.slice(2).findIndex((arg) => !isOption(arg));
-  const names = args.slice(first + Math.max(0, options)).filter((_, index) => index % step === 0);
+  const optionCount = args.slice(2).findIndex((arg) => !isOption(arg));
+  const names = args.slice(first + Math.max(0, optionCount)).filter((_, index) => index % step === 0);
   return toChangedElements(kind, names);
 }
 
@@ -109,18 +109,22 @@ export async function copyElements(
 ): Promise<boolean> {
   const { read, put, remove } = commands[kind];
   const client = await server.get(database);
-  const all = [...names.values()];
-  for (let start = 0; start < all.length; start += batchSize) {
-    const batch = all.slice(start, start + batchSize);
+  const allNames = [...names.values()];
+  for (let start = 0; start < allNames.length; start += batchSize) {
+    const batch = allNames.slice(start, start + batchSize);
     // A server without hash field expiry rejects `HPEXPIRETIME` as an unknown command.
-    const [found, times] = await Promise.all([
+    const [reply, expiries] = await Promise.all([
       client.call(read, key, ...batch),
       kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldArgs(batch)) : undefined,
     ]);
-    if (!Array.isArray(found) || (times instanceof RedisError && !times.message.startsWith('ERR unknown')))
+    if (
+      !Array.isArray(reply) ||
+      (expiries instanceof RedisError && !expiries.message.startsWith('ERR unknown'))
+    )
       return false;
-    const values = found as readonly RedisReply[];
-    const expiryAt = (index: number): number => (Array.isArray(times) ? Number(times[index]) : noExpiry);
+    const values = reply as readonly RedisReply[];
+    const expiryAt = (index: number): number =>
+      Array.isArray(expiries) ? Number(expiries[index]) : noExpiry;
     const exists = (index: number): boolean =>
       values[index] !== null && values[index] !== 0 && expiryAt(index) !== noField;
     const byExpiry = groupByExpiry(
@@ -142,7 +146,7 @@ export async function copyElements(
         await sender.runIdempotent(database, remove, key, ...removed);
     } catch (error) {
       // The key's type has changed, or the elements are too large for one command.
-      if (error instanceof KeyRefused) return false;
+      if (error instanceof KeyRefusedError) return false;
       throw error;
     }
   }

@@ -12,7 +12,7 @@ import { parseLatestEntityTag } from '../../frontends/http/kv/entity-tag.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { parseReply } from '../../program/api-client/reply-fields.ts';
-import { forEachConcurrently, KeyRefused } from '../retrying-client.ts';
+import { forEachConcurrently, KeyRefusedError } from '../retrying-client.ts';
 import { writeVersion } from '../version-writer.ts';
 import type { NodeClients } from './node-clients.ts';
 import { isStorable, toStoreKey, type RedisKey } from './store-keys.ts';
@@ -65,7 +65,7 @@ export class CheckpointStore {
     return parseReply(body, checkpointSchema);
   }
 
-  /** Saves the position. Throws `KeyRefused` if the cluster rejects the write. */
+  /** Saves the position. Throws `KeyRefusedError` if the cluster rejects the write. */
   async write(checkpoint: FollowerCheckpoint): Promise<void> {
     await writeVersion(this.#node.client, { key: this.#key, value: Buffer.from(JSON.stringify(checkpoint)) });
   }
@@ -77,7 +77,7 @@ export class CheckpointStore {
       );
     } catch (error) {
       // A cluster that rejects the delete would also have rejected the write, so there is no position to delete.
-      if (!(error instanceof KeyRefused)) throw error;
+      if (!(error instanceof KeyRefusedError)) throw error;
     }
   }
 
@@ -87,20 +87,20 @@ export class CheckpointStore {
    */
   async findChanges(
     keys: readonly RedisKey[],
-    { isEnd = false }: Pick<FollowerCheckpoint, 'isEnd'> = {},
-  ): Promise<{ readonly missing: readonly RedisKey[]; readonly written: readonly RedisKey[] }> {
+    { isEnd: isCleanStop = false }: Pick<FollowerCheckpoint, 'isEnd'> = {},
+  ): Promise<{ readonly missing: readonly RedisKey[]; readonly overwritten: readonly RedisKey[] }> {
     const missing: RedisKey[] = [];
-    const written: RedisKey[] = [];
+    const overwritten: RedisKey[] = [];
     const { actor = '', counter = 0, wallMs = 0 } = this.#version ?? {};
-    const last = { actor, counter, wallMs: wallMs + (isEnd ? 0 : unsavedMsMax) };
-    const storable = keys.filter((key) => isStorable(key));
-    await forEachConcurrently(storable, async (key) => {
+    const lastOwnWrite = { actor, counter, wallMs: wallMs + (isCleanStop ? 0 : unsavedMsMax) };
+    const storableKeys = keys.filter((key) => isStorable(key));
+    await forEachConcurrently(storableKeys, async (key) => {
       const request = { method: 'HEAD', path: keyPath(toStoreKey(key)) };
       const { status, headers } = await this.#node.withFailover(({ client }) => client.send(request));
       const version = parseLatestEntityTag(headers.etag ?? '');
       if (status === 404) missing.push(key);
-      else if (version !== undefined && compareDots(version, last) > 0) written.push(key);
+      else if (version !== undefined && compareDots(version, lastOwnWrite) > 0) overwritten.push(key);
     });
-    return { missing, written };
+    return { missing, overwritten };
   }
 }

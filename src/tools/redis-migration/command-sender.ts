@@ -12,12 +12,12 @@ import { toKeyword } from '../../frontends/redis/command/command-args.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { ExecutableEntry, ImportEntry } from '../import-keys.ts';
-import { KeyRefused } from '../retrying-client.ts';
+import { KeyRefusedError } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
 import type { DeferredExpiries } from './deferred-expiries.ts';
 import { TruncatedInputError, type IncrementalReader } from './incremental-reader.ts';
 import { rewriteForReplay } from './rewrite-for-replay.ts';
-import { ConnectionLost, type RedisClient, type RedisServer } from './redis-client.ts';
+import { ConnectionLostError, type RedisClient, type RedisServer } from './redis-client.ts';
 import { readCommand, RedisError, type RedisReply, type Arg } from './resp.ts';
 import { formatKey, toStoreKey, type RedisKey } from './store-keys.ts';
 
@@ -43,13 +43,13 @@ function findDisplayKey(args: readonly Buffer[]): Buffer {
 }
 
 /** Reads the next command; undefined if it is truncated. */
-async function nextCommand(bytes: IncrementalReader): Promise<readonly Buffer[] | undefined> {
+async function nextCommand(input: IncrementalReader): Promise<readonly Buffer[] | undefined> {
   try {
-    return await bytes.read(readCommand);
+    return await input.read(readCommand);
   } catch (error) {
     if (error instanceof TruncatedInputError) return undefined;
     if (!(error instanceof RangeError)) throw error;
-    throw new CommandFailure(`The input is corrupt after byte ${bytes.position}: ${error.message}.`, {
+    throw new CommandFailure(`The input is corrupt after byte ${input.position}: ${error.message}.`, {
       cause: error,
     });
   }
@@ -82,16 +82,16 @@ export class CommandSender implements Disposable {
   }
 
   /**
-   * Sets a string value. Concurrent calls are pipelined, which is several times faster than HTTP. Throws `KeyRefused` on an error reply.
+   * Sets a string value. Concurrent calls are pipelined, which is several times faster than HTTP. Throws `KeyRefusedError` on an error reply.
    */
   async set({ database, key }: RedisKey, value: Uint8Array, expiresAtMs: number): Promise<void> {
     const expiry = expiresAtMs === 0 ? [] : ['PXAT', String(expiresAtMs)];
     await this.runIdempotent(database, 'SET', key, value, ...expiry);
   }
 
-  /** Runs an idempotent command, and retries it if the outcome is unknown. Throws `KeyRefused` on an error reply that is not transient. */
+  /** Runs an idempotent command, and retries it if the outcome is unknown. Throws `KeyRefusedError` on an error reply that is not transient. */
   async runIdempotent(database: number, ...args: readonly Arg[]): Promise<RedisReply> {
-    return await this.#run(args, { database, isRepeatable: true });
+    return await this.#run(args, { database, isIdempotent: true });
   }
 
   /**
@@ -99,15 +99,15 @@ export class CommandSender implements Disposable {
    * `EXEC` is dropped. A final entry then reports the truncation.
    */
   async *readEntries(
-    bytes: IncrementalReader,
+    input: IncrementalReader,
     from: number,
     expiries: DeferredExpiries,
   ): AsyncGenerator<ImportEntry> {
     let [database, number] = [0, from];
     /** The entries of the current transaction, buffered until its `EXEC`. */
     let transactionEntries: ImportEntry[] | undefined;
-    while (!(await bytes.isAtEnd())) {
-      const args = await nextCommand(bytes);
+    while (!(await input.isAtEnd())) {
+      const args = await nextCommand(input);
       if (args === undefined) {
         yield unreadableEntry(
           number,
@@ -153,10 +153,10 @@ export class CommandSender implements Disposable {
     try {
       const command = lookupCommand(args);
       const [first, ...others] = extractKeys(command, args).map((key) => toStoreKey({ database, key }));
-      const isRepeatable = command.isIdempotent?.(args) === true;
+      const isIdempotent = command.isIdempotent?.(args) === true;
       return {
         key: others.length === 0 ? first : undefined,
-        run: async () => void (await this.#run(args, { database, isRepeatable })),
+        run: async () => void (await this.#run(args, { database, isIdempotent })),
       };
     } catch (error) {
       if (error instanceof CommandError) throw new StoreError('BAD_REQUEST', error.message);
@@ -166,28 +166,28 @@ export class CommandSender implements Disposable {
 
   async #run(
     args: readonly Arg[],
-    { database, isRepeatable }: { readonly database: number; readonly isRepeatable: boolean },
+    { database, isIdempotent }: { readonly database: number; readonly isIdempotent: boolean },
   ): Promise<RedisReply> {
     for (const deadlineMs = performance.now() + this.#retryTimeoutMs; ;) {
       const reply = await this.#call(args, database);
       if (!(reply instanceof Error)) return reply;
-      const isUnknown = reply instanceof ConnectionLost || reply.message.startsWith('UNKNOWN');
-      if (isUnknown && !isRepeatable)
-        throw new KeyRefused(`the command may or may not have been executed: ${reply.message}`);
-      if (!isUnknown && !transientError.test(reply.message)) throw new KeyRefused(reply.message);
+      const isUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
+      if (isUnknown && !isIdempotent)
+        throw new KeyRefusedError(`the command may or may not have been executed: ${reply.message}`);
+      if (!isUnknown && !transientError.test(reply.message)) throw new KeyRefusedError(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
       if (performance.now() > deadlineMs) throw new CommandFailure(reply.message);
       await sleep(retryDelayMs);
     }
   }
 
-  async #call(args: readonly Arg[], database: number): Promise<RedisReply | ConnectionLost> {
+  async #call(args: readonly Arg[], database: number): Promise<RedisReply | ConnectionLostError> {
     let client: RedisClient | undefined;
     try {
       client = await this.#clients.get(database);
       return await client.call(...args);
     } catch (error) {
-      if (!(error instanceof ConnectionLost)) throw error;
+      if (!(error instanceof ConnectionLostError)) throw error;
       return client === undefined ? new RedisError(`NOT_READY ${error.message}`) : error;
     }
   }

@@ -71,9 +71,9 @@ test('all types come back from the commands that make them, in their databases a
   const write = (
     key: string,
     stored: { value: Uint8Array; contentType: string },
-    first = 0,
+    firstIndex = 0,
     isLast = true,
-  ): Buffer => writer.encode({ key: Buffer.from(key), ...stored, expiresAtMs, first, isLast });
+  ): Buffer => writer.encode({ key: Buffer.from(key), ...stored, expiresAtMs, firstIndex, isLast });
   const commands = [write('@db0/scripts', { value: Buffer.from('x'), contentType: '' })];
   assert.equal(commands[0]?.length, 0);
   for (const [key, collection] of Object.entries(collections)) {

@@ -37,10 +37,10 @@ export class CommandWriter {
    * that stores the function libraries. Throws `StoreError` if Redis cannot represent the key.
    */
   encode(part: ExportedPart): Buffer {
-    const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
-    if (equalBytes(stored, storedLibrariesKey)) return encodeLibraries(part);
-    const database = databases.find((candidate) => toKeyName(candidate, stored) !== undefined);
-    const key = database && toKeyName(database, stored);
+    const { key: storedKey, value, contentType = '', expiresAtMs = 0, firstIndex = 0, isLast } = part;
+    if (equalBytes(storedKey, storedLibrariesKey)) return encodeLibraries(part);
+    const database = databases.find((candidate) => toKeyName(candidate, storedKey) !== undefined);
+    const key = database && toKeyName(database, storedKey);
     if (database === undefined || key === undefined) return Buffer.alloc(0);
     if (contentType === siblingsContentType) {
       throw new StoreError(
@@ -53,17 +53,17 @@ export class CommandWriter {
     if (database.index !== this.#database) commands.push(['SELECT', String(database.index)]);
     if (collection === undefined) commands.push(['SET', key, value]);
     else {
-      if (first === 0) commands.push(['DEL', key]);
+      if (firstIndex === 0) commands.push(['DEL', key]);
       if (collection.kind === 'stream') {
         const content = toStreamContent(collection);
         const name = Buffer.from(key).toString('latin1');
-        const start = first === 0 ? content : (this.#streams.get(name) ?? content);
+        const metadata = firstIndex === 0 ? content : (this.#streams.get(name) ?? content);
         if (isLast) this.#streams.delete(name);
-        else this.#streams.set(name, { ...start, entries: [] });
+        else this.#streams.set(name, { ...metadata, entries: [] });
         for (const { id, fields } of content.entries)
           commands.push(['XADD', key, formatStreamId(id), ...fields.map(toArg)]);
         if (isLast)
-          commands.push(...streamMetadataCommands(key, start, first + content.entries.length === 0));
+          commands.push(...streamMetadataCommands(key, metadata, firstIndex + content.entries.length === 0));
       } else commands.push(...elementCommands(key, collection));
     }
     const keyExpiryMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
@@ -74,8 +74,8 @@ export class CommandWriter {
 }
 
 function encodeLibraries({ value, contentType = '' }: ExportedPart): Buffer {
-  const codes = extractLibrarySources(decodeCollection({ value, contentType }));
-  return Buffer.concat(codes.map((code) => encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
+  const sources = extractLibrarySources(decodeCollection({ value, contentType }));
+  return Buffer.concat(sources.map((code) => encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
 }
 
 /** The latest expiry that Redis accepts for a hash field. */
@@ -147,9 +147,9 @@ function consumerGroupCommands(
   { name, lastId, entriesRead, consumers, pending }: GroupContent,
 ): readonly (readonly Arg[])[] {
   const group = toArg(name);
-  const read = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
+  const entriesReadArgs = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
   return [
-    ['XGROUP', 'CREATE', key, group, formatStreamId(lastId), ...read],
+    ['XGROUP', 'CREATE', key, group, formatStreamId(lastId), ...entriesReadArgs],
     ...consumers.map((consumer) => ['XGROUP', 'CREATECONSUMER', key, group, toArg(consumer.name)]),
     ...pending.map(({ id, consumer, deliveredMs, deliveries }) => [
       ...['XCLAIM', key, group, toArg(consumer), '0', formatStreamId(id), 'TIME', String(deliveredMs)],

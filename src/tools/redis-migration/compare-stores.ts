@@ -19,7 +19,7 @@ import type { DatabaseClients } from './database-clients.ts';
 import { KeySource } from './key-source.ts';
 import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
-import { ConnectionLost, KeyMoved } from './redis-client.ts';
+import { ConnectionLostError, KeyMovedError } from './redis-client.ts';
 import { formatKey, type RedisKey } from './store-keys.ts';
 
 /** The default pauses between repeated comparisons of a key. They add up to 10 s. */
@@ -30,13 +30,13 @@ const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
  */
 const expiryToleranceMs = 1_000;
 /** Failed reads from the server are retried for 30 s in total, because the server may be busy with its own clients. */
-const retries = { attemptsMax: 100, pauseMs: 300 } as const;
+const retryPolicy = { attemptsMax: 100, pauseMs: 300 } as const;
 
 export interface Comparison {
   readonly equal: number;
   readonly different: number;
   /** The number of keys whose comparison is inconclusive: they never matched, but they kept changing on the server. */
-  readonly busy: number;
+  readonly inconclusive: number;
 }
 
 export interface CompareOptions {
@@ -65,7 +65,7 @@ interface Stores {
 interface Mismatch {
   readonly key: RedisKey;
   /** The distinct states of the key that were seen on the server. */
-  readonly observed: KeyState[];
+  readonly observedStates: KeyState[];
   difference: string;
 }
 
@@ -74,12 +74,12 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
   const stores = { source: new KeySource(server), cluster };
   const sizes = await withRetries(() => stores.source.sizes());
   const total = [...sizes.values()].reduce((sum, keys) => sum + keys, 1);
-  let compared = 0;
+  let comparedCount = 0;
   let mismatches: Mismatch[] = [];
   const compare = async (key: RedisKey): Promise<void> => {
-    const mismatch = { key, observed: [], difference: '' };
+    const mismatch = { key, observedStates: [], difference: '' };
     if (!(await isEqual(mismatch, stores))) mismatches.push(mismatch);
-    task.progress(Math.min(1, ++compared / total), () => `${compared} keys compared`);
+    task.progress(Math.min(1, ++comparedCount / total), () => `${comparedCount} keys compared`);
   };
   const checkInterrupted = (): void => {
     if (task.isInterrupted) throw new CommandFailure('Interrupted.');
@@ -104,26 +104,27 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
       if (!(await isEqual(mismatch, stores))) mismatches.push(mismatch);
     });
   }
-  const different = mismatches.filter(({ observed }) => observed.length <= pausesMs.length / 2);
+  const different = mismatches.filter(({ observedStates }) => observedStates.length <= pausesMs.length / 2);
   for (const { key, difference } of different) onDifference(formatKey(key), difference);
-  const busy = mismatches.length - different.length;
-  return { equal: compared - mismatches.length, different: different.length, busy };
+  const inconclusive = mismatches.length - different.length;
+  return { equal: comparedCount - mismatches.length, different: different.length, inconclusive };
 }
 
 /** Whether the cluster's value matches the server's current value, or any value seen on the server since the first comparison. */
 async function isEqual(mismatch: Mismatch, { source, cluster }: Stores): Promise<boolean> {
-  const { key, observed } = mismatch;
+  const { key, observedStates } = mismatch;
   try {
     const [expected, actual] = await Promise.all([
       withRetries(() => readKeyState(key, source)),
       cluster.withFailover(({ databases }) => readKeyState(key, new KeySource(databases))),
     ]);
-    if (observed.every((state) => differenceBetween(state, expected) !== undefined)) observed.push(expected);
-    mismatch.difference = differenceBetween(expected, actual) ?? '';
-    return observed.some((state) => differenceBetween(state, actual) === undefined);
+    if (observedStates.every((state) => describeDifference(state, expected) !== undefined))
+      observedStates.push(expected);
+    mismatch.difference = describeDifference(expected, actual) ?? '';
+    return observedStates.some((state) => describeDifference(state, actual) === undefined);
   } catch (error) {
     // The key has moved to another Redis Cluster shard.
-    if (error instanceof KeyMoved) return true;
+    if (error instanceof KeyMovedError) return true;
     if (!(error instanceof StoreError)) throw error;
     mismatch.difference = error.message;
     return false;
@@ -143,13 +144,13 @@ async function withRetries<Result>(read: () => Promise<Result>): Promise<Result>
     try {
       return await read();
     } catch (error) {
-      if (!(error instanceof ConnectionLost) || attempt === retries.attemptsMax) throw error;
-      await sleep(retries.pauseMs);
+      if (!(error instanceof ConnectionLostError) || attempt === retryPolicy.attemptsMax) throw error;
+      await sleep(retryPolicy.pauseMs);
     }
   }
 }
 
-function differenceBetween(expected: KeyState, actual: KeyState): string | undefined {
+function describeDifference(expected: KeyState, actual: KeyState): string | undefined {
   if (!expected.exists) return actual.exists ? 'exists only in the cluster' : undefined;
   if (!actual.exists) return 'is missing from the cluster';
   if (expected.contentType !== actual.contentType) return 'has a different type in the cluster';

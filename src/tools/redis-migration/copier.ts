@@ -7,15 +7,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { CommandFailure } from '../../program/command-failure.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
-import { KeyRefused, KeyUnavailable } from '../retrying-client.ts';
+import { KeyRefusedError, KeyUnavailableError } from '../retrying-client.ts';
 import { copyElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
-import { UnconfirmedLossError, type ExtraKeys } from './extra-keys.ts';
+import { UnconfirmedLossError, type ExtraKeyFinder } from './extra-keys.ts';
 import { copyKey, type KeySource } from './key-source.ts';
 import { scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
 import { PendingKeys, type PendingKey, type StreamPosition } from './pending-keys.ts';
-import { ConnectionLost, KeyMoved } from './redis-client.ts';
+import { ConnectionLostError, KeyMovedError } from './redis-client.ts';
 import { RedisError } from './resp.ts';
 import { librariesKey, formatKeyId, type RedisKey } from './store-keys.ts';
 
@@ -29,7 +29,7 @@ export interface CopierOptions {
   readonly server: DatabaseClients;
   readonly source: KeySource;
   readonly node: NodeClients;
-  readonly extra: ExtraKeys;
+  readonly extraKeys: ExtraKeyFinder;
   /** Whether to delete function libraries from the cluster if they do not exist on the source server. */
   readonly deleteExtra: boolean;
   /** Resolves once the replication stream has been read up to the server's position at the time of the call. */
@@ -40,22 +40,22 @@ export interface CopierOptions {
 /** A database that needs a full scan, because any of its keys may have changed or the cluster may have extra keys (extra-keys.ts). */
 interface PendingScan {
   readonly isChanged: boolean;
-  readonly since: StreamPosition;
-  readonly sinceMs: number;
+  readonly position: StreamPosition;
+  readonly queuedAtMs: number;
 }
 
 export class Copier {
   readonly pending = new PendingKeys();
   /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
   readonly refused = new Map<string, string>();
-  copied = 0;
+  copiedCount = 0;
   /** While this is true, no new copy starts. */
   isPaused = true;
   readonly #options: CopierOptions;
   readonly #pendingScans = new Map<number, PendingScan>();
   /** The names of the large collections that have already been copied in full. */
   #largeKeys = new Set<string>();
-  #copying = 0;
+  #activeWorkers = 0;
   /** The error that currently blocks new copies. */
   failure: unknown;
   #isStopped = false;
@@ -65,21 +65,21 @@ export class Copier {
   }
 
   /** The replication position and time of the oldest change that has not been copied yet. */
-  get oldest(): Pick<PendingScan, 'since' | 'sinceMs'> | undefined {
+  get oldestChange(): Pick<PendingScan, 'position' | 'queuedAtMs'> | undefined {
     return [this.pending.oldest, ...this.#pendingScans.values()]
       .filter((scan) => scan !== undefined)
-      .toSorted((left, right) => left.since.offset - right.since.offset)[0];
+      .toSorted((left, right) => left.position.offset - right.position.offset)[0];
   }
 
   /**
    * Marks databases for a full scan, which looks for extra keys in the cluster. With `isChanged`, all keys in these databases are also
    * copied again.
    */
-  scheduleScan(indexes: Iterable<number>, { isChanged, since }: Omit<PendingScan, 'sinceMs'>): void {
-    for (const index of indexes) {
-      const existing = this.#pendingScans.get(index);
-      const first = existing ?? { since, sinceMs: performance.now() };
-      this.#pendingScans.set(index, { ...first, isChanged: isChanged || existing?.isChanged === true });
+  scheduleScan(databases: Iterable<number>, { isChanged, position }: Omit<PendingScan, 'queuedAtMs'>): void {
+    for (const database of databases) {
+      const existing = this.#pendingScans.get(database);
+      const first = existing ?? { position, queuedAtMs: performance.now() };
+      this.#pendingScans.set(database, { ...first, isChanged: isChanged || existing?.isChanged === true });
     }
     if (isChanged) this.#largeKeys = new Set();
   }
@@ -87,14 +87,14 @@ export class Copier {
   /** Copies keys until `stop` is called. Rejects on an error that is not retryable. */
   async run(): Promise<void> {
     while (!this.#isStopped) {
-      if (this.#copying === 0) {
+      if (this.#activeWorkers === 0) {
         if (this.failure !== undefined) {
           await this.recover(this.failure);
           this.failure = undefined;
         } else if (!this.isPaused && this.#pendingScans.size > 0)
           await this.#runScans().catch((error: unknown) => void (this.failure = error));
       }
-      while (this.#copying < concurrencyMax) {
+      while (this.#activeWorkers < concurrencyMax) {
         const next = this.#next();
         if (next === undefined) break;
         void this.#runWorker(next);
@@ -107,7 +107,7 @@ export class Copier {
   /** Prevents new copies from starting, and waits for the copies in flight. */
   async pause(): Promise<void> {
     this.isPaused = true;
-    while (this.#copying > 0) await sleep(pollIntervalMs);
+    while (this.#activeWorkers > 0) await sleep(pollIntervalMs);
   }
 
   /** Discards all pending work. */
@@ -138,19 +138,19 @@ export class Copier {
 
   /** Copies pending keys one at a time, until none is ready. */
   async #runWorker(first: PendingKey): Promise<void> {
-    this.#copying++;
+    this.#activeWorkers++;
     for (let next: PendingKey | undefined = first; next !== undefined; next = this.#next()) {
       const startedMs = performance.now();
       try {
         await this.#copy(next);
         const nowMs = performance.now();
-        this.pending.done(next, { nowMs, tookMs: nowMs - startedMs });
+        this.pending.markCopied(next, { nowMs, durationMs: nowMs - startedMs });
       } catch (error) {
         this.pending.requeue(next);
         this.failure ??= error;
       }
     }
-    this.#copying--;
+    this.#activeWorkers--;
   }
 
   async #copy(pending: PendingKey): Promise<void> {
@@ -159,15 +159,15 @@ export class Copier {
       if (key === librariesKey) await this.#copyLibraries();
       else {
         await this.#copyKey(pending, key);
-        this.copied++;
+        this.copiedCount++;
       }
       this.refused.delete(name);
     } catch (error) {
       // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
-      if (error instanceof KeyMoved) return;
+      if (error instanceof KeyMovedError) return;
       // Unavailability is temporary, so retry the key instead of recording it as rejected.
-      if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
-      if (!(error instanceof KeyRefused)) throw error;
+      if (error instanceof KeyUnavailableError) throw new CommandFailure(error.message, { cause: error });
+      if (!(error instanceof KeyRefusedError)) throw error;
       this.recordRefusal(name, error.message);
     }
   }
@@ -200,32 +200,34 @@ export class Copier {
     const { server, node, deleteExtra } = this.#options;
     const dump = await (await server.get(0)).call('FUNCTION', 'DUMP');
     if (!Buffer.isBuffer(dump))
-      throw new KeyRefused(dump instanceof RedisError ? dump.message : 'unexpected reply to FUNCTION DUMP');
+      throw new KeyRefusedError(
+        dump instanceof RedisError ? dump.message : 'unexpected reply to FUNCTION DUMP',
+      );
     await node.sender.runIdempotent(0, 'FUNCTION', 'RESTORE', dump, deleteExtra ? 'FLUSH' : 'REPLACE');
   }
 
   /** Queues the keys that may have changed in the databases marked for a full scan. */
   async #runScans(): Promise<void> {
-    const { server, source, extra } = this.#options;
+    const { server, source, extraKeys } = this.#options;
     const scans = new Map(this.#pendingScans);
-    const since = this.oldest?.since ?? { offset: 0, database: 0 };
+    const position = this.oldestChange?.position ?? { offset: 0, database: 0 };
     for (const database of (await source.sizes()).keys())
       if (scans.get(database)?.isChanged === true)
         for await (const keys of scanServerKeys(server, database))
-          for (const key of keys) this.pending.add(key, since);
-    for (const key of await extra.find(new Set(scans.keys()))) this.pending.add(key, since);
+          for (const key of keys) this.pending.add(key, position);
+    for (const key of await extraKeys.find(new Set(scans.keys()))) this.pending.add(key, position);
     for (const [database, scan] of scans)
       if (this.#pendingScans.get(database) === scan) this.#pendingScans.delete(database);
   }
 
   /**
-   * Recovers from an error: pauses briefly, then switches to another cluster node unless the error is a `ConnectionLost`. Rethrows errors
+   * Recovers from an error: pauses briefly, then switches to another cluster node unless the error is a `ConnectionLostError`. Rethrows errors
    * that are not retryable.
    */
   async recover(error: unknown): Promise<void> {
     if (!(error instanceof CommandFailure) || error instanceof UnconfirmedLossError) throw error;
     this.#options.onRetryableError(error);
     await sleep(retryMs);
-    if (!(error instanceof ConnectionLost)) await this.#options.node.failOver();
+    if (!(error instanceof ConnectionLostError)) await this.#options.node.failOver();
   }
 }

@@ -2,11 +2,11 @@
 
 import { formatAddress } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { ConnectionLost, RedisClient, type RedisServer } from './redis-client.ts';
+import { ConnectionLostError, RedisClient, type RedisServer } from './redis-client.ts';
 import { parseInfo } from './server-state.ts';
 
 /** The database number is out of range on this server. */
-export class NoSuchDatabase extends Error {}
+export class NoSuchDatabaseError extends Error {}
 
 export class DatabaseClients implements Disposable {
   readonly #server: RedisServer;
@@ -25,7 +25,7 @@ export class DatabaseClients implements Disposable {
     this.runId = runId;
   }
 
-  /** Returns the client for a database. Rejects with `ConnectionLost` if connecting fails, or with `NoSuchDatabase`. */
+  /** Returns the client for a database. Rejects with `ConnectionLostError` if connecting fails, or with `NoSuchDatabaseError`. */
   async get(database: number): Promise<RedisClient> {
     const cached = this.#clients.get(database);
     // Discard a connection that has closed, for example after a minute of idleness.
@@ -67,7 +67,7 @@ export class DatabaseClients implements Disposable {
         runId !== undefined &&
         parseInfo(String(await client.callOrThrow('INFO', 'server'))).runId !== runId
       )
-        throw new ConnectionLost(`${formatAddress(this.#server.address)} has restarted.`);
+        throw new ConnectionLostError(`${formatAddress(this.#server.address)} has restarted.`);
       if (database !== 0) await select(client, database);
       return client;
     } catch (error) {
@@ -82,6 +82,6 @@ async function select(client: RedisClient, database: number): Promise<void> {
     await client.callOrThrow('SELECT', String(database));
   } catch (error) {
     const isMissing = error instanceof UsageFailure && /out of range|in cluster mode/.test(error.message);
-    throw isMissing ? new NoSuchDatabase(error.message) : error;
+    throw isMissing ? new NoSuchDatabaseError(error.message) : error;
   }
 }

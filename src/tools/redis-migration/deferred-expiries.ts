@@ -53,18 +53,18 @@ export class DeferredExpiries {
     if (key === undefined) return args;
     const source = { database, key };
     const target = findDestination(args, source);
-    for (const tracked of [this.#keys, this.#hashes])
-      if (target !== undefined && tracked.has(encodeKeyId(source))) track(tracked, target);
+    for (const trackedKeys of [this.#keys, this.#hashes])
+      if (target !== undefined && trackedKeys.has(encodeKeyId(source))) track(trackedKeys, target);
     const expiryArg = findExpiryArg(args);
     if (expiryArg === undefined) return args;
-    const originalMs = Number(args[expiryArg.at]) * expiryArg.unitMs;
+    const originalMs = Number(args[expiryArg.index]) * expiryArg.unitMs;
     const deferredMs =
       expiryArg.isFieldExpiry === true
         ? this.#deferField(source, originalMs)
         : this.#defer(source, originalMs);
     return deferredMs === originalMs
       ? args
-      : args.with(expiryArg.at, Buffer.from(String(deferredMs / expiryArg.unitMs)));
+      : args.with(expiryArg.index, Buffer.from(String(deferredMs / expiryArg.unitMs)));
   }
 
   /** Restores the original expiries of all keys, which deletes the keys that have expired. This is idempotent. */
@@ -93,11 +93,11 @@ export class DeferredExpiries {
   }
 }
 
-function track(tracked: Map<string, RedisKey>, { database, key }: RedisKey): void {
-  if (tracked.has(encodeKeyId({ database, key }))) return;
+function track(trackedKeys: Map<string, RedisKey>, { database, key }: RedisKey): void {
+  if (trackedKeys.has(encodeKeyId({ database, key }))) return;
   // Copy the key, because a slice would keep its whole chunk of the file in memory.
   const copy = { database, key: Buffer.from(key) };
-  if (isStorable(copy)) tracked.set(encodeKeyId(copy), copy);
+  if (isStorable(copy)) trackedKeys.set(encodeKeyId(copy), copy);
 }
 
 async function restoreFields(send: Send, { database, key }: RedisKey): Promise<void> {
@@ -110,10 +110,12 @@ async function restoreFields(send: Send, { database, key }: RedisKey): Promise<v
     cursor = String(next);
     if (names.length === 0) continue;
     const deferredMs = (await send(database, 'HPEXPIRETIME', key, ...fieldArgs(names))) as readonly number[];
-    const byTime = groupByExpiry(names.map((name, at) => [name, Number(deferredMs[at]) - deferralMs]));
+    const fieldsByExpiry = groupByExpiry(
+      names.map((name, index) => [name, Number(deferredMs[index]) - deferralMs]),
+    );
     // The commands are sent concurrently, so that the node can batch them.
     await Promise.all(
-      [...byTime]
+      [...fieldsByExpiry]
         .filter(([originalMs]) => isDeferrable(originalMs))
         .map(([originalMs, fields]) =>
           send(database, 'HPEXPIREAT', key, String(originalMs), ...fieldArgs(fields)),
@@ -129,27 +131,29 @@ function isDeferrable(expiresAtMs: number): boolean {
 /** Locates the absolute expiry time among a command's arguments. Append-only files contain no relative expiries. */
 function findExpiryArg(
   args: readonly Buffer[],
-): { readonly at: number; readonly unitMs: number; readonly isFieldExpiry?: boolean } | undefined {
+): { readonly index: number; readonly unitMs: number; readonly isFieldExpiry?: boolean } | undefined {
   const name = toKeyword(args[0]);
   if (name === 'hexpireat' || name === 'hpexpireat')
-    return { at: 2, unitMs: name === 'hexpireat' ? 1_000 : 1, isFieldExpiry: true };
+    return { index: 2, unitMs: name === 'hexpireat' ? 1_000 : 1, isFieldExpiry: true };
   if (name === 'hsetex' || name === 'hgetex') return findFieldExpiryArg(args, name === 'hsetex' ? 2 : 1);
-  if (name === 'expireat') return { at: 2, unitMs: 1_000 };
-  if (name === 'pexpireat') return { at: 2, unitMs: 1 };
+  if (name === 'expireat') return { index: 2, unitMs: 1_000 };
+  if (name === 'pexpireat') return { index: 2, unitMs: 1 };
   if (name === 'restore')
-    return args.slice(4).some((arg) => toKeyword(arg) === 'absttl') ? { at: 2, unitMs: 1 } : undefined;
+    return args.slice(4).some((arg) => toKeyword(arg) === 'absttl') ? { index: 2, unitMs: 1 } : undefined;
   if (name !== 'set') return undefined;
   const option = args.findIndex((arg, index) => index > 2 && /^[ep]xat$/.test(toKeyword(arg)));
-  return option < 0 ? undefined : { at: option + 1, unitMs: toKeyword(args[option]) === 'exat' ? 1_000 : 1 };
+  return option < 0
+    ? undefined
+    : { index: option + 1, unitMs: toKeyword(args[option]) === 'exat' ? 1_000 : 1 };
 }
 
 /** Locates the expiry time in `HSETEX` or `HGETEX`. EXAT or PXAT may come after the fields; each field takes `step` arguments. */
 function findFieldExpiryArg(args: readonly Buffer[], step: number): ReturnType<typeof findExpiryArg> {
-  for (let at = 2; at < args.length; at++) {
-    const option = toKeyword(args[at]);
+  for (let index = 2; index < args.length; index++) {
+    const option = toKeyword(args[index]);
     if (/^[ep]xat$/.test(option))
-      return { at: at + 1, unitMs: option === 'exat' ? 1_000 : 1, isFieldExpiry: true };
-    if (option === 'fields') at += 1 + step * Math.max(0, Number(args[at + 1]));
+      return { index: index + 1, unitMs: option === 'exat' ? 1_000 : 1, isFieldExpiry: true };
+    if (option === 'fields') index += 1 + step * Math.max(0, Number(args[index + 1]));
   }
   return undefined;
 }

@@ -21,7 +21,7 @@ export class UnconfirmedLossError extends CommandFailure {
   }
 }
 
-export interface ExtraKeysOptions {
+export interface ExtraKeyFinderOptions {
   readonly source: KeySource;
   readonly node: NodeClients;
   /** The name of the server in messages. */
@@ -35,12 +35,12 @@ const unconfirmedFractionMax = 0.1;
 /** The stricter limit that replaces `unconfirmedFractionMax` on the first sync. */
 const firstSyncFractionMax = 0.01;
 
-export class ExtraKeys {
-  readonly #options: ExtraKeysOptions;
+export class ExtraKeyFinder {
+  readonly #options: ExtraKeyFinderOptions;
   /** The number of extra keys left in each database that was searched. */
   readonly #counts = new Map<number, number>();
 
-  constructor(options: ExtraKeysOptions) {
+  constructor(options: ExtraKeyFinderOptions) {
     this.#options = options;
   }
 
@@ -64,28 +64,28 @@ export class ExtraKeys {
     }: { readonly unreadBytes?: number; readonly isFirstSync?: boolean } = {},
   ): Promise<readonly RedisKey[]> {
     const { source, node, name, deleteExtra, acceptLoss } = this.#options;
-    const found: RedisKey[] = [];
+    const extraKeys: RedisKey[] = [];
     let bytes = 0;
     for (const database of databases) this.#counts.delete(database);
     for await (const keys of scanClusterKeys(node)) {
       for (const key of await source.findMissing(keys.filter(({ database }) => databases.has(database)))) {
-        found.push(key);
+        extraKeys.push(key);
         bytes += key.key.length;
         if (!deleteExtra) this.#counts.set(key.database, (this.#counts.get(key.database) ?? 0) + 1);
       }
     }
-    const [first] = found;
+    const [first] = extraKeys;
     if (first === undefined) return [];
     if (!deleteExtra) {
-      printDiagnostic(`${found.length} keys exist only in the cluster. Add --delete to remove them.`);
+      printDiagnostic(`${extraKeys.length} keys exist only in the cluster. Add --delete to remove them.`);
       return [];
     }
     const serverKeyCount = countKeys(await source.sizes());
     const fractionMax = isFirstSync ? firstSyncFractionMax : unconfirmedFractionMax;
-    const expected = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * fractionMax);
-    if (acceptLoss || bytes <= unreadBytes || found.length <= expected) return found;
+    const toleratedCount = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * fractionMax);
+    if (acceptLoss || bytes <= unreadBytes || extraKeys.length <= toleratedCount) return extraKeys;
     throw new UnconfirmedLossError(
-      `${name} has ${serverKeyCount} keys, but is missing ${found.length} that exist in the cluster, such as ${formatKey(first)}.`,
+      `${name} has ${serverKeyCount} keys, but is missing ${extraKeys.length} that exist in the cluster, such as ${formatKey(first)}.`,
     );
   }
 }

@@ -11,7 +11,7 @@ import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
 import { compareStores } from './compare-stores.ts';
 import { DatabaseClients } from './database-clients.ts';
-import { expiryInCluster, follow, type FollowResult } from './follower.ts';
+import { toClusterExpiry, follow, type FollowResult } from './follower.ts';
 import { NodeClients } from './node-clients.ts';
 import type { RedisServer } from './redis-client.ts';
 
@@ -123,8 +123,8 @@ test('keys that only the cluster has stay, unless they are to be deleted', async
   await server.write('FLUSHDB');
   await server.write('SET', 'b', '1');
   await until(() => valueIn(cluster, 'b') === '1');
-  const { extra } = await stop();
-  assert.ok(extra > 0);
+  const { extraCount } = await stop();
+  assert.ok(extraCount > 0);
   assert.deepEqual([valueIn(cluster, 'own'), valueIn(cluster, 'b')], ['x', '1']);
 });
 
@@ -256,9 +256,9 @@ test('a key keeps the TTL that it has on the server, despite clock skew', async 
 test('an expiry in a snapshot is interpreted by the clock of the server', () => {
   const [nowMs, hourMs] = [1_700_000_000_000, 3_600_000];
   const clocks = { serverAheadMs: -hourMs, clusterAheadMs: hourMs };
-  assert.equal(expiryInCluster(nowMs - hourMs + 300_000, clocks, nowMs), nowMs + hourMs + 300_000);
-  assert.equal(expiryInCluster(nowMs - hourMs, clocks, nowMs), undefined);
-  assert.equal(expiryInCluster(0, clocks, nowMs), 0);
+  assert.equal(toClusterExpiry(nowMs - hourMs + 300_000, clocks, nowMs), nowMs + hourMs + 300_000);
+  assert.equal(toClusterExpiry(nowMs - hourMs, clocks, nowMs), undefined);
+  assert.equal(toClusterExpiry(0, clocks, nowMs), 0);
 });
 
 test("a server that can't fork is asked again, and is told a version that gets all types", async (t) => {
@@ -296,7 +296,7 @@ test('a silent server is never 0.0 s behind', async (t) => {
   server.intercept = () => new Promise(() => undefined);
   t.mock.method(performance, 'now', () => now() + 10_000);
   await until(() => /^1\d\.\d s behind, waiting for the server/.test(shown()));
-  assert.ok((await stop()).silentMs >= 10_000);
+  assert.ok((await stop()).unresponsiveMs >= 10_000);
 });
 
 test('a server with one database is followed, and of a Redis Cluster only what the server has', async (t) => {
@@ -511,7 +511,7 @@ test('both sides are compared key by key, and differences are named', async (t) 
     ...{ server: there, cluster: here, task: new LongTask(), pausesMs: [0, 0] },
     onDifference: (key, reason) => void (found[key] = reason),
   });
-  assert.deepEqual(counts, { equal: 3, different: 5, busy: 0 });
+  assert.deepEqual(counts, { equal: 3, different: 5, inconclusive: 0 });
   assert.deepEqual(found, {
     '"value"': 'has a different value in the cluster',
     '"missing"': 'is missing from the cluster',
@@ -549,7 +549,7 @@ test('a comparison fails over to another node when its node stops', async (t) =>
   for (const socket of ended.sockets) socket.destroy();
   const onDifference = assert.fail;
   const counts = await compareStores({ server: there, cluster, task: new LongTask(), onDifference });
-  assert.deepEqual(counts, { equal: 1, different: 0, busy: 0 });
+  assert.deepEqual(counts, { equal: 1, different: 0, inconclusive: 0 });
 });
 
 test('when a node stops, changes are written through another node', async (t) => {

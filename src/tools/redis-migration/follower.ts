@@ -17,23 +17,23 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
 import { importKeys, type ImportEntry } from '../import-keys.ts';
 import type { LongTask } from '../long-task.ts';
-import { KeyRefused } from '../retrying-client.ts';
-import { ChangedKeys } from './changed-keys.ts';
+import { KeyRefusedError } from '../retrying-client.ts';
+import { CommandEffectResolver } from './command-effects.ts';
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
-import { ExtraKeys, UnconfirmedLossError } from './extra-keys.ts';
+import { ExtraKeyFinder, UnconfirmedLossError } from './extra-keys.ts';
 import { KeySource } from './key-source.ts';
 import { scanServerKeys } from './scan-keys.ts';
 import { NodeClients, type NodeOptions } from './node-clients.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { SpooledSnapshot } from './spooled-snapshot.ts';
-import { ConnectionLost, ServerBusy, type RedisServer } from './redis-client.ts';
+import { ConnectionLostError, ServerBusyError, type RedisServer } from './redis-client.ts';
 import { toImportEntry } from './redis-file.ts';
 import { ReplicationClient } from './replication-client.ts';
 import { CheckpointStore, type FollowerCheckpoint } from './checkpoint-store.ts';
 import { countKeys, parseInfo, type ServerState } from './server-state.ts';
-import { SettledChanges } from './settled-changes.ts';
-import { readSnapshot } from './snapshot.ts';
+import { SettledOffsetTracker } from './settled-offset-tracker.ts';
+import { readSnapshot } from './rdb-reader.ts';
 import {
   decodeKeyId,
   librariesKey,
@@ -71,17 +71,17 @@ export interface FollowOptions extends NodeOptions {
 }
 
 export interface FollowResult {
-  readonly copied: number;
+  readonly copiedCount: number;
   /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
   readonly refused: ReadonlyMap<string, string>;
   /** The number of keys that exist only in the cluster, in the databases that were searched. */
-  readonly extra: number;
+  readonly extraCount: number;
   /** Keys that were copied but are now missing from the cluster. Only a sample of keys is checked. */
   readonly lost: readonly string[];
   /** Whether all changes received from the server have been copied. */
   readonly isSynced: boolean;
   /** How long the server has been unresponsive; 0 if it is responding. */
-  readonly silentMs: number;
+  readonly unresponsiveMs: number;
 }
 
 /** Replicates until the task is interrupted. Throws `CommandFailure` on an error that is not retryable. */
@@ -92,7 +92,7 @@ export async function follow(options: FollowOptions): Promise<FollowResult> {
 }
 
 /** How far the server's clock and the cluster's clock are ahead of the local clock. */
-interface Clocks {
+interface ClockOffsets {
   readonly serverAheadMs: number;
   readonly clusterAheadMs: number;
 }
@@ -100,10 +100,14 @@ interface Clocks {
 /**
  * Converts an expiry time from the server's clock to the cluster's clock. Returns 0 for no expiry, and undefined if the time has passed.
  */
-export function expiryInCluster(expiresAtMs: number, clocks: Clocks, nowMs: number): number | undefined {
+export function toClusterExpiry(
+  expiresAtMs: number,
+  clockOffsets: ClockOffsets,
+  nowMs: number,
+): number | undefined {
   if (expiresAtMs === 0) return 0;
-  const localMs = expiresAtMs - clocks.serverAheadMs;
-  return localMs <= nowMs ? undefined : localMs + clocks.clusterAheadMs;
+  const localMs = expiresAtMs - clockOffsets.serverAheadMs;
+  return localMs <= nowMs ? undefined : localMs + clockOffsets.clusterAheadMs;
 }
 
 interface Clients {
@@ -115,10 +119,10 @@ class Follower {
   readonly #options: FollowOptions;
   readonly #clients: Clients;
   /** The name of the server in messages. */
-  readonly #name: string;
+  readonly #serverName: string;
   readonly #source: KeySource;
   readonly #checkpoints: CheckpointStore;
-  readonly #extra: ExtraKeys;
+  readonly #extraKeys: ExtraKeyFinder;
   readonly #copier: Copier;
   readonly #abort = new AbortController();
   /** The position up to which the replication stream has been read. */
@@ -128,22 +132,22 @@ class Follower {
    */
   #resumePosition: FollowerCheckpoint | undefined;
   /** The sampled keys that were missing from the cluster when the saved position was read. Undefined before that read. */
-  #missing: readonly RedisKey[] | undefined;
-  #settled = new SettledChanges();
+  #missingKeys: readonly RedisKey[] | undefined;
+  #settledOffset = new SettledOffsetTracker();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
-  #isLoaded = false;
+  #isInitialSyncDone = false;
   /** The current replication connection. */
   #replication: ReplicationClient | undefined;
-  #reading: Promise<void> = Promise.resolve();
-  #loading: Promise<void> = Promise.resolve();
-  #catchingUp: Promise<void> | undefined;
-  #saving: Promise<void> = Promise.resolve();
+  #readTask: Promise<void> = Promise.resolve();
+  #loadTask: Promise<void> = Promise.resolve();
+  #catchUpTask: Promise<void> | undefined;
+  #saveTask: Promise<void> = Promise.resolve();
   #canSave = true;
   #hasConnected = false;
   /** The last time at which the follower was caught up with the server. */
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
-  #serverKeys = 0;
+  #serverKeyCount = 0;
   #lastError = '';
 
   constructor(options: FollowOptions, clients: Clients) {
@@ -151,13 +155,13 @@ class Follower {
     const { server, node } = clients;
     this.#options = options;
     this.#clients = clients;
-    this.#name = formatAddress(options.server.address);
+    this.#serverName = formatAddress(options.server.address);
     this.#source = new KeySource(server, () => Date.now() + node.clockAheadMs);
     this.#checkpoints = new CheckpointStore(node, options.server.address);
     const common = { source: this.#source, node, deleteExtra };
-    this.#extra = new ExtraKeys({ ...common, name: this.#name, acceptLoss });
+    this.#extraKeys = new ExtraKeyFinder({ ...common, name: this.#serverName, acceptLoss });
     this.#copier = new Copier({
-      ...{ ...common, server, extra: this.#extra },
+      ...{ ...common, server, extraKeys: this.#extraKeys },
       waitUntilCaughtUp: () => this.#waitUntilCaughtUp(),
       onRetryableError: (error) => this.#reportError(error),
     });
@@ -165,26 +169,27 @@ class Follower {
 
   async run(): Promise<FollowResult> {
     const copier = this.#copier;
-    const copying = copier.run();
-    const working = Promise.race([copying, this.#checkpointLoop(), this.#replicateWithReconnect()]);
-    working.catch(() => undefined);
+    const copyTask = copier.run();
+    const backgroundTasks = Promise.race([copyTask, this.#checkpointLoop(), this.#replicateWithReconnect()]);
+    backgroundTasks.catch(() => undefined);
     try {
-      await Promise.race([working, this.#untilInterrupted()]);
-      const isSynced = (await Promise.race([working, this.#finish()])) === true;
-      const silentMs = this.#silentMs;
-      const lost = isSynced && silentMs === 0 ? await Promise.race([working, this.#findLostKeys()]) : [];
+      await Promise.race([backgroundTasks, this.#waitForInterrupt()]);
+      const isSynced = (await Promise.race([backgroundTasks, this.#finish()])) === true;
+      const unresponsiveMs = this.#unresponsiveMs;
+      const lost =
+        isSynced && unresponsiveMs === 0 ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
       this.#abort.abort();
       copier.stop();
-      await Promise.all([copying, this.#saving, this.#loading.catch(() => undefined)]);
-      if (this.#isLoaded) await this.#saveCheckpoint(true);
+      await Promise.all([copyTask, this.#saveTask, this.#loadTask.catch(() => undefined)]);
+      if (this.#isInitialSyncDone) await this.#saveCheckpoint(true);
       const refused = new Map([...copier.refused].map(([name, reason]) => [formatKeyId(name), reason]));
       return {
-        copied: copier.copied,
+        copiedCount: copier.copiedCount,
         refused,
-        extra: this.#extra.count,
+        extraCount: this.#extraKeys.count,
         lost: (lost ?? []).map(formatKey),
         isSynced,
-        silentMs,
+        unresponsiveMs,
       };
     } finally {
       this.#abort.abort();
@@ -192,7 +197,7 @@ class Follower {
     }
   }
 
-  async #untilInterrupted(): Promise<void> {
+  async #waitForInterrupt(): Promise<void> {
     while (!this.#options.task.isInterrupted && !this.#abort.signal.aborted) {
       this.#showProgress();
       await sleep(pollIntervalMs);
@@ -203,13 +208,13 @@ class Follower {
    * Waits until the changes received so far have been copied. Returns false if the initial sync is incomplete or the connection is lost.
    */
   async #finish(): Promise<boolean> {
-    if (!this.#isLoaded) return false;
-    if (this.#silentMs === 0)
+    if (!this.#isInitialSyncDone) return false;
+    if (this.#unresponsiveMs === 0)
       await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
-    const end = this.#position.offset;
+    const endOffset = this.#position.offset;
     const copier = this.#copier;
-    while ((copier.oldest?.since.offset ?? end) < end) {
-      if (copier.failure instanceof ConnectionLost) return false;
+    while ((copier.oldestChange?.position.offset ?? endOffset) < endOffset) {
+      if (copier.failure instanceof ConnectionLostError) return false;
       await sleep(pollIntervalMs);
     }
     return true;
@@ -230,7 +235,7 @@ class Follower {
       return await filterLost(await filterLost(await this.#sampleKeys()));
     } catch (error) {
       // The server may have been shut down after its last change. The check is then skipped.
-      if (error instanceof ConnectionLost) return [];
+      if (error instanceof ConnectionLostError) return [];
       throw error;
     }
   }
@@ -240,7 +245,7 @@ class Follower {
     for (
       let retryMs = retryMsMin;
       ;
-      retryMs = this.#isLoaded ? retryMsMin : Math.min(2 * retryMs, retryMsMax)
+      retryMs = this.#isInitialSyncDone ? retryMsMin : Math.min(2 * retryMs, retryMsMax)
     ) {
       try {
         await this.#replicate();
@@ -248,7 +253,7 @@ class Follower {
         if (this.#abort.signal.aborted) return await new Promise(() => undefined);
         // If the server was never reached, the address is probably wrong, so do not retry.
         const isTransient =
-          error instanceof ServerBusy || (error instanceof ConnectionLost && this.#hasConnected);
+          error instanceof ServerBusyError || (error instanceof ConnectionLostError && this.#hasConnected);
         if (!isTransient) throw error;
         this.#reportError(error);
         await sleep(retryMs);
@@ -258,19 +263,19 @@ class Follower {
 
   /** Connects to the server, resumes replication or runs a full sync, and then reads changes until the connection is lost. */
   async #replicate(): Promise<void> {
-    if (this.#missing === undefined) await this.#readCheckpoint();
-    const position = this.#isLoaded ? this.#position : this.#resumePosition;
+    if (this.#missingKeys === undefined) await this.#readCheckpoint();
+    const position = this.#isInitialSyncDone ? this.#position : this.#resumePosition;
     using replication = await ReplicationClient.open(this.#options.server, position, this.#abort.signal);
     this.#hasConnected = true;
     if (position !== undefined && replication.isPartialResync) {
       this.#clients.server.pinToRunId(replication.state.runId);
       this.#startReading(replication, position.database);
-      if (!this.#isLoaded && !(await this.#resume(position))) return;
+      if (!this.#isInitialSyncDone && !(await this.#resume(position))) return;
     } else {
-      this.#loading = this.#fullSync(replication);
-      await this.#loading;
+      this.#loadTask = this.#fullSync(replication);
+      await this.#loadTask;
     }
-    await this.#reading;
+    await this.#readTask;
   }
 
   /**
@@ -279,29 +284,29 @@ class Follower {
   async #readCheckpoint(): Promise<void> {
     const position = await this.#checkpoints.read();
     const sample = position === undefined ? [] : await this.#sampleKeys();
-    const { missing, written } = await this.#checkpoints.findChanges(sample, position);
-    const [first] = written;
+    const { missing, overwritten } = await this.#checkpoints.findChanges(sample, position);
+    const [first] = overwritten;
     if (first !== undefined && this.#options.acceptLoss !== true) {
       throw new UnconfirmedLossError(
-        `Other clients have written keys such as ${formatKey(first)} since the cluster last replicated from ${this.#name}. ` +
+        `Other clients have written keys such as ${formatKey(first)} since the cluster last replicated from ${this.#serverName}. ` +
           'A full sync would overwrite those writes.',
       );
     }
     if (first === undefined) this.#resumePosition = position;
-    this.#settled = new SettledChanges(position?.settled);
-    this.#serverKeys = position?.keys ?? 0;
-    this.#missing = missing;
+    this.#settledOffset = new SettledOffsetTracker(position?.settled);
+    this.#serverKeyCount = position?.keys ?? 0;
+    this.#missingKeys = missing;
   }
 
   /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
   async #sampleKeys(): Promise<readonly RedisKey[]> {
-    const found: RedisKey[] = [];
+    const sample: RedisKey[] = [];
     for (const database of (await this.#source.sizes()).keys())
       for await (const keys of scanServerKeys(this.#clients.server, database)) {
-        found.push(...keys);
+        sample.push(...keys);
         if (keys.length > 0) break;
       }
-    return found;
+    return sample;
   }
 
   /** Resumes from a saved position. Returns false if the cluster has lost keys that had already been copied. */
@@ -309,7 +314,7 @@ class Follower {
     const copier = this.#copier;
     await this.#waitUntilCaughtUp();
     // A missing key does not count as lost if it is queued for copying, or if the cluster rejected it.
-    const lost = (this.#missing ?? []).filter(
+    const lost = (this.#missingKeys ?? []).filter(
       (key) => !copier.isPending(key) && !refused.includes(encodeKeyId(key)),
     );
     if ((await this.#source.findMissing(lost)).length < lost.length) {
@@ -319,7 +324,7 @@ class Follower {
     }
     printDiagnostic('Resuming from the saved position.');
     for (const name of refused) copier.pending.add(decodeKeyId(name), this.#position);
-    if (hasExtra) copier.scheduleScan(allDatabases, { isChanged: false, since: this.#position });
+    if (hasExtra) copier.scheduleScan(allDatabases, { isChanged: false, position: this.#position });
     this.#startCopying();
     return true;
   }
@@ -328,33 +333,35 @@ class Follower {
   async #fullSync(replication: ReplicationClient): Promise<void> {
     const copier = this.#copier;
     await copier.pause();
-    if (this.#isLoaded) this.#resumePosition = this.#copiedPosition;
+    if (this.#isInitialSyncDone) this.#resumePosition = this.#copiedPosition;
     const resumePosition = this.#resumePosition;
     if (resumePosition !== undefined) {
       printDiagnostic('The server no longer has all changes since the saved position: starting a full sync.');
       await this.#checkHistory(resumePosition, replication.state);
       await this.#checkKeyCount(resumePosition, replication.state);
     }
-    this.#isLoaded = false;
+    this.#isInitialSyncDone = false;
     this.#clients.server.pinToRunId(replication.state.runId);
     await using snapshot = await SpooledSnapshot.receive(replication, this.#options);
     copier.clear();
     const start = { ...replication.position, database: 0 };
     this.#startReading(replication, start.database);
     const unreadBytes = resumePosition?.id === start.id ? start.offset - resumePosition.offset : 0;
-    const extra = await this.#extra.find(new Set(allDatabases), {
+    const extraKeys = await this.#extraKeys.find(new Set(allDatabases), {
       unreadBytes,
       isFirstSync: resumePosition === undefined,
     });
     // The full sync is about to modify the cluster, which invalidates the saved position.
     this.#resumePosition = undefined;
     await this.#checkpoints.delete();
-    this.#settled = new SettledChanges();
-    this.#serverKeys = countKeys(replication.state.keys);
-    for (const key of extra) copier.pending.add(key, start);
+    this.#settledOffset = new SettledOffsetTracker();
+    this.#serverKeyCount = countKeys(replication.state.keys);
+    for (const key of extraKeys) copier.pending.add(key, start);
     await this.#load(snapshot);
     if (this.#options.task.isInterrupted) return;
-    printDiagnostic(`Loaded the snapshot into the cluster (${copier.copied} keys). Now following changes.`);
+    printDiagnostic(
+      `Loaded the snapshot into the cluster (${copier.copiedCount} keys). Now following changes.`,
+    );
     this.#startCopying();
   }
 
@@ -363,15 +370,18 @@ class Follower {
     resumePosition: FollowerCheckpoint,
     { runId, offsetsByReplicationId, hasSnapshotOnly }: ServerState,
   ): Promise<void> {
-    const { id, wasSetBack = this.#isLoaded && runId !== this.#clients.server.runId } = resumePosition;
+    const {
+      id,
+      wasSetBack: wasRolledBack = this.#isInitialSyncDone && runId !== this.#clients.server.runId,
+    } = resumePosition;
     // If the server restarted from a snapshot without this replication id, that snapshot predates the whole stream. Treat it as offset 0.
-    const serverOffset = offsetsByReplicationId.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
-    const settled = this.#settled.offsetAt(performance.now());
-    if (settled <= serverOffset || this.#options.acceptLoss === true) return;
+    const serverOffset = offsetsByReplicationId.get(id) ?? (wasRolledBack && hasSnapshotOnly ? 0 : Infinity);
+    const settledOffset = this.#settledOffset.offsetAt(performance.now());
+    if (settledOffset <= serverOffset || this.#options.acceptLoss === true) return;
     // Record the rollback, so that the next run detects it too.
-    await this.#checkpoints.write({ ...resumePosition, settled, wasSetBack: true });
+    await this.#checkpoints.write({ ...resumePosition, settled: settledOffset, wasSetBack: true });
     throw new UnconfirmedLossError(
-      `${this.#name} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settled - serverOffset)} of changes, which the cluster has.`,
+      `${this.#serverName} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settledOffset - serverOffset)} of changes, which the cluster has.`,
     );
   }
 
@@ -385,7 +395,7 @@ class Follower {
     { keys, offsetsByReplicationId }: ServerState,
   ): Promise<void> {
     const { deleteExtra, acceptLoss = false } = this.#options;
-    const [previousCount, currentCount] = [this.#serverKeys, countKeys(keys)];
+    const [previousCount, currentCount] = [this.#serverKeyCount, countKeys(keys)];
     if (
       deleteExtra ||
       acceptLoss ||
@@ -396,14 +406,17 @@ class Follower {
     // Save the previous key count, so that the next run detects the loss too.
     await this.#checkpoints.write({ ...resumePosition, keys: previousCount });
     throw new UnconfirmedLossError(
-      `${this.#name} may have lost data: it has ${currentCount} keys after reconnecting, but had ${previousCount} before.`,
+      `${this.#serverName} may have lost data: it has ${currentCount} keys after reconnecting, but had ${previousCount} before.`,
     );
   }
 
   async #load(snapshot: SpooledSnapshot): Promise<void> {
     const { task } = this.#options;
     const { server, node } = this.#clients;
-    const clocks = { serverAheadMs: await server.measureClockOffsetMs(), clusterAheadMs: node.clockAheadMs };
+    const clockOffsets = {
+      serverAheadMs: await server.measureClockOffsetMs(),
+      clusterAheadMs: node.clockAheadMs,
+    };
     for (let from: number | undefined = 1; from !== undefined && !task.isInterrupted;) {
       const { counts, next, failure } = await importKeys({
         client: node.client,
@@ -411,11 +424,11 @@ class Follower {
         from,
         skipErrors: true,
         overwrite: false,
-        entries: this.#snapshotEntries(new IncrementalReader(snapshot.chunks()), clocks),
+        entries: this.#snapshotEntries(new IncrementalReader(snapshot.chunks()), clockOffsets),
         progress: () => snapshot.fractionRead,
         onError: (name, reason) => this.#copier.recordRefusal(name, reason),
       });
-      this.#copier.copied += counts.written;
+      this.#copier.copiedCount += counts.written;
       from = next;
       if (failure !== undefined) await this.#copier.recover(failure);
     }
@@ -425,17 +438,17 @@ class Follower {
    * Yields the snapshot's entries. A key that has expired since the snapshot was taken is not yielded. It is queued to be copied from the
    * server, which deletes any older value in the cluster.
    */
-  async *#snapshotEntries(bytes: IncrementalReader, clocks: Clocks): AsyncGenerator<ImportEntry> {
+  async *#snapshotEntries(input: IncrementalReader, clockOffsets: ClockOffsets): AsyncGenerator<ImportEntry> {
     const { pending } = this.#copier;
     let number = 0;
     try {
-      for await (const entry of readSnapshot(bytes)) {
+      for await (const entry of readSnapshot(input)) {
         number++;
         if ('code' in entry) {
           pending.add(librariesKey, this.#position);
           continue;
         }
-        const expiresAtMs = expiryInCluster(entry.expiresAtMs, clocks, Date.now());
+        const expiresAtMs = toClusterExpiry(entry.expiresAtMs, clockOffsets, Date.now());
         if (expiresAtMs === undefined) pending.add(entry, this.#position);
         else {
           const withExpiry = { ...entry, expiresAtMs };
@@ -448,57 +461,58 @@ class Follower {
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       printDiagnostic(`${error.message} Falling back to copying each key from the server.`);
-      this.#copier.scheduleScan(allDatabases, { isChanged: true, since: this.#position });
+      this.#copier.scheduleScan(allDatabases, { isChanged: true, position: this.#position });
     }
   }
 
   #startCopying(): void {
-    this.#missing = [];
-    [this.#isLoaded, this.#copier.isPaused, this.#caughtUpAtMs] = [true, false, performance.now()];
+    this.#missingKeys = [];
+    [this.#isInitialSyncDone, this.#copier.isPaused, this.#caughtUpAtMs] = [true, false, performance.now()];
   }
 
   #startReading(replication: ReplicationClient, database: number): void {
     this.#replication = replication;
     this.#position = { ...replication.position, database };
-    this.#reading = this.#read(replication).finally(() => {
+    this.#readTask = this.#read(replication).finally(() => {
       if (this.#replication === replication) this.#replication = undefined;
     });
-    // Avoid an unhandled rejection. Code that awaits `#reading` still gets the error.
-    this.#reading.catch(() => undefined);
+    // Avoid an unhandled rejection. Code that awaits `#readTask` still gets the error.
+    this.#readTask.catch(() => undefined);
   }
 
   async #read(replication: ReplicationClient): Promise<void> {
     const copier = this.#copier;
-    const changes = await ChangedKeys.create(this.#clients.server, this.#position.database);
+    const resolver = await CommandEffectResolver.create(this.#clients.server, this.#position.database);
     for (;;) {
       const { args, position } = await replication.next();
-      const changed = await changes.resolve(args);
+      const effect = await resolver.resolve(args);
       // A newer connection has replaced this one.
       if (this.#replication !== replication) return;
-      const since = this.#position;
-      if (changed === 'libraries') copier.pending.add(librariesKey, since);
-      else if ('databases' in changed) copier.scheduleScan(changed.databases, { isChanged: true, since });
-      else for (const key of changed.keys) copier.pending.add(key, since, changed.elements);
-      this.#position = { ...position, database: changes.database };
-      if (changed === 'libraries' || 'databases' in changed || changed.keys.length > 0)
-        this.#settled.record(position.offset, performance.now());
+      const previousPosition = this.#position;
+      if (effect === 'libraries') copier.pending.add(librariesKey, previousPosition);
+      else if ('databases' in effect)
+        copier.scheduleScan(effect.databases, { isChanged: true, position: previousPosition });
+      else for (const key of effect.keys) copier.pending.add(key, previousPosition, effect.elements);
+      this.#position = { ...position, database: resolver.database };
+      if (effect === 'libraries' || 'databases' in effect || effect.keys.length > 0)
+        this.#settledOffset.record(position.offset, performance.now());
     }
   }
 
   /** Resolves once the follower has read every change that the server made before the call. */
   #waitUntilCaughtUp(): Promise<void> {
-    return (this.#catchingUp ??= this.#catchUp());
+    return (this.#catchUpTask ??= this.#catchUp());
   }
 
   async #catchUp(): Promise<void> {
     // Wait one tick, so that concurrent callers share a single `INFO` request.
     await nextTurn();
-    this.#catchingUp = undefined;
+    this.#catchUpTask = undefined;
     const client = await this.#clients.server.get(0);
     const { offset } = parseInfo(String(await client.callOrThrow('INFO', 'replication')));
     while (this.#position.offset < offset) {
       if (this.#replication === undefined)
-        throw new ConnectionLost(`${this.#name} has closed the connection.`);
+        throw new ConnectionLostError(`${this.#serverName} has closed the connection.`);
       await sleep(1);
     }
   }
@@ -508,51 +522,51 @@ class Follower {
     try {
       await this.#waitUntilCaughtUp();
       this.#caughtUpAtMs = atMs;
-      this.#serverKeys = countKeys(await this.#source.sizes());
+      this.#serverKeyCount = countKeys(await this.#source.sizes());
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
     }
   }
 
-  get #silentMs(): number {
-    const silentMs = performance.now() - this.#caughtUpAtMs;
-    return silentMs < unresponsiveAfterMs ? 0 : silentMs;
+  get #unresponsiveMs(): number {
+    const unresponsiveMs = performance.now() - this.#caughtUpAtMs;
+    return unresponsiveMs < unresponsiveAfterMs ? 0 : unresponsiveMs;
   }
 
   /** The position up to which all changes have been copied to the cluster. */
   get #copiedPosition(): FollowerCheckpoint {
     const { id, offset, database } = this.#position;
-    return { id, offset, database, ...this.#copier.oldest?.since };
+    return { id, offset, database, ...this.#copier.oldestChange?.position };
   }
 
   async #checkpointLoop(): Promise<void> {
     for (;;) {
       await sleep(saveIntervalMs, undefined, { ref: false });
       if (this.#abort.signal.aborted) return await new Promise(() => undefined);
-      if (!this.#isLoaded) continue;
-      this.#saving = this.#saveCheckpoint(false);
-      await this.#saving;
+      if (!this.#isInitialSyncDone) continue;
+      this.#saveTask = this.#saveCheckpoint(false);
+      await this.#saveTask;
       await this.#pollServer();
     }
   }
 
-  async #saveCheckpoint(isEnd: boolean): Promise<void> {
+  async #saveCheckpoint(isCleanStop: boolean): Promise<void> {
     if (!this.#canSave) return;
     const refused = [...this.#copier.refused.keys()];
-    const settled = this.#settled.offsetAt(performance.now());
+    const settledOffset = this.#settledOffset.offsetAt(performance.now());
     const position = {
       ...this.#copiedPosition,
-      settled,
-      keys: this.#serverKeys,
+      settled: settledOffset,
+      keys: this.#serverKeyCount,
       refused,
-      hasExtra: this.#extra.count > 0,
-      isEnd,
+      hasExtra: this.#extraKeys.count > 0,
+      isEnd: isCleanStop,
     };
     try {
-      if (refused.length > refusedMax) throw new KeyRefused(`${refused.length} keys were refused`);
+      if (refused.length > refusedMax) throw new KeyRefusedError(`${refused.length} keys were refused`);
       await this.#checkpoints.write(position);
     } catch (error) {
-      if (error instanceof KeyRefused) {
+      if (error instanceof KeyRefusedError) {
         printDiagnostic(
           `The replication position can't be saved, so a restart will need a full sync: ${error.message}`,
         );
@@ -568,13 +582,13 @@ class Follower {
   }
 
   #showProgress(): void {
-    if (!this.#isLoaded) return;
+    if (!this.#isInitialSyncDone) return;
     this.#options.task.show(() => {
-      const { oldest, copied } = this.#copier;
-      const waitingMs = oldest === undefined ? 0 : performance.now() - oldest.sinceMs;
-      const silentMs = this.#silentMs;
-      const reason = silentMs > waitingMs ? ', waiting for the server' : '';
-      return `${(Math.max(waitingMs, silentMs) / 1000).toFixed(1)} s behind${reason}, ${copied} keys copied`;
+      const { oldestChange, copiedCount } = this.#copier;
+      const waitingMs = oldestChange === undefined ? 0 : performance.now() - oldestChange.queuedAtMs;
+      const unresponsiveMs = this.#unresponsiveMs;
+      const reason = unresponsiveMs > waitingMs ? ', waiting for the server' : '';
+      return `${(Math.max(waitingMs, unresponsiveMs) / 1000).toFixed(1)} s behind${reason}, ${copiedCount} keys copied`;
     });
   }
 }

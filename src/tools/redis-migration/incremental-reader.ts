@@ -118,15 +118,15 @@ export class IncrementalReader {
     const parts = [unread];
     // At least double the buffer, to limit how often a large piece is parsed again.
     const targetBytes = this.#isLive ? missingBytes : Math.max(missingBytes, unread.length);
-    let fetched = 0;
-    while (fetched < targetBytes) {
+    let fetchedBytes = 0;
+    while (fetchedBytes < targetBytes) {
       const next = await this.#source.next();
       if (next.done === true) break;
       parts.push(next.value);
-      fetched += next.value.length;
+      fetchedBytes += next.value.length;
     }
-    if (fetched < missingBytes) {
-      const end = this.position + unread.length + fetched;
+    if (fetchedBytes < missingBytes) {
+      const end = this.position + unread.length + fetchedBytes;
       throw new TruncatedInputError(
         this.#isLive ? 'The connection was closed.' : `The input is truncated: it ends after ${end} bytes.`,
       );

@@ -8,10 +8,10 @@ import { CommandError } from '../../frontends/redis/protocol/reply.ts';
 import { encodeCollection } from '../../frontends/values/collection-codec.ts';
 import { withRecordExpiry } from '../../frontends/values/field-expiry.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
-import { KeyRefused, type RetryingClient } from '../retrying-client.ts';
+import { KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { writeVersion, type KeyVersion } from '../version-writer.ts';
-import { NoSuchDatabase, type DatabaseClients } from './database-clients.ts';
-import { KeyMoved } from './redis-client.ts';
+import { NoSuchDatabaseError, type DatabaseClients } from './database-clients.ts';
+import { KeyMovedError } from './redis-client.ts';
 import type { RedisReply } from './resp.ts';
 import type { CommandSender } from './command-sender.ts';
 import { parseInfo } from './server-state.ts';
@@ -47,31 +47,31 @@ export class KeySource {
     try {
       return (await (await this.#server.get(database)).callOrThrow('EXISTS', key)) === 0;
     } catch (error) {
-      if (error instanceof KeyMoved) return false;
-      if (error instanceof NoSuchDatabase) return true;
+      if (error instanceof KeyMovedError) return false;
+      if (error instanceof NoSuchDatabaseError) return true;
       throw error;
     }
   }
 
   /**
-   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyMoved` if the key belongs to another Redis Cluster shard,
+   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyMovedError` if the key belongs to another Redis Cluster shard,
    * or `StoreError` if mini-dynamo does not support the value.
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
-    const stored = toStoreKey({ database, key });
+    const storedKey = toStoreKey({ database, key });
     const client = await this.#server.get(database).catch((error: unknown) => {
-      if (error instanceof NoSuchDatabase) return undefined;
+      if (error instanceof NoSuchDatabaseError) return undefined;
       throw error;
     });
-    if (client === undefined) return { key: stored, value: undefined };
+    if (client === undefined) return { key: storedKey, value: undefined };
     // Use `PTTL`: unlike an absolute expiry time, it is not affected by clock skew, and every Redis version supports it.
     const [dump, ttlMs] = await Promise.all([
       client.callOrThrow('DUMP', key),
       client.callOrThrow('PTTL', key),
     ]);
-    if (dump === null || ttlMs === missingKeyTtl) return { key: stored, value: undefined };
+    if (dump === null || ttlMs === missingKeyTtl) return { key: storedKey, value: undefined };
     const expiresAtMs = Number(ttlMs) < 0 ? 0 : this.#wallNow() + Number(ttlMs);
-    return { key: stored, ...parseStoredValue(dump), expiresAtMs };
+    return { key: storedKey, ...parseStoredValue(dump), expiresAtMs };
   }
 }
 
@@ -82,14 +82,17 @@ export interface CopyKeyOptions {
   readonly mayRemove: () => Promise<boolean>;
 }
 
-/** Copies one key. Returns its size in bytes if it is a collection, and otherwise 0. Throws `KeyRefused` if the cluster rejects the key. */
-export async function copyKey({ source, node, mayRemove }: CopyKeyOptions, from: RedisKey): Promise<number> {
+/** Copies one key. Returns its size in bytes if it is a collection, and otherwise 0. Throws `KeyRefusedError` if the cluster rejects the key. */
+export async function copyKey(
+  { source, node, mayRemove }: CopyKeyOptions,
+  redisKey: RedisKey,
+): Promise<number> {
   const { client, sender } = node;
-  const version = await withKeyRefusal(() => source.read(from));
+  const version = await withKeyRefusal(() => source.read(redisKey));
   const { key, value, contentType = '', expiresAtMs = 0 } = version;
   if (value === undefined && !(await mayRemove())) return 0;
   if (value !== undefined && contentType === '') {
-    await sender.set(from, value, expiresAtMs);
+    await sender.set(redisKey, value, expiresAtMs);
     return 0;
   }
   const outcome = await writeVersion(client, {
@@ -104,7 +107,7 @@ async function withKeyRefusal<Result>(work: () => Promise<Result>): Promise<Resu
   try {
     return await work();
   } catch (error) {
-    if (error instanceof StoreError) throw new KeyRefused(error.message, { cause: error });
+    if (error instanceof StoreError) throw new KeyRefusedError(error.message, { cause: error });
     throw error;
   }
 }

@@ -3,9 +3,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import { KeyRefused, RetryingClient } from '../retrying-client.ts';
+import { KeyRefusedError, RetryingClient } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
-import { ServerBusy, type RedisServer } from './redis-client.ts';
+import { ServerBusyError, type RedisServer } from './redis-client.ts';
 import { CommandSender } from './command-sender.ts';
 
 /** The default time to keep retrying on one node before failing over. */
@@ -62,11 +62,11 @@ export class NodeClients implements Disposable {
       try {
         return await work(this);
       } catch (error) {
-        const isTransient = error instanceof CommandFailure && !(error instanceof KeyRefused);
+        const isTransient = error instanceof CommandFailure && !(error instanceof KeyRefusedError);
         if (!isTransient || attempt === attemptsMax) throw error;
         await sleep(retryMs);
         // A concurrent request may have failed over already.
-        if (!(error instanceof ServerBusy) && this.client === client) await this.failOver();
+        if (!(error instanceof ServerBusyError) && this.client === client) await this.failOver();
       }
     }
   }

@@ -19,7 +19,7 @@ test('a key that changes during its copy waits as long as the copy took, while o
   pending.add(keyOf('list'), positionOf(2));
   pending.add(keyOf('other'), positionOf(3));
   assert.deepEqual([next(10), next(10)], ['0/other', undefined]);
-  pending.done(copied, { nowMs: 3_000, tookMs: 3_000 });
+  pending.markCopied(copied, { nowMs: 3_000, durationMs: 3_000 });
   assert.deepEqual([next(5_999), next(6_000)], [undefined, '0/list']);
 });
 
@@ -30,11 +30,11 @@ test('the position of the oldest uncopied change is kept', () => {
   pending.add(keyOf('a'), positionOf(3));
   const copied = pending.take(0);
   assert.ok(copied !== undefined);
-  assert.equal(pending.oldest?.since.offset, 1);
+  assert.equal(pending.oldest?.position.offset, 1);
   pending.add(keyOf('a'), positionOf(4));
   pending.requeue(copied);
-  assert.equal(pending.oldest?.since.offset, 1);
+  assert.equal(pending.oldest?.position.offset, 1);
   for (let each = pending.take(0); each !== undefined; each = pending.take(0))
-    pending.done(each, { nowMs: 0, tookMs: 0 });
+    pending.markCopied(each, { nowMs: 0, durationMs: 0 });
   assert.equal(pending.oldest, undefined);
 });

@@ -19,77 +19,81 @@ export interface PendingKey {
   /** The changed elements of a large collection; undefined if the whole key may have changed. */
   readonly elements: ChangedElements | undefined;
   /** The stream position just before the key's first uncopied change. */
-  readonly since: StreamPosition;
-  readonly sinceMs: number;
+  readonly position: StreamPosition;
+  readonly queuedAtMs: number;
 }
 
 /** Minimum pause between two copies of a hot key. All changes during the pause are covered by one copy. */
 const cooldownMsMin = 20;
 
 export class PendingKeys {
-  readonly #waiting = new Map<string, PendingKey>();
-  readonly #copying = new Map<string, PendingKey>();
+  readonly #queued = new Map<string, PendingKey>();
+  readonly #inFlight = new Map<string, PendingKey>();
   readonly #cooldownUntilMs = new Map<string, number>();
 
   get isEmpty(): boolean {
-    return this.#waiting.size + this.#copying.size === 0;
+    return this.#queued.size + this.#inFlight.size === 0;
   }
 
   /** The pending key whose first uncopied change has the lowest stream offset. */
   get oldest(): PendingKey | undefined {
     let oldest: PendingKey | undefined;
-    for (const keys of [this.#copying, this.#waiting])
+    for (const keys of [this.#inFlight, this.#queued])
       for (const pending of keys.values())
-        if (oldest === undefined || pending.since.offset < oldest.since.offset) oldest = pending;
+        if (oldest === undefined || pending.position.offset < oldest.position.offset) oldest = pending;
     return oldest;
   }
 
   /** Whether a key is queued or is being copied. */
   has(key: RedisKey): boolean {
     const name = encodeKeyId(key);
-    return this.#waiting.has(name) || this.#copying.has(name);
+    return this.#queued.has(name) || this.#inFlight.has(name);
   }
 
   /** Queues a changed key. If `elements` is omitted, the whole key will be copied. */
-  add(key: CopyTarget, since: StreamPosition, elements?: ChangedElements): void {
-    this.#merge({ name: encodeKeyId(key), key, elements, since, sinceMs: performance.now() });
+  add(key: CopyTarget, position: StreamPosition, elements?: ChangedElements): void {
+    this.#merge({ name: encodeKeyId(key), key, elements, position, queuedAtMs: performance.now() });
   }
 
   /** Dequeues the next key that is ready to be copied. The caller must then call `done` or `requeue`. */
   take(nowMs: number): PendingKey | undefined {
-    for (const pending of this.#waiting.values()) {
+    for (const pending of this.#queued.values()) {
       const { name } = pending;
-      if (this.#copying.has(name) || (this.#cooldownUntilMs.get(name) ?? 0) > nowMs) continue;
-      this.#waiting.delete(name);
+      if (this.#inFlight.has(name) || (this.#cooldownUntilMs.get(name) ?? 0) > nowMs) continue;
+      this.#queued.delete(name);
       this.#cooldownUntilMs.delete(name);
-      this.#copying.set(name, pending);
+      this.#inFlight.set(name, pending);
       return pending;
     }
     return undefined;
   }
 
-  done({ name }: PendingKey, { nowMs, tookMs }: { readonly nowMs: number; readonly tookMs: number }): void {
-    this.#copying.delete(name);
-    if (this.#waiting.has(name)) this.#cooldownUntilMs.set(name, nowMs + Math.max(tookMs, cooldownMsMin));
+  markCopied(
+    { name }: PendingKey,
+    { nowMs, durationMs }: { readonly nowMs: number; readonly durationMs: number },
+  ): void {
+    this.#inFlight.delete(name);
+    if (this.#queued.has(name)) this.#cooldownUntilMs.set(name, nowMs + Math.max(durationMs, cooldownMsMin));
   }
 
   /** Requeues a key whose copy failed. */
   requeue(pending: PendingKey): void {
-    this.#copying.delete(pending.name);
+    this.#inFlight.delete(pending.name);
     this.#merge(pending);
   }
 
   /** Discards the queued keys. */
   clear(): void {
-    this.#waiting.clear();
+    this.#queued.clear();
     this.#cooldownUntilMs.clear();
   }
 
   #merge(pending: PendingKey): void {
-    const existing = this.#waiting.get(pending.name);
+    const existing = this.#queued.get(pending.name);
     const elements =
       existing === undefined ? pending.elements : mergeChangedElements(existing.elements, pending.elements);
-    const first = existing !== undefined && existing.since.offset < pending.since.offset ? existing : pending;
-    this.#waiting.set(pending.name, { ...first, elements });
+    const first =
+      existing !== undefined && existing.position.offset < pending.position.offset ? existing : pending;
+    this.#queued.set(pending.name, { ...first, elements });
   }
 }

@@ -25,17 +25,17 @@ export interface RedisServer {
 const idleTimeoutMs = 60_000;
 
 /** The connection failed or was lost. Commands that got no reply may still have been executed. */
-export class ConnectionLost extends CommandFailure {}
+export class ConnectionLostError extends CommandFailure {}
 
 /** The server is temporarily unavailable; a retry may succeed. */
-export class ServerBusy extends ConnectionLost {}
+export class ServerBusyError extends ConnectionLostError {}
 
 /** The key belongs to another Redis Cluster shard (`MOVED` or `ASK`). */
-export class KeyMoved extends CommandFailure {}
+export class KeyMovedError extends CommandFailure {}
 
 export class RedisClient implements Disposable {
   /** The raw incoming bytes, for reading a replication stream. Read them only while no command is waiting for a reply. */
-  readonly bytes: IncrementalReader;
+  readonly input: IncrementalReader;
   readonly #socket: Socket;
   readonly #name: string;
   readonly #pendingReplies: { resolve: (reply: RedisReply) => void; reject: (error: unknown) => void }[] = [];
@@ -46,12 +46,12 @@ export class RedisClient implements Disposable {
     this.#name = name;
     // Close the connection when it is idle.
     socket.setNoDelay(true).setTimeout(idleTimeoutMs, () => socket.destroy());
-    // Ignore the event: the error is thrown when `bytes` is read.
+    // Ignore the event: the error is thrown when `input` is read.
     socket.on('error', () => undefined);
-    this.bytes = new IncrementalReader(this.#chunks(), { isLive: true });
+    this.input = new IncrementalReader(this.#chunks(), { isLive: true });
   }
 
-  /** Connects and authenticates. Throws `ConnectionLost`, or `UsageFailure` if the credentials are rejected. */
+  /** Connects and authenticates. Throws `ConnectionLostError`, or `UsageFailure` if the credentials are rejected. */
   static async connect({ address, login }: RedisServer): Promise<RedisClient> {
     const name = formatAddress(address);
     const client = new RedisClient(await connectSocket(address, name), name);
@@ -80,7 +80,7 @@ export class RedisClient implements Disposable {
     this.#socket.write(encodeCommand(args));
   }
 
-  /** Sends a command and returns its reply. An error reply is returned, not thrown. Throws `ConnectionLost` if the connection fails. */
+  /** Sends a command and returns its reply. An error reply is returned, not thrown. Throws `ConnectionLostError` if the connection fails. */
   async call(...args: readonly Arg[]): Promise<RedisReply> {
     this.send(...args);
     const reply = new Promise<RedisReply>((resolve, reject) =>
@@ -91,7 +91,7 @@ export class RedisClient implements Disposable {
   }
 
   /**
-   * Like `call`, but throws on an error reply: `ServerBusy` for a transient error, `KeyMoved` for a redirect, and `UsageFailure`
+   * Like `call`, but throws on an error reply: `ServerBusyError` for a transient error, `KeyMovedError` for a redirect, and `UsageFailure`
    * otherwise.
    */
   async callOrThrow(...args: readonly Arg[]): Promise<Exclude<RedisReply, RedisError>> {
@@ -99,8 +99,8 @@ export class RedisClient implements Disposable {
     if (!(reply instanceof RedisError)) return reply;
     const isTransient = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
     const text = `${this.#name} rejected ${String(args[0])}: ${reply.message}`;
-    if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyMoved(text);
-    throw isTransient ? new ServerBusy(text) : new UsageFailure(text);
+    if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyMovedError(text);
+    throw isTransient ? new ServerBusyError(text) : new UsageFailure(text);
   }
 
   [Symbol.dispose](): void {
@@ -111,7 +111,7 @@ export class RedisClient implements Disposable {
     this.#isReading = true;
     try {
       for (let next = this.#pendingReplies[0]; next !== undefined; next = this.#pendingReplies[0]) {
-        const reply = await this.bytes.read(readReply);
+        const reply = await this.input.read(readReply);
         this.#pendingReplies.shift();
         next.resolve(reply);
       }
@@ -142,9 +142,9 @@ export class RedisClient implements Disposable {
         yield next.value;
       }
     } catch (error) {
-      throw new ConnectionLost(`${this.#name}: ${errorMessageOf(error)}`, { cause: error });
+      throw new ConnectionLostError(`${this.#name}: ${errorMessageOf(error)}`, { cause: error });
     }
-    throw new ConnectionLost(`${this.#name} has closed the connection.`);
+    throw new ConnectionLostError(`${this.#name} has closed the connection.`);
   }
 }
 
@@ -160,7 +160,7 @@ function connectSocket(address: Address, name: string): Promise<Socket> {
         ? connect({ host, port })
         : process.getBuiltinModule('node:tls').connect({ host, port, ...sni, ...loadTlsOptions(address) });
     const fail = (error: Error): void =>
-      reject(new ConnectionLost(`${name} cannot be reached: ${error.message}`, { cause: error }));
+      reject(new ConnectionLostError(`${name} cannot be reached: ${error.message}`, { cause: error }));
     socket.once('error', fail).once(tls === undefined ? 'connect' : 'secureConnect', () => {
       socket.off('error', fail);
       resolve(socket);

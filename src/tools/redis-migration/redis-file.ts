@@ -10,15 +10,20 @@ import type { DeferredExpiries } from './deferred-expiries.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { eofMarkerBytes } from './replication-client.ts';
 import { unreadableEntry, type CommandSender } from './command-sender.ts';
-import { readSnapshot, UnknownValueTypeError, type SnapshotEntry, type SnapshotLibrary } from './snapshot.ts';
+import {
+  readSnapshot,
+  UnknownValueTypeError,
+  type SnapshotEntry,
+  type SnapshotLibrary,
+} from './rdb-reader.ts';
 import { formatKey, toKeyVersion } from './store-keys.ts';
 
 /** Error messages identify a function library by the first line of its code, truncated to this length. */
 const nameBytesMax = 200;
 
 /** Whether a file that begins with these bytes is an RDB snapshot or a file of commands. */
-export function isRedisFile(start: Uint8Array): boolean {
-  return /^(?:RED|VAL|\*\d|#TS)/.test(Buffer.from(start).toString('latin1'));
+export function isRedisFile(head: Uint8Array): boolean {
+  return /^(?:RED|VAL|\*\d|#TS)/.test(Buffer.from(head).toString('latin1'));
 }
 
 interface RedisFileOptions {
@@ -60,15 +65,15 @@ export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions):
 }
 
 async function* readEntries(
-  bytes: IncrementalReader,
+  input: IncrementalReader,
   { sender, expiries }: RedisFileOptions,
 ): AsyncGenerator<ImportEntry> {
   let number = 1;
-  let start = await peekSection(bytes);
-  const isSnapshot = start === 'snapshot';
+  let section = await peekSection(input);
+  const isSnapshot = section === 'snapshot';
   try {
-    for (; start === 'snapshot'; start = await peekSection(bytes)) {
-      for await (const entry of readSnapshot(bytes, (key, atMs) => expiries.deferFieldExpiry(key, atMs)))
+    for (; section === 'snapshot'; section = await peekSection(input)) {
+      for await (const entry of readSnapshot(input, (key, atMs) => expiries.deferFieldExpiry(key, atMs)))
         yield 'code' in entry
           ? toLibraryEntry(entry, number++, sender)
           : toImportEntry(
@@ -82,12 +87,12 @@ async function* readEntries(
     yield unreadableEntry(number, error.message);
     return;
   }
-  if (start === 'commands' || !isSnapshot) yield* sender.readEntries(bytes, number, expiries);
-  else if (start === 'other') {
-    const from = bytes.position;
-    while (!(await bytes.isAtEnd()))
-      await bytes.read((reader) => reader.take(reader.bytes.length - reader.offset));
-    const trailingBytes = bytes.position - from;
+  if (section === 'commands' || !isSnapshot) yield* sender.readEntries(input, number, expiries);
+  else if (section === 'other') {
+    const from = input.position;
+    while (!(await input.isAtEnd()))
+      await input.read((reader) => reader.take(reader.bytes.length - reader.offset));
+    const trailingBytes = input.position - from;
     // A snapshot from a diskless sync is followed by an EOF marker, which is not an error.
     if (trailingBytes !== eofMarkerBytes)
       yield unreadableEntry(
@@ -97,12 +102,12 @@ async function* readEntries(
   }
 }
 
-async function peekSection(bytes: IncrementalReader): Promise<'snapshot' | 'commands' | 'other' | 'end'> {
-  if (await bytes.isAtEnd()) return 'end';
-  const start = await bytes.read((reader) =>
+async function peekSection(input: IncrementalReader): Promise<'snapshot' | 'commands' | 'other' | 'end'> {
+  if (await input.isAtEnd()) return 'end';
+  const firstChar = await input.read((reader) =>
     String.fromCharCode(reader.bytes[reader.offset] ?? reader.byte()),
   );
-  return /[RV]/.test(start) ? 'snapshot' : /[*#]/.test(start) ? 'commands' : 'other';
+  return /[RV]/.test(firstChar) ? 'snapshot' : /[*#]/.test(firstChar) ? 'commands' : 'other';
 }
 
 function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: CommandSender): ImportEntry {

@@ -7,7 +7,7 @@
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import { RedisClient, ServerBusy, type RedisServer } from './redis-client.ts';
+import { RedisClient, ServerBusyError, type RedisServer } from './redis-client.ts';
 import { readCommand, readLine } from './resp.ts';
 import { parseInfo, type ServerState } from './server-state.ts';
 
@@ -57,7 +57,7 @@ export class ReplicationClient implements Disposable {
   }
 
   /**
-   * Connects and sends `PSYNC`. Throws `ConnectionLost`, or `CommandFailure` if the server refuses replication. Aborting the signal closes
+   * Connects and sends `PSYNC`. Throws `ConnectionLostError`, or `CommandFailure` if the server refuses replication. Aborting the signal closes
    * the connection.
    */
   static async open(
@@ -89,7 +89,7 @@ export class ReplicationClient implements Disposable {
   }
 
   get position(): ReplicationPosition {
-    return { id: this.id, offset: this.#offset + this.#client.bytes.position - this.#bytesAtOffset };
+    return { id: this.id, offset: this.#offset + this.#client.input.position - this.#bytesAtOffset };
   }
 
   /**
@@ -100,7 +100,7 @@ export class ReplicationClient implements Disposable {
     const head = await readReplyLine(this.#client);
     if (/^\$\d+$/.test(head)) {
       const bytes = Number(head.slice(1));
-      return { bytes, chunks: this.#streamThenAcknowledge(this.#client.bytes.take(bytes)) };
+      return { bytes, chunks: this.#streamThenAcknowledge(this.#client.input.take(bytes)) };
     }
     if (!head.startsWith('$EOF:'))
       throw new CommandFailure('The server sent something other than a snapshot.');
@@ -110,9 +110,9 @@ export class ReplicationClient implements Disposable {
     };
   }
 
-  /** Reads the next command. Throws `ConnectionLost` if the connection fails. */
+  /** Reads the next command. Throws `ConnectionLostError` if the connection fails. */
   async next(): Promise<ReplicatedCommand> {
-    const args = await this.#client.bytes.read(readCommand);
+    const args = await this.#client.input.read(readCommand);
     if (String(args[0]).toLowerCase() === 'replconf') this.#acknowledge();
     return { args, position: this.position };
   }
@@ -128,7 +128,7 @@ export class ReplicationClient implements Disposable {
   }
 
   #startAcknowledging(): void {
-    this.#bytesAtOffset = this.#client.bytes.position;
+    this.#bytesAtOffset = this.#client.input.position;
     this.#acknowledge();
     this.#timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
   }
@@ -142,9 +142,9 @@ export class ReplicationClient implements Disposable {
 /** The next non-empty line. Empty lines are keepalives while the server prepares its reply. */
 async function readReplyLine(client: RedisClient): Promise<string> {
   for (;;) {
-    const line = await client.bytes.read(readLine);
+    const line = await client.input.read(readLine);
     if (transientError.test(line))
-      throw new ServerBusy(`The server is not ready for replication: ${line.slice(1)}.`);
+      throw new ServerBusyError(`The server is not ready for replication: ${line.slice(1)}.`);
     if (line.startsWith('-')) throw new CommandFailure(`The server refuses replication: ${line.slice(1)}`);
     if (line !== '') return line;
   }
@@ -154,7 +154,7 @@ async function readReplyLine(client: RedisClient): Promise<string> {
 async function* readUntilMarker(client: RedisClient, marker: Buffer): AsyncGenerator<Buffer> {
   let tail: Buffer = Buffer.alloc(0);
   for (;;) {
-    const chunk = await client.bytes.read((reader) => {
+    const chunk = await client.input.read((reader) => {
       if (reader.isAtEnd) reader.take(1);
       return reader.take(reader.bytes.length - reader.offset);
     });

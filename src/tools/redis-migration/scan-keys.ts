@@ -18,8 +18,8 @@ export async function* scanServerKeys(
     const client = await server.get(database);
     const reply = await client.callOrThrow('SCAN', cursor, 'COUNT', scanCount);
     const [next, names] = Array.isArray(reply) ? (reply as readonly RedisReply[]) : [];
-    const found = Array.isArray(names) ? (names as readonly RedisReply[]) : [];
-    yield found.filter((name) => Buffer.isBuffer(name)).map((key) => ({ database, key }));
+    const keyNames = Array.isArray(names) ? (names as readonly RedisReply[]) : [];
+    yield keyNames.filter((name) => Buffer.isBuffer(name)).map((key) => ({ database, key }));
     cursor = String(next ?? 0);
   } while (cursor !== '0');
 }
@@ -37,9 +37,9 @@ export async function* scanClusterKeys(node: NodeClients): AsyncGenerator<readon
 }
 
 /** The names of a stored key in Redis databases; empty if the key is not visible in any database. */
-function toRedisKeys(stored: Uint8Array): readonly RedisKey[] {
+function toRedisKeys(storedKey: Uint8Array): readonly RedisKey[] {
   return databases.flatMap((database) => {
-    const key = toKeyName(database, stored);
+    const key = toKeyName(database, storedKey);
     return key === undefined ? [] : [{ database: database.index, key }];
   });
 }

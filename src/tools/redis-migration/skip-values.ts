@@ -29,48 +29,48 @@ const layouts: ReadonlyMap<number, string> = new Map([
   [25, '8s'],
 ]);
 
-type Skipper = (bytes: IncrementalReader) => Promise<void>;
+type Skipper = (input: IncrementalReader) => Promise<void>;
 
 const skippers: Readonly<Record<string, Skipper>> = {
-  s: async (bytes) => bytes.skip(await bytes.read(readStringHeader)),
-  n: async (bytes) => void (await bytes.read(readLength)),
-  f: async (bytes) => {
-    const length = await bytes.read((reader) => reader.byte());
+  s: async (input) => input.skip(await input.read(readStringHeader)),
+  n: async (input) => void (await input.read(readLength)),
+  f: async (input) => {
+    const length = await input.read((reader) => reader.byte());
     // The length bytes 253 to 255 encode NaN and the infinities, and no text follows them.
-    if (length < 0xfd) await bytes.skip(length);
+    if (length < 0xfd) await input.skip(length);
   },
-  v: async (bytes) => {
-    for (let kind = await bytes.read(readLength); kind !== 0; kind = await bytes.read(readLength)) {
+  v: async (input) => {
+    for (let kind = await input.read(readLength); kind !== 0; kind = await input.read(readLength)) {
       const layout = ['', 'n', 'n', '4', '8', 's'][kind];
       if (layout === undefined) throw new RangeError('unknown opcode in module data');
-      await skipLayout(bytes, layout);
+      await skipLayout(input, layout);
     }
   },
-  a: async (bytes) => {
-    await skipLayout(bytes, 'n');
-    const layout = ['s', '8', '8', 's'][await bytes.read(readLength)];
+  a: async (input) => {
+    await skipLayout(input, 'n');
+    const layout = ['s', '8', '8', 's'][await input.read(readLength)];
     if (layout === undefined) throw new RangeError('unknown array element type');
-    await skipLayout(bytes, layout);
+    await skipLayout(input, layout);
   },
 };
 
 const arrayType = 28;
 
 /** Skips a value. Throws `RangeError` for an unknown type. */
-export async function skipValue(bytes: IncrementalReader, type: number): Promise<void> {
+export async function skipValue(input: IncrementalReader, type: number): Promise<void> {
   if (type === arrayType) {
-    const count = await bytes.read(readLength);
-    const hasNextIndex = (await bytes.read(readLength)) === 1;
-    await skipLayout(bytes, hasNextIndex ? 'n' : '');
-    for (let remaining = count; remaining > 0; remaining--) await skipLayout(bytes, 'a');
+    const count = await input.read(readLength);
+    const hasNextIndex = (await input.read(readLength)) === 1;
+    await skipLayout(input, hasNextIndex ? 'n' : '');
+    for (let remaining = count; remaining > 0; remaining--) await skipLayout(input, 'a');
     return;
   }
-  await skipLayout(bytes, layoutOf(type));
+  await skipLayout(input, layoutOf(type));
 }
 
 /** Skips the next element or packed node of a length-prefixed collection. */
-export async function skipElement(bytes: IncrementalReader, type: number): Promise<void> {
-  await skipLayout(bytes, layoutOf(type).replace(/^.*\*/, ''));
+export async function skipElement(input: IncrementalReader, type: number): Promise<void> {
+  await skipLayout(input, layoutOf(type).replace(/^.*\*/, ''));
 }
 
 /** Whether the layout of this type is known, so that its values can be skipped. */
@@ -85,14 +85,14 @@ function layoutOf(type: number): string {
 }
 
 /** Skips the bytes that a layout describes. */
-export async function skipLayout(bytes: IncrementalReader, layout: string): Promise<void> {
+export async function skipLayout(input: IncrementalReader, layout: string): Promise<void> {
   for (let index = 0; index < layout.length; index++) {
     const part = layout.charAt(index);
     if (part === '*') {
-      for (let remaining = await bytes.read(readLength); remaining > 0; remaining--)
-        await skipLayout(bytes, layout.slice(index + 1));
+      for (let remaining = await input.read(readLength); remaining > 0; remaining--)
+        await skipLayout(input, layout.slice(index + 1));
       return;
     }
-    await (skippers[part]?.(bytes) ?? bytes.skip(Number(part)));
+    await (skippers[part]?.(input) ?? input.skip(Number(part)));
   }
 }

@@ -11,7 +11,7 @@ import {
 import { withRecordExpiry } from '../../frontends/values/field-expiry.ts';
 import { toPropertyName } from '../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';
-import type { SnapshotEntry } from './snapshot.ts';
+import type { SnapshotEntry } from './rdb-reader.ts';
 
 export interface RedisKey {
   readonly database: number;
@@ -32,13 +32,13 @@ export function formatKey({ database, key }: RedisKey): string {
 export function toStoreKey({ database, key }: RedisKey): Buffer {
   const target = databases[database];
   if (target === undefined) throw invalidKey(`only databases 0 to ${databases.length - 1} are supported`);
-  const stored = toStoredKey(target, key);
-  if (stored.length > limits.keyBytesMax)
-    throw invalidKey(`the key has ${stored.length} bytes; the maximum is ${limits.keyBytesMax}`);
+  const storedKey = toStoredKey(target, key);
+  if (storedKey.length > limits.keyBytesMax)
+    throw invalidKey(`the key has ${storedKey.length} bytes; the maximum is ${limits.keyBytesMax}`);
   if (key.length === 0) throw invalidKey('the key is empty');
   if (target === defaultDatabase && toKeyName(target, key) === undefined)
     throw invalidKey('the key has a reserved prefix, which cannot be used in database 0');
-  return stored;
+  return storedKey;
 }
 
 /** Whether a Redis key is valid in mini-dynamo. */
@@ -55,9 +55,13 @@ export function isStorable(key: RedisKey): boolean {
 export function toKeyVersion(entry: SnapshotEntry): KeyVersion {
   const key = toStoreKey(entry);
   if ('reason' in entry) throw invalidKey(entry.reason);
-  const { stored, first, expiresAtMs, lastFieldMs } = entry;
+  const { stored, firstIndex, expiresAtMs, lastFieldExpiryMs } = entry;
   const content = { ...stored, expiresAtMs };
-  return { key, first, ...(lastFieldMs === undefined ? content : withRecordExpiry(content, lastFieldMs)) };
+  return {
+    key,
+    firstIndex,
+    ...(lastFieldExpiryMs === undefined ? content : withRecordExpiry(content, lastFieldExpiryMs)),
+  };
 }
 
 function invalidKey(reason: string): StoreError {

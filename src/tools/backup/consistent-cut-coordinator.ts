@@ -73,18 +73,18 @@ export class ConsistentCutCoordinator implements Disposable {
    * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the unanswered request
    * could still arrive after `release` and change the end point of that node's copy.
    */
-  async #confirm(to: CutRequest, holdMs?: number): Promise<boolean> {
-    const replies = await this.#broadcast(to, holdMs);
+  async #confirm(step: CutRequest, holdMs?: number): Promise<boolean> {
+    const replies = await this.#broadcast(step, holdMs);
     return replies.map(({ node, result }) => unwrapOutcome(node, result).is).every(Boolean);
   }
 
-  #broadcast(to: CutRequest, holdMs?: number) {
+  #broadcast(step: CutRequest, holdMs?: number) {
     const query = holdMs === undefined ? {} : { hold_ms: String(holdMs) };
     return Promise.all(
       this.#nodes.map(async (node) => ({
         node,
         result: await tryCallRoute(node.address, 'POST /debug/backup/moment', {
-          body: { to },
+          body: { to: step },
           query,
           agent: node.agent,
         }),

@@ -18,7 +18,7 @@ interface KeyPositions {
 }
 
 /** Commands that change no keys, even if `COMMAND` reports key positions for them. */
-const keyless = new Set(['publish', 'spublish', 'ping', 'replconf', 'multi', 'exec', 'script']);
+const keylessCommands = new Set(['publish', 'spublish', 'ping', 'replconf', 'multi', 'exec', 'script']);
 
 export type CommandEffect =
   | {
@@ -30,7 +30,7 @@ export type CommandEffect =
   | { readonly databases: readonly number[] }
   | 'libraries';
 
-export class ChangedKeys {
+export class CommandEffectResolver {
   readonly #server: DatabaseClients;
   readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
   /** The currently selected database, to which the next command applies. */
@@ -46,9 +46,9 @@ export class ChangedKeys {
     this.database = database;
   }
 
-  static async create(server: DatabaseClients, database: number): Promise<ChangedKeys> {
+  static async create(server: DatabaseClients, database: number): Promise<CommandEffectResolver> {
     const commands = await (await server.get(0)).callOrThrow('COMMAND');
-    return new ChangedKeys(
+    return new CommandEffectResolver(
       server,
       new Map(Array.isArray(commands) ? commands.flatMap(parseKeyPositions) : []),
       database,
@@ -64,7 +64,7 @@ export class ChangedKeys {
     if (name === 'swapdb') return { databases: [Number(args[1]), Number(args[2])] };
     const positions =
       this.#keyPositions.get(`${name}|${String(args[1]).toLowerCase()}`) ?? this.#keyPositions.get(name);
-    if (positions === undefined || keyless.has(name)) return { keys: [] };
+    if (positions === undefined || keylessCommands.has(name)) return { keys: [] };
     const names = positions.isMovable ? await this.#fetchKeys(args) : extractKeys(positions, args);
     const keys = names.map((key) => ({ database: this.database, key }));
     // `MOVE` and `COPY` can write to another database. The search for the `DB` option of `COPY` skips the two key arguments, because a key

@@ -29,7 +29,7 @@ import { minStreamId } from '../../frontends/values/streams/stream-id.ts';
 import type { StreamEntry } from '../../frontends/values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { ElementsSkipped } from '../version-writer.ts';
+import { ElementsSkippedError } from '../version-writer.ts';
 import { isKnownType, skipLayout, skipElement, skipValue } from './skip-values.ts';
 import { ItemTooLargeError, type IncrementalReader } from './incremental-reader.ts';
 
@@ -43,9 +43,9 @@ interface SnapshotKey {
 interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
   /** The number of the collection's elements that are in earlier parts. A large collection is split into several parts. */
-  readonly first: number;
+  readonly firstIndex: number;
   /** The expiry time of the last field to expire. Set only on the last part of a hash in which every field has an expiry. */
-  readonly lastFieldMs?: number;
+  readonly lastFieldExpiryMs?: number;
 }
 
 /** Reports that mini-dynamo cannot store a value, or some of its elements. Any elements that it can store are in earlier entries. */
@@ -56,7 +56,7 @@ interface UnsupportedEntry extends SnapshotKey {
 export type SnapshotEntry = SnapshotPart | UnsupportedEntry;
 
 /** Maps the expiry of a hash field in the snapshot to the expiry to store. */
-export type FieldExpiry = (key: SnapshotKey, expiresAtMs: number) => number;
+export type FieldExpiryMapper = (key: SnapshotKey, expiresAtMs: number) => number;
 
 /** A function library, which is not a key. */
 export interface SnapshotLibrary {
@@ -123,48 +123,48 @@ const limits = { bytesMax: storageLimits.valueBytesCeiling };
  * still be valid.
  */
 export async function* readSnapshot(
-  bytes: IncrementalReader,
-  fieldExpiry: FieldExpiry = (_, atMs) => atMs,
+  input: IncrementalReader,
+  mapFieldExpiry: FieldExpiryMapper = (_, atMs) => atMs,
 ): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
-  bytes.beginChecksum();
-  const start = await bytes.read((reader) => reader.text(magicBytes));
-  if (!magic.test(start))
+  input.beginChecksum();
+  const header = await input.read((reader) => reader.text(magicBytes));
+  if (!magic.test(header))
     throw new CommandFailure('This is not a Redis snapshot: it does not begin with REDIS.');
-  const flavor = start.startsWith('VALKEY') ? 'valkey' : 'redis';
-  const version = Number(start.replace(/\D/g, ''));
+  const flavor = header.startsWith('VALKEY') ? 'valkey' : 'redis';
+  const version = Number(header.replace(/\D/g, ''));
   let [database, expiresAtMs] = [0, 0];
   for (;;) {
-    const from = bytes.position;
+    const entryOffset = input.position;
     try {
-      const code = await bytes.read((reader) => reader.byte());
+      const code = await input.read((reader) => reader.byte());
       if (code === opcodes.end) break;
       const layout = skippedOpcodesByFlavor[flavor].get(String(code));
-      if (layout !== undefined) await skipLayout(bytes, layout);
-      else if (code === opcodes.database) database = await bytes.read(readLength);
+      if (layout !== undefined) await skipLayout(input, layout);
+      else if (code === opcodes.database) database = await input.read(readLength);
       else if (code === opcodes.expiryMs)
-        expiresAtMs = Math.max(1, Number(await bytes.read(integerReader(8))));
+        expiresAtMs = Math.max(1, Number(await input.read(integerReader(8))));
       else if (code === opcodes.expirySeconds)
-        expiresAtMs = Math.max(1, 1000 * Number(await bytes.read(integerReader(4))));
-      else if (code === opcodes.functions) yield { code: await bytes.read(readText) };
+        expiresAtMs = Math.max(1, 1000 * Number(await input.read(integerReader(4))));
+      else if (code === opcodes.functions) yield { code: await input.read(readText) };
       else if (code > typesMax) throw new RangeError(`unknown opcode ${code}`);
       else {
-        const snapshotKey = { database, key: await bytes.read(readText), expiresAtMs };
+        const snapshotKey = { database, key: await input.read(readText), expiresAtMs };
         if (!isKnownType(code) && version > knownVersions[flavor])
           throw new UnknownValueTypeError(snapshotKey, code);
-        yield* readValueEntries(bytes, code, snapshotKey, fieldExpiry);
+        yield* readValueEntries(input, code, snapshotKey, mapFieldExpiry);
         expiresAtMs = 0;
       }
     } catch (error) {
       if (!(error instanceof RangeError) && !(error instanceof CommandError)) throw error;
       throw new CommandFailure(
-        `The input is corrupt after byte ${from}, or has an unsupported RDB version: ${error.message}.`,
+        `The input is corrupt after byte ${entryOffset}, or has an unsupported RDB version: ${error.message}.`,
         { cause: error },
       );
     }
   }
   if (version < versionWithChecksum) return;
-  const checksum = bytes.endChecksum();
-  const storedChecksum = await bytes.read((reader) => Buffer.from(reader.take(checksum.length)));
+  const checksum = input.endChecksum();
+  const storedChecksum = await input.read((reader) => Buffer.from(reader.take(checksum.length)));
   // A server with `rdbchecksum no` writes zeros instead.
   if (storedChecksum.equals(checksum) || storedChecksum.every((byte) => byte === 0)) return;
   throw new CommandFailure('The input is corrupt: its checksum is wrong.');
@@ -180,19 +180,19 @@ function readText(reader: DumpReader): Buffer {
 
 /** Yields the value of a key in parts. If mini-dynamo cannot store some or all of the value, a final entry reports the reason. */
 async function* readValueEntries(
-  bytes: IncrementalReader,
+  input: IncrementalReader,
   type: number,
   snapshotKey: SnapshotKey,
-  fieldExpiry: FieldExpiry,
+  mapFieldExpiry: FieldExpiryMapper,
 ): AsyncGenerator<SnapshotEntry> {
-  const unsupportedReason = await bytes.read((reader) => {
+  const unsupportedReason = await input.read((reader) => {
     const { offset } = reader;
     const reason = findUnsupportedReason(reader, type);
     reader.offset = offset;
     return reason;
   });
   if (unsupportedReason !== undefined) {
-    await skipValue(bytes, type);
+    await skipValue(input, type);
     yield { ...snapshotKey, reason: unsupportedReason };
     return;
   }
@@ -200,54 +200,55 @@ async function* readValueEntries(
   const encoding =
     type === stringType || isStreamType(type)
       ? undefined
-      : await bytes.read((reader) => readCollectionEncoding(reader, type));
-  const isCounted = encoding?.hasChunkCount ?? isStreamType(type);
+      : await input.read((reader) => readCollectionEncoding(reader, type));
+  const hasChunkCount = encoding?.hasChunkCount ?? isStreamType(type);
   const chunks = <Chunk>(read: (reader: DumpReader) => Chunk): AsyncGenerator<Chunk> =>
-    readChunks(bytes, { type, isCounted, read, skipReasons });
+    readChunks(input, { type, hasChunkCount, read, skipReasons });
   if (encoding !== undefined) {
     const elements = chunks((reader) => [...encoding.readChunk(reader, limits)]);
-    let lastMs = 0;
-    for await (const { items, first, isLast } of groupIntoParts(elements, elementBytes)) {
+    let lastExpiryMs = 0;
+    for await (const { items, firstIndex, isLast } of groupIntoParts(elements, elementBytes)) {
       // Redis does not store empty collections, but some Redis versions have written them to snapshots.
       if (items.length === 0) continue;
       const withExpiries = items.map(([name, value, atMs = 0]): Element => [
         name,
         value,
-        atMs && fieldExpiry(snapshotKey, atMs),
+        atMs && mapFieldExpiry(snapshotKey, atMs),
       ]);
-      for (const [, , atMs = 0] of withExpiries) lastMs = Math.max(lastMs, atMs === 0 ? Infinity : atMs);
+      for (const [, , atMs = 0] of withExpiries)
+        lastExpiryMs = Math.max(lastExpiryMs, atMs === 0 ? Infinity : atMs);
       const stored = encodeCollection(createCollection(encoding.kind, withExpiries), Infinity);
       yield {
         ...snapshotKey,
         stored,
-        first,
-        ...(isLast && lastMs < Infinity ? { lastFieldMs: lastMs } : {}),
+        firstIndex,
+        ...(isLast && lastExpiryMs < Infinity ? { lastFieldExpiryMs: lastExpiryMs } : {}),
       };
     }
   } else if (isStreamType(type)) {
     const nodes = chunks((reader) => readStreamNode(reader, limits));
-    for await (const { items, first, isLast } of groupIntoParts(nodes, entryBytes)) {
-      const end = isLast
-        ? await bytes.read(
-            (reader) => readStreamMetadata(reader, type, { ...limits, entries: first + items.length }),
+    for await (const { items, firstIndex, isLast } of groupIntoParts(nodes, entryBytes)) {
+      const metadata = isLast
+        ? await input.read(
+            (reader) => readStreamMetadata(reader, type, { ...limits, entries: firstIndex + items.length }),
             {
               isLong: true,
             },
           )
-        : provisionalMetadata(items, first);
-      const stream = buildStream({ entries: items, ...end });
+        : provisionalMetadata(items, firstIndex);
+      const stream = buildStream({ entries: items, ...metadata });
       if (stream === undefined) throw new RangeError('inconsistent stream data');
-      yield { ...snapshotKey, stored: encodeCollection(stream, Infinity), first };
+      yield { ...snapshotKey, stored: encodeCollection(stream, Infinity), firstIndex };
     }
   } else {
     for await (const value of chunks(readText))
-      yield { ...snapshotKey, stored: { value, contentType: '' }, first: 0 };
+      yield { ...snapshotKey, stored: { value, contentType: '' }, firstIndex: 0 };
   }
   const [reason] = skipReasons;
   if (reason === undefined) return;
   yield {
     ...snapshotKey,
-    reason: isCounted ? new ElementsSkipped(skipReasons.length, reason).message : reason,
+    reason: hasChunkCount ? new ElementsSkippedError(skipReasons.length, reason).message : reason,
   };
 }
 
@@ -258,29 +259,29 @@ const stringType = 0;
  * to `skipReasons`.
  */
 async function* readChunks<Chunk>(
-  bytes: IncrementalReader,
+  input: IncrementalReader,
   {
     type,
-    isCounted,
+    hasChunkCount,
     read,
     skipReasons,
   }: {
     readonly type: number;
-    readonly isCounted: boolean;
+    readonly hasChunkCount: boolean;
     readonly read: (reader: DumpReader) => Chunk;
     readonly skipReasons: string[];
   },
 ): AsyncGenerator<Chunk> {
-  for (let remaining = isCounted ? await bytes.read(readLength) : 1; remaining > 0; remaining--) {
+  for (let remaining = hasChunkCount ? await input.read(readLength) : 1; remaining > 0; remaining--) {
     let chunk: Chunk;
     try {
-      chunk = await bytes.read(read);
+      chunk = await input.read(read);
     } catch (error) {
       if (error instanceof ItemTooLargeError)
         skipReasons.push(`the value exceeds the maximum size of ${formatExactSize(limits.bytesMax)}`);
       else if (error instanceof CommandError) skipReasons.push(error.message.replace(/^\w+ /, ''));
       else throw error;
-      await skipElement(bytes, type);
+      await skipElement(input, type);
       continue;
     }
     yield chunk;
@@ -291,21 +292,25 @@ async function* readChunks<Chunk>(
 async function* groupIntoParts<Item>(
   chunks: AsyncIterable<readonly Item[]>,
   lengthOf: (item: Item) => number,
-): AsyncGenerator<{ readonly items: readonly Item[]; readonly first: number; readonly isLast: boolean }> {
-  let [items, size, first]: [Item[], number, number] = [[], 0, 0];
+): AsyncGenerator<{
+  readonly items: readonly Item[];
+  readonly firstIndex: number;
+  readonly isLast: boolean;
+}> {
+  let [items, size, firstIndex]: [Item[], number, number] = [[], 0, 0];
   for await (const chunk of chunks) {
     for (const item of chunk) {
       const length = lengthOf(item);
       if (items.length >= partElementsMax || (items.length > 0 && size + length > partBytesMax)) {
-        yield { items, first, isLast: false };
-        first += items.length;
+        yield { items, firstIndex, isLast: false };
+        firstIndex += items.length;
         [items, size] = [[], 0];
       }
       items.push(item);
       size += length;
     }
   }
-  yield { items, first, isLast: true };
+  yield { items, firstIndex, isLast: true };
 }
 
 function elementBytes([name, value]: Element): number {
@@ -317,7 +322,10 @@ function entryBytes({ fields }: StreamEntry): number {
 }
 
 /** Provisional metadata for a partially read stream. The real metadata follows the last entry in the snapshot. */
-function provisionalMetadata(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
+function provisionalMetadata(
+  entries: readonly StreamEntry[],
+  firstIndex: number,
+): Omit<StreamContent, 'entries'> {
   const lastId = entries.at(-1)?.id ?? minStreamId;
-  return { lastId, maxDeletedId: minStreamId, entriesAdded: first + entries.length, groups: [] };
+  return { lastId, maxDeletedId: minStreamId, entriesAdded: firstIndex + entries.length, groups: [] };
 }

@@ -4,9 +4,9 @@
  */
 
 /** The age at which a change is settled. A server may lose younger changes in a failover, or in a crash before its fsync. */
-const settledMs = 5_000;
+const settleAfterMs = 5_000;
 
-export class SettledChanges {
+export class SettledOffsetTracker {
   /** Samples of the offset over time, starting with the latest settled sample. */
   readonly #samples: { readonly atMs: number; readonly offset: number }[];
 
@@ -16,13 +16,13 @@ export class SettledChanges {
 
   record(offset: number, nowMs: number): void {
     const last = this.#samples.at(-1);
-    if (last !== undefined && (last.offset === offset || nowMs - last.atMs < settledMs / 5)) return;
+    if (last !== undefined && (last.offset === offset || nowMs - last.atMs < settleAfterMs / 5)) return;
     this.#samples.push({ atMs: nowMs, offset });
   }
 
   /** The settled offset; -1 if no change has settled. */
   offsetAt(nowMs: number): number {
-    while ((this.#samples[1]?.atMs ?? Infinity) <= nowMs - settledMs) this.#samples.shift();
+    while ((this.#samples[1]?.atMs ?? Infinity) <= nowMs - settleAfterMs) this.#samples.shift();
     return this.#samples[0]?.offset ?? -1;
   }
 }

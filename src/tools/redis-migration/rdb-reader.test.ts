@@ -18,7 +18,7 @@ import { Stream } from '../../frontends/values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { IncrementalReader } from './incremental-reader.ts';
-import { readSnapshot, UnknownValueTypeError, type SnapshotEntry } from './snapshot.ts';
+import { readSnapshot, UnknownValueTypeError, type SnapshotEntry } from './rdb-reader.ts';
 
 /** Snapshots of equal keys by several servers. */
 const saved = [
@@ -153,7 +153,7 @@ test('all values are read from a snapshot, and a large collection in parts', asy
     assert.ok('stored' in entry);
     const part = decodeCollection(entry.stored);
     assert.ok(part?.kind === 'list');
-    firsts.push(entry.first);
+    firsts.push(entry.firstIndex);
     read.push(...part);
   }
   assert.deepEqual([firsts, read], [[0, 5_000, 10_000], items]);
@@ -276,7 +276,7 @@ test('a large stream is read in parts, with its consumer groups in the last part
     assert.ok('stored' in entry);
     const part = decodeCollection(entry.stored);
     assert.ok(part !== undefined);
-    assert.equal(entry.first, joined?.size ?? 0);
+    assert.equal(entry.firstIndex, joined?.size ?? 0);
     joined = joined === undefined ? part : appendChunk(joined, part);
     parts++;
   }
