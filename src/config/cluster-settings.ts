@@ -110,8 +110,8 @@ export function findNode(settings: ClusterSettings, id: string): ClusterNode {
 
 /** The part of the settings that one node needs. */
 export function createNodeConfig({ config, nodes }: ClusterSettings, id: NodeId): NodeConfig {
-  const members = nodes.map(({ id: member, weight, zone, worker }) => ({
-    id: member,
+  const members = nodes.map(({ id: memberId, weight, zone, worker }) => ({
+    id: memberId,
     weight,
     zone,
     ...(worker === undefined ? {} : { node: worker.node }),
@@ -120,12 +120,12 @@ export function createNodeConfig({ config, nodes }: ClusterSettings, id: NodeId)
 }
 
 /** The default quorum for a cluster of this size: N is the number of nodes, up to 3, and R and W are a majority of N. */
-export function defaultQuorumFor(nodes: number): {
+export function defaultQuorumFor(nodeCount: number): {
   readonly n: number;
   readonly r: number;
   readonly w: number;
 } {
-  const n = Math.min(nodes, 3);
+  const n = Math.min(nodeCount, 3);
   const majority = Math.floor(n / 2) + 1;
   return { n, r: majority, w: majority };
 }

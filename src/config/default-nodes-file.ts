@@ -13,21 +13,24 @@ export const defaultConfigPath = 'nodes.json';
 export const defaultDataRoot = 'data';
 
 /** The path of the nodes file for a value of `--config`. */
-export function nodesFilePath(config: string): string {
-  if (config !== defaultConfigPath || existsSync(config)) return config;
-  const packaged = join(import.meta.dirname, '..', '..', defaultConfigPath);
-  return existsSync(packaged) ? packaged : config;
+export function resolveNodesFilePath(configPath: string): string {
+  if (configPath !== defaultConfigPath || existsSync(configPath)) return configPath;
+  const bundledPath = join(import.meta.dirname, '..', '..', defaultConfigPath);
+  return existsSync(bundledPath) ? bundledPath : configPath;
 }
 
 /**
  * Reads the nodes file for a value of `--config`; throws `CONFIG_INVALID`. The result lists the current members, as recorded in the data
  * folders under `dataRoot`. Without `dataRoot`, the data folders are consulted only for the default nodes file.
  */
-export async function readNodesFileOrDefault(config: string, dataRoot?: string): Promise<ClusterSettings> {
+export async function readNodesFileOrDefault(
+  configPath: string,
+  dataRoot?: string,
+): Promise<ClusterSettings> {
   // Import lazily, so that commands that are given a node address do not pay for loading the schema.
   const { readNodesFile } = await import('./nodes-file.ts');
-  const file = await readNodesFile(nodesFilePath(config));
-  const root = dataRoot ?? (config === defaultConfigPath ? defaultDataRoot : undefined);
+  const file = await readNodesFile(resolveNodesFilePath(configPath));
+  const root = dataRoot ?? (configPath === defaultConfigPath ? defaultDataRoot : undefined);
   if (root === undefined) return file;
   const { readLocalMembers } = await import('./local-members.ts');
   const { nodes } = await readLocalMembers(file, root);

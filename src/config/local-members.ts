@@ -32,19 +32,19 @@ export async function readLocalMembers(
 ): Promise<LocalMembers> {
   const folders = await listFolders(dataRoot);
   const states = await Promise.all(folders.map((folder) => readClusterState(join(dataRoot, folder))));
-  const listedFolders = new Set<string>(file.nodes.map(folderOf));
+  const listedFolders = new Set<string>(file.nodes.map(dataFolderName));
   const listedStates = states.filter((_, index) => listedFolders.has(folders[index] ?? ''));
   const listedRecord = findNewest(listedStates.map((state) => state?.record));
   const clusterId = listedRecord?.id ?? listedStates.map(getClusterId).find((id) => id !== undefined);
   const clusterRecords = states
     .map((state) => state?.record)
-    .filter((other) => other?.founding === (listedRecord?.founding ?? initialFingerprint))
-    .filter((other) => clusterId === undefined || (other?.id ?? clusterId) === clusterId);
+    .filter((candidate) => candidate?.founding === (listedRecord?.founding ?? initialFingerprint))
+    .filter((candidate) => clusterId === undefined || (candidate?.id ?? clusterId) === clusterId);
   const record = findNewest(clusterRecords) ?? listedRecord;
   if (record === undefined) return { nodes: file.nodes, record: undefined };
   // Omit members that joined on other machines. They have no data folder here.
   const nodes = toClusterNodes(record.members, file).filter(
-    (node) => file.nodes.includes(node) || folders.includes(folderOf(node)),
+    (node) => file.nodes.includes(node) || folders.includes(dataFolderName(node)),
   );
   return { nodes, record };
 }
@@ -54,7 +54,7 @@ async function listFolders(dataRoot: string): Promise<readonly string[]> {
   return entries.flatMap(({ name, isDirectory }) => (isDirectory ? [name] : []));
 }
 
-function folderOf({ id, worker }: ClusterNode): string {
+function dataFolderName({ id, worker }: ClusterNode): string {
   return worker?.node ?? id;
 }
 

@@ -17,25 +17,25 @@ import { slotCount } from '../core/ring/partitioner.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import type { NodesFile } from './nodes-schema.ts';
 import { engineWarnings } from './cluster-settings.ts';
-import { hasWorkers, expandWorkers, workerProblems, workerCount } from './worker-members.ts';
+import { hasWorkers, expandWorkers, validateWorkers, workerCount } from './worker-members.ts';
 
 /** Returns an error message for each contradiction in the file. */
 export function findContradictions(file: NodesFile): string[] {
   const problems: string[] = [];
   const { n, r, w } = resolveQuorum(file);
-  const members = memberCount(file);
-  if (n > members) {
+  const totalMembers = memberCount(file);
+  if (n > totalMembers) {
     const origin = file.n === undefined ? ' (the default)' : '';
     problems.push(
-      `n is ${n}${origin}, but must be at most ${members}, the number of nodes: each replica needs its own node`,
+      `n is ${n}${origin}, but must be at most ${totalMembers}, the number of nodes: each replica needs its own node`,
     );
   }
   if (r > n) problems.push(`r is ${r}, but must be at most n, which is ${n}`);
   if (w > n) problems.push(`w is ${w}, but must be at most n, which is ${n}`);
   // The duplicate check derives the workers' addresses, so it can run only if the worker settings are valid.
-  const workers = findWorkerProblems(file);
-  problems.push(...workers, ...(workers.length === 0 ? findDuplicates(file) : []));
-  problems.push(...partitionProblems(file), ...timingProblems(file));
+  const workerErrors = findWorkerProblems(file);
+  problems.push(...workerErrors, ...(workerErrors.length === 0 ? findDuplicates(file) : []));
+  problems.push(...findPartitionProblems(file), ...findTimingProblems(file));
   const { caches = [], siblings, groups } = file;
   const cacheProblem = validateCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
   if (cacheProblem !== undefined) problems.push(`caches is invalid: ${cacheProblem}`);
@@ -54,11 +54,11 @@ function memberCount(file: NodesFile): number {
 function findWorkerProblems(file: NodesFile): string[] {
   const { nodes } = file;
   const problems = nodes.flatMap((node, index) =>
-    workerProblems(node).map((problem) => `nodes[${index}].${problem}`),
+    validateWorkers(node).map((problem) => `nodes[${index}].${problem}`),
   );
-  const members = memberCount(file);
-  if (members > limits.membersMax) {
-    problems.push(`the nodes have ${members} workers in total, but the maximum is ${limits.membersMax}`);
+  const totalMembers = memberCount(file);
+  if (totalMembers > limits.membersMax) {
+    problems.push(`the nodes have ${totalMembers} workers in total, but the maximum is ${limits.membersMax}`);
   }
   if (!nodes.some(hasWorkers)) return problems;
   const zones = new Set(nodes.map((node) => node.zone));
@@ -82,11 +82,11 @@ function findWorkerProblems(file: NodesFile): string[] {
 
 function findDuplicates(file: NodesFile): string[] {
   const problems: string[] = [];
-  const seen = new Map<string, string>();
+  const fieldByValue = new Map<string, string>();
   function checkUnique(kind: string, value: string, field: string, displayValue: string): void {
-    const first = seen.get(`${kind} ${value}`);
-    if (first === undefined) seen.set(`${kind} ${value}`, field);
-    else problems.push(`${field} is ${JSON.stringify(displayValue)}, but must differ from ${first}`);
+    const firstField = fieldByValue.get(`${kind} ${value}`);
+    if (firstField === undefined) fieldByValue.set(`${kind} ${value}`, field);
+    else problems.push(`${field} is ${JSON.stringify(displayValue)}, but must differ from ${firstField}`);
   }
   file.nodes.forEach((node, index) => {
     const field = `nodes[${index}]`;
@@ -113,32 +113,32 @@ function canonicalAddress({ host, port }: Address): string {
   return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });
 }
 
-function partitionProblems(file: NodesFile): string[] {
+function findPartitionProblems(file: NodesFile): string[] {
   const { partitions, vnodes = defaultVnodes } = file;
-  const members = memberCount(file);
-  const derived = choosePartitionCount(file.nodes.length, vnodes);
-  if (file.partitioner === 'redis-slots' && (partitions ?? derived) > slotCount) {
+  const totalMembers = memberCount(file);
+  const derivedPartitions = choosePartitionCount(file.nodes.length, vnodes);
+  if (file.partitioner === 'redis-slots' && (partitions ?? derivedPartitions) > slotCount) {
     return [
-      `there are ${partitions ?? derived} partitions, but the partitioner redis-slots allows at most ${slotCount}, one for each hash slot`,
+      `there are ${partitions ?? derivedPartitions} partitions, but the partitioner redis-slots allows at most ${slotCount}, one for each hash slot`,
     ];
   }
   if (partitions === undefined) {
-    if (derived >= members) return [];
+    if (derivedPartitions >= totalMembers) return [];
     return [
-      `vnodes is ${vnodes}, which gives ${derived} partitions, but there must be at least ${members}, ` +
+      `vnodes is ${vnodes}, which gives ${derivedPartitions} partitions, but there must be at least ${totalMembers}, ` +
         'the number of workers',
     ];
   }
   if (!Number.isInteger(Math.log2(partitions))) {
     return [`partitions is ${partitions}, but must be a power of two from 1 to ${limits.partitionsMax}`];
   }
-  if (partitions < members) {
-    return [`partitions is ${partitions}, but must be at least ${members}, the number of nodes`];
+  if (partitions < totalMembers) {
+    return [`partitions is ${partitions}, but must be at least ${totalMembers}, the number of nodes`];
   }
   return [];
 }
 
-function timingProblems(file: NodesFile): string[] {
+function findTimingProblems(file: NodesFile): string[] {
   const timing = resolveTiming(file);
   const problems: string[] = [];
   if (timing.peerDownAfterMs <= timing.heartbeatMs) {
@@ -177,17 +177,17 @@ export function collectWarnings(file: NodesFile): string[] {
     warnings.push('vnodes is ignored because partitions is set');
   }
   if (file.nodes.some(hasWorkers) && file.nodes.length < n) {
-    const nodes = file.nodes.length === 1 ? 'is one node' : `are ${file.nodes.length} nodes`;
+    const nodeCountText = file.nodes.length === 1 ? 'is one node' : `are ${file.nodes.length} nodes`;
     warnings.push(
-      `n is ${n} and there ${nodes}: workers of one machine hold several copies of a key, ` +
+      `n is ${n} and there ${nodeCountText}: workers of one machine hold several copies of a key, ` +
         'and all those copies are lost if that machine fails',
     );
   }
   for (const { prefix } of file.caches ?? []) {
     if (!prefix.endsWith('*')) continue;
-    const intended = JSON.stringify(prefix.slice(0, -1));
+    const suggestedPrefix = JSON.stringify(prefix.slice(0, -1));
     warnings.push(
-      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: use ${intended} to match all keys with this prefix`,
+      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: use ${suggestedPrefix} to match all keys with this prefix`,
     );
   }
   return warnings;

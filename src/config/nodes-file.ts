@@ -36,26 +36,26 @@ import { expandWorkers, workerCount, type NodeEntry } from './worker-members.ts'
 import { parseJson, readJsonText } from '../program/json/json-file.ts';
 
 /**
- * Reads and validates a nodes file. `self` is the id of the calling node; CLI commands omit it. Throws a `CONFIG_INVALID` error that lists
+ * Reads and validates a nodes file. `ownId` is the id of the calling node; CLI commands omit it. Throws a `CONFIG_INVALID` error that lists
  * all problems.
  */
-export async function readNodesFile(path: string, self?: string): Promise<ClusterSettings> {
+export async function readNodesFile(path: string, ownId?: string): Promise<ClusterSettings> {
   const settings = await loadUsers(parseNodesFile(await readJsonText(path, fileHint), path), path);
-  return withLocalCertificate(settings, self);
+  return withLocalCertificate(settings, ownId);
 }
 
 /**
- * Sets `localNode`, the node whose TLS files are on this machine. It is `self` if given, and otherwise the first node whose files exist
+ * Sets `localNode`, the node whose TLS files are on this machine. It is `ownId` if given, and otherwise the first node whose files exist
  * here.
  */
-function withLocalCertificate(settings: ClusterSettings, self: string | undefined): ClusterSettings {
+function withLocalCertificate(settings: ClusterSettings, ownId: string | undefined): ClusterSettings {
   const { tls, nodes } = settings;
   if (tls === undefined) return settings;
-  const selfId = self !== undefined && isNodeId(self) ? self : undefined;
+  const selfId = ownId !== undefined && isNodeId(ownId) ? ownId : undefined;
   const localNode =
     selfId ?? listMainNodes(settings).find((node) => hasClientTlsFiles(resolveTlsPaths(tls, node)))?.id;
-  const local = { ...tls, localNode };
-  return { ...settings, tls: local, nodes: nodes.map((node) => withClientTls(node, local)) };
+  const localTls = { ...tls, localNode };
+  return { ...settings, tls: localTls, nodes: nodes.map((node) => withClientTls(node, localTls)) };
 }
 
 async function loadUsers(settings: ClusterSettings, path: string): Promise<ClusterSettings> {
@@ -67,9 +67,9 @@ async function loadUsers(settings: ClusterSettings, path: string): Promise<Clust
 
 /** Reads and validates a separate users file. Throws `CONFIG_INVALID`. */
 async function readUsersFile(path: string): Promise<UsersSettings> {
-  const checked = checkUsers(parseJson(await readJsonText(path, usersHint), path));
-  if (!checked.ok) throw createConfigError(path, checked.problems);
-  return { path, entries: checked.users };
+  const result = checkUsers(parseJson(await readJsonText(path, usersHint), path));
+  if (!result.ok) throw createConfigError(path, result.problems);
+  return { path, entries: result.users };
 }
 
 /**
@@ -115,7 +115,7 @@ function buildSettings(
   // Count nodes, not workers, so that adding workers does not change the number of partitions.
   const partitions = file.partitions ?? choosePartitionCount(file.nodes.length, file.vnodes ?? defaultVnodes);
   const perNodeFields = new Set(['nodes', 'vnodes', 'engine', 'peerTls', 'tls', 'users']);
-  const shared = Object.entries(fields).filter(([name]) => !perNodeFields.has(name));
+  const sharedEntries = Object.entries(fields).filter(([name]) => !perNodeFields.has(name));
   return {
     path,
     nodes: expandWorkers(file.nodes).map((node) => withClientTls(node, tls)),
@@ -145,7 +145,7 @@ function buildSettings(
     warnings: [...collectWarnings(file), ...sizeWarnings(fields['caches'])].map(
       (warning) => `${path}: ${warning}`,
     ),
-    shared: { ...Object.fromEntries(shared), partitions },
+    shared: { ...Object.fromEntries(sharedEntries), partitions },
   };
 }
 

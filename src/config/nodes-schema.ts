@@ -36,7 +36,7 @@ function coerceNumber(input: unknown): unknown {
   return typeof input === 'string' && /^\s*\d+(?:\.\d+)?\s*$/.test(input) ? Number(input) : input;
 }
 
-function integer(min: number, max: number) {
+function integerSchema(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
   const rejectAmbiguous = (input: unknown, context: z.core.$RefinementCtx): unknown => {
     const number = typeof input === 'string' ? parseAmbiguousNumber(input) : undefined;
@@ -70,12 +70,12 @@ function number(syntax: string, check: (schema: z.ZodNumber, error: string) => z
 }
 
 /** A schema for an optional string that must be one of `choices`. `meaning` is appended to the error message. */
-function choice<const Choices extends readonly [string, ...string[]]>(choices: Choices, meaning = '') {
+function enumSchema<const Choices extends readonly [string, ...string[]]>(choices: Choices, meaning = '') {
   const error = `must be ${choices.map((option) => `"${option}"`).join(' or ')}${meaning}`;
   return z.enum(choices, { error }).optional();
 }
 
-function flag(description: string) {
+function booleanSchema(description: string) {
   const booleans = new Map<unknown, boolean>([
     ['true', true],
     ['false', false],
@@ -100,15 +100,15 @@ const nodeSchema = z.strictObject(
     weight: number('a number above 0, up to 1000', (schema, error) =>
       schema.gt(0, { error }).max(1000, { error }),
     ),
-    workers: integer(1, programLimits.workersMax).optional(),
+    workers: integerSchema(1, programLimits.workersMax).optional(),
   },
   { error: 'must be an object such as {"id":"n1","addr":"127.0.0.1:9001"}' },
 );
 
-const timingMs = integer(1, 3_600_000).optional();
+const timingMs = integerSchema(1, 3_600_000).optional();
 const timingSchema = z.strictObject(
   {
-    requestTimeoutMs: integer(1, clientLimits.requestTimeoutMsMax).optional(),
+    requestTimeoutMs: integerSchema(1, clientLimits.requestTimeoutMsMax).optional(),
     hedgeAfterMs: timingMs,
     clockSkewMsMax: timingMs,
     heartbeatMs: timingMs,
@@ -118,21 +118,21 @@ const timingSchema = z.strictObject(
     antiEntropyMs: timingMs,
     floorMs: timingMs,
     floorLagMs: timingMs,
-    awaitRemovedMs: integer(1, 30 * 86_400_000).optional(),
+    awaitRemovedMs: integerSchema(1, 30 * 86_400_000).optional(),
   },
   { error: `must be an object with any of these fields: ${Object.keys(defaultTiming).join(', ')}` },
 );
 
 const pathSyntax = 'the path of a PEM file, relative to this file; {id} stands for the id of the node';
 const pathSchema = text(pathSyntax, /^[^\p{Cc}]+$/u);
-const tlsFields = { cert: pathSchema, key: pathSchema, mode: choice(['required', 'optional']) };
+const tlsFields = { cert: pathSchema, key: pathSchema, mode: enumSchema(['required', 'optional']) };
 const tlsError = 'must be an object such as {"ca":"ca.crt","cert":"{id}.crt","key":"{id}.key"}';
 const peerTlsSchema = z.strictObject({ ca: pathSchema, ...tlsFields }, { error: tlsError });
 const clientTlsSchema = z.strictObject(
   {
     ca: pathSchema.optional(),
     ...tlsFields,
-    clientCertificates: flag('clients must present a certificate'),
+    clientCertificates: booleanSchema('clients must present a certificate'),
   },
   { error: tlsError },
 );
@@ -146,19 +146,19 @@ const fileSchema = z.strictObject(
       .array(nodeSchema, { error: nodesError })
       .min(1, { error: nodesError })
       .max(limits.membersMax, { error: nodesError }),
-    vnodes: integer(1, limits.partitionsMax).optional(),
-    partitions: integer(1, limits.partitionsMax).optional(),
-    partitioner: choice(partitionerNames),
-    n: integer(1, limits.membersMax).optional(),
-    r: integer(1, limits.membersMax).optional(),
-    w: integer(1, limits.membersMax).optional(),
-    quorumMode: choice(['sloppy', 'strict']),
-    valueBytesMax: integer(1, storageLimits.valueBytesCeiling).optional(),
+    vnodes: integerSchema(1, limits.partitionsMax).optional(),
+    partitions: integerSchema(1, limits.partitionsMax).optional(),
+    partitioner: enumSchema(partitionerNames),
+    n: integerSchema(1, limits.membersMax).optional(),
+    r: integerSchema(1, limits.membersMax).optional(),
+    w: integerSchema(1, limits.membersMax).optional(),
+    quorumMode: enumSchema(['sloppy', 'strict']),
+    valueBytesMax: integerSchema(1, storageLimits.valueBytesCeiling).optional(),
     timing: timingSchema.optional(),
-    antiEntropy: flag('anti-entropy is enabled'),
-    hintedHandoff: flag('hinted handoff is enabled'),
-    redisFlush: flag('Redis clients may delete all keys with FLUSHALL'),
-    redisTransactions: choice(['all', 'batch', 'one-key'], ': the mode of Redis transactions'),
+    antiEntropy: booleanSchema('anti-entropy is enabled'),
+    hintedHandoff: booleanSchema('hinted handoff is enabled'),
+    redisFlush: booleanSchema('Redis clients may delete all keys with FLUSHALL'),
+    redisTransactions: enumSchema(['all', 'batch', 'one-key'], ': the mode of Redis transactions'),
     allowedOrigins: z
       .array(parsed('an origin such as "https://app.example.org", without a path or "*"', parseOrigin), {
         error: 'must be a list such as ["https://app.example.org"]',
@@ -170,11 +170,11 @@ const fileSchema = z.strictObject(
     siblings: siblingsSchema.optional(),
     groups: groupsSchema.optional(),
     caches: cachesSchema.optional(),
-    upgrade: choice(
+    upgrade: enumSchema(
       ['automatic', 'manual'],
       ': with "manual", you finalize each upgrade by running "mini-dynamo upgrade"',
     ),
-    engine: choice(engines),
+    engine: enumSchema(engines),
     durability: parsed(durabilitySyntax, parseDurability).optional(),
     peerTls: peerTlsSchema.optional(),
     tls: clientTlsSchema.optional(),
@@ -194,10 +194,10 @@ export function checkShape(
   | { readonly ok: false; readonly problems: readonly string[] } {
   const result = fileSchema.safeParse(raw);
   if (result.success) return { ok: true, file: result.data };
-  return { ok: false, problems: formatProblems(raw, result.error, fieldsAt) };
+  return { ok: false, problems: formatProblems(raw, result.error, listAllowedFields) };
 }
 
-function fieldsAt(path: readonly PropertyKey[]): string[] {
+function listAllowedFields(path: readonly PropertyKey[]): string[] {
   if (path[0] === 'nodes') return Object.keys(nodeSchema.shape);
   if (path[0] === 'timing') return Object.keys(timingSchema.shape);
   if (path[0] === 'users') return userFields;

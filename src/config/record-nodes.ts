@@ -35,13 +35,13 @@ export function toClusterNodes(
  * on the same host, nodes that joined later are assumed to be published on that host too.
  */
 export function toReachableNodes(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
-  const inFile = members.flatMap((member) => {
+  const addressPairs = members.flatMap((member) => {
     const local = file.nodes.find(({ id }) => id === member.id);
     return local === undefined ? [] : [{ local: local.address, advertised: toClusterNode(member).address }];
   });
-  const hosts = new Set(inFile.map(({ local }) => local.host));
+  const hosts = new Set(addressPairs.map(({ local }) => local.host));
   const [host] = hosts;
-  const isPublished = inFile.every(
+  const isPublished = addressPairs.every(
     ({ local, advertised }) => local.host !== advertised.host && local.port === advertised.port,
   );
   return toClusterNodes(members, file).map((node) =>
@@ -53,13 +53,13 @@ export function toReachableNodes(members: readonly ClusterMember[], file: FileNo
 
 /** Returns a getter for the current members, which can change while the node runs. */
 export function createNodesGetter(
-  record: () => ClusterRecord,
+  getRecord: () => ClusterRecord,
   file: FileNodes,
 ): () => readonly ClusterNode[] {
   let cachedRecord: ClusterRecord | undefined;
   let nodes: readonly ClusterNode[] = [];
   return () => {
-    const current = record();
+    const current = getRecord();
     if (current !== cachedRecord) nodes = toClusterNodes(current.members, file);
     cachedRecord = current;
     return nodes;
@@ -71,11 +71,11 @@ export function describeMemberMismatch(
   file: Pick<ClusterSettings, 'path' | 'nodes'>,
   { members }: Pick<ClusterRecord, 'members'>,
 ): string | undefined {
-  const inFile = file.nodes.map(({ id }) => id).toSorted();
-  const current = members.map(({ id }) => id).toSorted();
-  if (inFile.join() === current.join()) return undefined;
+  const fileIds = file.nodes.map(({ id }) => id).toSorted();
+  const memberIds = members.map(({ id }) => id).toSorted();
+  if (fileIds.join() === memberIds.join()) return undefined;
   return (
-    `${file.path ?? 'The nodes file'} lists ${inFile.join(', ')}, but the members are ${current.join(', ')}: ` +
+    `${file.path ?? 'The nodes file'} lists ${fileIds.join(', ')}, but the members are ${memberIds.join(', ')}: ` +
     'the membership has changed since the cluster was created'
   );
 }
@@ -94,18 +94,20 @@ export function describeSettingsMismatch(
   const differences = [
     settings?.siblings && {
       action: 'sets "siblings" to',
-      inFile: describeSiblings(siblings),
-      inRecord: describeSiblings(settings.siblings),
+      fileValue: describeSiblings(siblings),
+      clusterValue: describeSiblings(settings.siblings),
     },
     settings?.groups && {
       action: 'sets "groups" to',
-      inFile: formatNames(groups),
-      inRecord: formatNames(settings.groups),
+      fileValue: formatNames(groups),
+      clusterValue: formatNames(settings.groups),
     },
   ].flatMap((difference) => {
-    if (difference === undefined || difference.inFile === difference.inRecord) return [];
-    const { action, inFile, inRecord } = difference;
-    return [`${action} ${inFile || 'an empty list'}, but the cluster-wide value is ${inRecord || 'empty'}`];
+    if (difference === undefined || difference.fileValue === difference.clusterValue) return [];
+    const { action, fileValue, clusterValue } = difference;
+    return [
+      `${action} ${fileValue || 'an empty list'}, but the cluster-wide value is ${clusterValue || 'empty'}`,
+    ];
   });
   if (differences.length === 0) return undefined;
   return `${path ?? 'The nodes file'} ${differences.join(', and ')}. Change the cluster-wide value with "mini-dynamo settings"`;
@@ -138,15 +140,18 @@ export function toMemberAddresses(node: ClusterNode): Pick<ClusterMember, 'addre
 
 function toClusterNode(member: ClusterMember): ClusterNode {
   const { id, weight, zone, node } = member;
-  const [clients, peers] = [parseMemberAddress(member, 'clients'), parseMemberAddress(member, 'address')];
+  const [clientAddress, memberAddress] = [
+    parseMemberAddress(member, 'clients'),
+    parseMemberAddress(member, 'address'),
+  ];
   if (node === undefined) {
-    const peerAddress = member.clients === member.address ? undefined : peers;
-    return { id, address: clients, peerAddress, zone, weight, worker: undefined };
+    const peerAddress = member.clients === member.address ? undefined : memberAddress;
+    return { id, address: clientAddress, peerAddress, zone, weight, worker: undefined };
   }
   // The first worker has the id of its node, and the others are `<id>-2`, `<id>-3` and so on.
   const number = id === node ? 1 : Number(id.slice(node.length + 1));
-  const worker = { number, node, sharedAddress: clients };
-  return { id, address: peers, peerAddress: undefined, zone, weight, worker };
+  const worker = { number, node, sharedAddress: clientAddress };
+  return { id, address: memberAddress, peerAddress: undefined, zone, weight, worker };
 }
 
 function parseMemberAddress(member: ClusterMember, field: 'address' | 'clients'): Address {

@@ -45,34 +45,34 @@ export async function readUsers(nodesPath: string): Promise<StoredUsers> {
   return {
     path: nodesPath,
     users: usersByName(users ?? {}),
-    formatFile: (changed) => {
-      const changedText = withMember(
+    formatFile: (newUsers) => {
+      const newText = withMember(
         text,
         'users',
-        formatUsers(memberText(text, 'users'), changed, detectMemberWhitespace(text)),
+        formatUsers(memberText(text, 'users'), newUsers, detectMemberWhitespace(text)),
       );
-      parseNodesFile(changedText, nodesPath);
-      return changedText;
+      parseNodesFile(newText, nodesPath);
+      return newText;
     },
   };
 }
 
 /**
- * Applies `change` to the users, saves them, and returns the new users. The file is locked, so concurrent edits are serialised. If the new
+ * Applies `edit` to the users, saves them, and returns the new users. The file is locked, so concurrent edits are serialised. If the new
  * users are invalid, throws `CONFIG_INVALID` and writes nothing.
  */
 export async function updateUsers(
   nodesPath: string,
-  change: (stored: StoredUsers) => ReadonlyMap<string, StoredUser>,
+  edit: (stored: StoredUsers) => ReadonlyMap<string, StoredUser>,
 ): Promise<ReadonlyMap<string, StoredUser>> {
   const { path } = await readUsers(nodesPath);
-  let changed: ReadonlyMap<string, StoredUser> = new Map();
+  let newUsers: ReadonlyMap<string, StoredUser> = new Map();
   await rewriteFile(path, {
     permissionsFrom: nodesPath,
     produceText: async () => {
       const stored = await readUsers(nodesPath);
-      changed = change(stored);
-      const text = stored.formatFile(changed);
+      newUsers = edit(stored);
+      const text = stored.formatFile(newUsers);
       const bytes = Buffer.byteLength(text);
       if (bytes <= programLimits.nodesFileBytesMax) return text;
       throw new StoreError(
@@ -81,7 +81,7 @@ export async function updateUsers(
       );
     },
   });
-  return changed;
+  return newUsers;
 }
 
 async function readUsersFile(path: string): Promise<StoredUsers> {
@@ -95,9 +95,9 @@ async function readUsersFile(path: string): Promise<StoredUsers> {
   return {
     path,
     users: usersByName(raw as Record<string, StoredUser>),
-    formatFile: (changed) => {
-      validateUsers(Object.fromEntries(changed), path);
-      return `${formatUsers(text, changed, '\n')}${text === undefined ? '\n' : ''}`;
+    formatFile: (newUsers) => {
+      validateUsers(Object.fromEntries(newUsers), path);
+      return `${formatUsers(text, newUsers, '\n')}${text === undefined ? '\n' : ''}`;
     },
   };
 }
@@ -108,9 +108,9 @@ function usersByName(users: Readonly<Record<string, StoredUser>>): ReadonlyMap<s
 }
 
 function validateUsers(raw: unknown, path: string): void {
-  const checked = checkUsers(raw);
-  if (checked.ok) return;
-  throw new StoreError('CONFIG_INVALID', checked.problems.map((problem) => `${path}: ${problem}`).join('\n'));
+  const result = checkUsers(raw);
+  if (result.ok) return;
+  throw new StoreError('CONFIG_INVALID', result.problems.map((problem) => `${path}: ${problem}`).join('\n'));
 }
 
 /**
@@ -129,11 +129,11 @@ function formatUsers(
     );
     return `{${lines.join(',')}${whitespace}}`;
   }
-  const spellings = new Map(
+  const originalNames = new Map(
     Object.keys(parseJson(existingText, '') as object).map((name) => [name.normalize('NFC'), name]),
   );
   return withValue(
     existingText,
-    Object.fromEntries([...users].map(([name, user]) => [spellings.get(name) ?? name, user])),
+    Object.fromEntries([...users].map(([name, user]) => [originalNames.get(name) ?? name, user])),
   );
 }

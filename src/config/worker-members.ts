@@ -60,7 +60,7 @@ export function workerCount(entry: NodeEntry): number {
 }
 
 /** Validates the worker settings of a node entry. Each message starts with a field name, and the caller prefixes `nodes[i].` to it. */
-export function workerProblems(entry: NodeEntry): string[] {
+export function validateWorkers(entry: NodeEntry): string[] {
   if (!hasWorkers(entry)) return [];
   const problems: string[] = [];
   const workers = workerCount(entry);

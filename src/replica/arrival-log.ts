@@ -35,7 +35,7 @@ export class ArrivalLog {
   /** The ring buffer, with one row per arrival. Once it has `#rowsMax` rows, each new arrival overwrites the oldest. */
   #words: Uint32Array;
   /** The index in `#words` at which the next row is written. */
-  #next = 0;
+  #nextOffset = 0;
 
   constructor(members: readonly NodeId[], rowsMax: number = replicaLimits.arrivalLogSize) {
     this.#members = [...members];
@@ -64,13 +64,13 @@ export class ArrivalLog {
 
   /** Records the arrival of a version. */
   record(version: ArrivedVersion, origin: ArrivalOrigin, nowWallMs: number): void {
-    if (this.#next === this.#words.length) this.#growOrWrap();
+    if (this.#nextOffset === this.#words.length) this.#growOrWrap();
     const words = this.#words;
-    const offset = this.#next;
+    const offset = this.#nextOffset;
     version.writeVersionWords(words, offset);
     words[offset + 5] = (Math.floor(nowWallMs / 0x1_0000_0000) << 16) | origin;
     words[offset + 6] = nowWallMs;
-    this.#next = offset + rowWords;
+    this.#nextOffset = offset + rowWords;
   }
 
   #growOrWrap(): void {
@@ -79,7 +79,7 @@ export class ArrivalLog {
       words.set(this.#words);
       this.#words = words;
     } else {
-      this.#next = 0;
+      this.#nextOffset = 0;
     }
   }
 
@@ -102,7 +102,7 @@ export class ArrivalLog {
     const words = this.#words;
     const rows = words.length / rowWords;
     for (let age = 1; age <= rows; age++) {
-      const offset = ((this.#next / rowWords - age + rows) % rows) * rowWords;
+      const offset = ((this.#nextOffset / rowWords - age + rows) % rows) * rowWords;
       if (needle.every((word, index) => words[offset + index] === word)) return this.#readArrival(offset);
     }
     return undefined;

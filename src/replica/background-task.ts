@@ -16,10 +16,10 @@ export class BackgroundTask {
   readonly #iterate: (signal: AbortSignal) => Promise<number>;
   readonly #errorBackoffMs: number;
   readonly #initialDelayMs: number;
-  readonly #abort = new AbortController();
+  readonly #abortController = new AbortController();
   #interruptWait: () => void = () => undefined;
   #wakeRequested = false;
-  #running: Promise<void> | undefined;
+  #loop: Promise<void> | undefined;
   #lastError = '';
 
   constructor(options: {
@@ -46,7 +46,7 @@ export class BackgroundTask {
   }
 
   start(): void {
-    this.#running ??= this.#run();
+    this.#loop ??= this.#run();
   }
 
   /** Cuts the current wait short, or skips the next wait if an iteration is running. */
@@ -57,17 +57,17 @@ export class BackgroundTask {
 
   /** Aborts the running iteration through its signal, and resolves once that iteration has finished. */
   async stop(): Promise<void> {
-    this.#abort.abort();
+    this.#abortController.abort();
     this.#interruptWait();
-    await this.#running;
+    await this.#loop;
   }
 
   async #run(): Promise<void> {
     if (this.#initialDelayMs > 0) await this.#wait(this.#initialDelayMs);
-    while (!this.#abort.signal.aborted) {
+    while (!this.#abortController.signal.aborted) {
       this.#wakeRequested = false;
       const pauseMs = await this.#iterateOnce();
-      if (this.#wakeRequested || this.#abort.signal.aborted) continue;
+      if (this.#wakeRequested || this.#abortController.signal.aborted) continue;
       await this.#wait(pauseMs);
     }
   }
@@ -88,7 +88,7 @@ export class BackgroundTask {
 
   async #iterateOnce(): Promise<number> {
     try {
-      const pauseMs = await this.#iterate(this.#abort.signal);
+      const pauseMs = await this.#iterate(this.#abortController.signal);
       this.#lastError = '';
       return pauseMs;
     } catch (error) {

@@ -18,14 +18,14 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
 import type { RouteReply } from '../program/api-client/routes.ts';
 import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
-import { joinedFileName } from './joined-node.ts';
+import { joinFileName } from './join-cluster.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
 type Ring = RouteReply<'GET /debug/ring'>;
 
 /** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n`. The caller must hold the lock on the data directory. */
 export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
-  const { config, nodes, joined } = settings;
+  const { config, nodes, joinRecord } = settings;
   const file = await ClusterFile.open(disk);
   // If the removal is already recorded on disk, `NodeProcess` refuses to start.
   if (file.state?.gone !== undefined) return;
@@ -33,15 +33,15 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const { partitions, quorum } = config;
   const record =
     file.state?.record ??
-    joined ??
+    joinRecord ??
     createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n });
-  const others = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
+  const peers = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
   const rings = await Promise.all(
-    others.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
+    peers.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
   );
   const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
   const clusterId =
-    getClusterId(file.state) ?? joined?.id ?? (hasNodeState ? null : majorityClusterId(rings));
+    getClusterId(file.state) ?? joinRecord?.id ?? (hasNodeState ? null : majorityClusterId(rings));
   const clusterRings = rings.map((ring) =>
     ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
   );
@@ -55,7 +55,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   );
   const supporters = new Set([
     config.id,
-    ...others.flatMap(({ id }, index) => (isMemberIn(clusterRings[index]) ? [id] : [])),
+    ...peers.flatMap(({ id }, index) => (isMemberIn(clusterRings[index]) ? [id] : [])),
   ]);
   if (ringWithoutNode === undefined || hasVoterMajority(record, (id) => supporters.has(id))) return;
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
@@ -70,14 +70,17 @@ function majorityClusterId(rings: readonly (Ring | undefined)[]): string | null 
   return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
 }
 
-function checkReplicationFactor({ owners }: ClusterRecord, { config, nodesFile }: ServeSettings): void {
-  const copies = Math.max(...owners.map(({ length }) => length));
+function checkReplicationFactor(
+  { owners: replicaSets }: ClusterRecord,
+  { config, nodesFile }: ServeSettings,
+): void {
+  const replicationFactor = Math.max(...replicaSets.map(({ length }) => length));
   const { n } = config.quorum;
   // If fewer than n members own partitions, each of them stores a copy of every key.
-  if (copies === Math.min(n, new Set(owners.flat()).size)) return;
+  if (replicationFactor === Math.min(n, new Set(replicaSets.flat()).size)) return;
   throw new StoreError(
     'CONFIG_INVALID',
-    `n is ${n} in ${nodesFile ?? joinedFileName}, but this cluster keeps ${copies} copies of each key: ` +
+    `n is ${n} in ${nodesFile ?? joinFileName}, but this cluster keeps ${replicationFactor} copies of each key: ` +
       'n cannot change once a member has joined or left',
   );
 }

@@ -46,23 +46,23 @@ export interface ComposeOptions {
   /** Called when the node must exit: an fsync failed, the data directory lock was lost, or another process is using the same node id. */
   readonly onFatal: (reason: string) => void;
   /** Called when the node has left its cluster and must exit. Defaults to `onFatal`. */
-  readonly onGone?: (reason: string) => void;
+  readonly onRemoved?: (reason: string) => void;
 }
 
 /** Starts a node. Throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `LOG_CORRUPT` and disk errors. */
 export async function composeNode(settings: ServeSettings, options: ComposeOptions): Promise<RunningNode> {
   const { config, dataDirectory, durability } = settings;
-  const { observer, onFatal, onGone: onRemoved = onFatal } = options;
+  const { observer, onFatal, onRemoved = onFatal } = options;
   const clock = new SystemClock();
   const random = new SystemRandom();
   const checksum = zlibChecksum;
   const tracing = isTracingEnabled(process.env)
     ? await startTracing({ id: config.id, version: packageVersion() }, observer)
     : undefined;
-  const copies = new BackupSnapshots(dataDirectory);
+  const backupSnapshots = new BackupSnapshots(dataDirectory);
   const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });
   const caches = new StoreCaches({ disk, clock, observer });
-  const ports = new NodePorts({ settings, clock, random, observer, tracing, copies, caches });
+  const ports = new NodePorts({ settings, clock, random, observer, tracing, backupSnapshots, caches });
   const { partitions, partitioner, valueBytesMax } = config;
   const storeOptions = {
     disk,
@@ -77,7 +77,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     onFailed: onFatal,
     caches,
   };
-  const running = await NodeProcess.start({
+  const nodeProcess = await NodeProcess.start({
     config,
     disk,
     clock,
@@ -88,9 +88,9 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     onRemoved,
     tracing,
     softwareVersion: packageVersion(),
-    joinRecord: settings.joined,
-    lockDisk: async (opened) => {
-      opened.add(await disk.lock());
+    joinRecord: settings.joinRecord,
+    lockDisk: async (resources) => {
+      resources.add(await disk.lock());
       await refuseNewerFormats(disk);
       await checkCluster(disk, settings);
       // The addresses that workers share are not checked, because other workers may already be listening on them.
@@ -98,10 +98,10 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       for (const address of [settings.listen, settings.peerListen, sentinelListen]) {
         if (address !== undefined) await checkBindable(address);
       }
-      await copies.removeAll();
+      await backupSnapshots.removeAll();
       await logPreviousCrash(dataDirectory, observer);
       await writePidFile(dataDirectory, toBoundAddress(settings.listen, settings.node.address));
-      opened.add(() => removePidFile(dataDirectory));
+      resources.add(() => removePidFile(dataDirectory));
     },
     convertData: () => convertClassicLevel(storeOptions),
     openStore: async () =>
@@ -114,16 +114,16 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       return node && toMemberAddresses(node);
     },
   });
-  const serviceLog = new ServiceLog({ node: () => running.node, clock, observer });
+  const serviceLog = new ServiceLog({ node: () => nodeProcess.node, clock, observer });
   return {
     get node() {
-      if (running.node === undefined) throw new StoreError('NOT_READY', 'the node is restarting');
-      return running.node;
+      if (nodeProcess.node === undefined) throw new StoreError('NOT_READY', 'the node is restarting');
+      return nodeProcess.node;
     },
     address: ports.address,
     stop: async () => {
       await serviceLog.stop();
-      await running.stop();
+      await nodeProcess.stop();
       await tracing?.stop();
     },
     drainRequests: () => ports.drainRequests(),

@@ -37,22 +37,22 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   let lostLines = 0;
 
   /**
-   * Writes one line. If the write fails, adds `lines` to the count of lost lines. A line that reports earlier losses passes their number,
+   * Writes one line. If the write fails, adds `lineCount` to the count of lost lines. A line that reports earlier losses passes their number,
    * so that they are reported again.
    */
-  function write(line: Omit<LogLine, 'time'>, lines: number): void {
+  function write(line: Omit<LogLine, 'time'>, lineCount: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };
-    options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLines += lines));
+    options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLines += lineCount));
   }
   return {
     log(level, event, message, fields = {}) {
       if (logLevels.indexOf(level) < minLevel) return;
       if (lostLines > 0) {
-        const missing = lostLines;
+        const lostCount = lostLines;
         lostLines = 0;
-        const message = `${missing} lines before this one could not be written`;
-        write({ level: 'warn', event: 'log.lines_lost', message, fields: {} }, missing);
+        const message = `${lostCount} lines before this one could not be written`;
+        write({ level: 'warn', event: 'log.lines_lost', message, fields: {} }, lostCount);
       }
       write({ level, event, message, fields }, 1);
     },

@@ -72,14 +72,14 @@ interface NodePortsOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly tracing: Tracing | undefined;
-  readonly copies: BackupSnapshots;
+  readonly backupSnapshots: BackupSnapshots;
   readonly caches: StoreCaches;
 }
 
 type CredentialsLoader = (options: TlsCredentialsOptions) => TlsCredentials;
 
 /** Binds an address, and resolves to the port that was bound. */
-type ListenOn = (
+type ListenFunction = (
   address: Address,
   createProtocols: (port: () => SharedPort) => readonly PortProtocol[],
   reusePort?: boolean,
@@ -90,12 +90,12 @@ export class NodePorts {
   readonly #peerTls: PeerTls | undefined;
   readonly #clientTls: ClientTls | undefined;
   readonly #credentials: TlsCredentials[] = [];
-  #usersWatch: UsersWatcher | undefined;
+  #usersWatcher: UsersWatcher | undefined;
   /** Counters of the components outside `DynamoNode`: the peer transport, listeners, TLS, access control and caches. */
   readonly #counters: Counters;
   readonly #access: Access;
   /** The address for clients. Once the first incarnation is listening, this holds the port that was actually bound. */
-  #listen: Address;
+  #listenAddress: Address;
   #drainRequests: () => Promise<unknown> = () => Promise.resolve();
   /** Returns the current cluster record, or undefined before the first incarnation starts. */
   #record: () => ClusterRecord | undefined = () => undefined;
@@ -107,15 +107,15 @@ export class NodePorts {
     const { settings, clock, observer } = options;
     this.#options = options;
     this.#nodes = () => settings.nodes;
-    const read: CredentialsLoader = (files) => {
+    const loadCredentials: CredentialsLoader = (files) => {
       const credentials = new TlsCredentials(files);
       this.#credentials.push(credentials);
       return credentials;
     };
-    this.#peerTls = openPeerTls(options, () => this.#record(), read);
-    this.#listen = settings.listen;
+    this.#peerTls = openPeerTls(options, () => this.#record(), loadCredentials);
+    this.#listenAddress = settings.listen;
     this.#counters = new Counters(observer);
-    this.#clientTls = openClientTls({ settings, clock, observer: this.#counters }, read);
+    this.#clientTls = openClientTls({ settings, clock, observer: this.#counters }, loadCredentials);
     const { users } = settings;
     this.#access = new Access({
       users: users === undefined ? undefined : new Users(users.entries),
@@ -124,7 +124,7 @@ export class NodePorts {
   }
 
   get address(): Address {
-    return this.#listen;
+    return this.#listenAddress;
   }
 
   /** Finishes the requests in flight; the process must exit afterwards. */
@@ -135,7 +135,7 @@ export class NodePorts {
   /** Reloads the certificates and users. An invalid file is logged and ignored. */
   reload(): void {
     for (const credentials of this.#credentials) credentials.reload();
-    void this.#usersWatch?.reload();
+    void this.#usersWatcher?.reload();
   }
 
   /** Creates the peer transport for one incarnation, and the function that starts its frontends and listeners. */
@@ -170,7 +170,7 @@ export class NodePorts {
     });
     return {
       transport,
-      startFrontends: (node, resources) => this.#openToClients({ node, transport, resources }),
+      startFrontends: (node, resources) => this.#startFrontends({ node, transport, resources }),
     };
   }
 
@@ -179,7 +179,7 @@ export class NodePorts {
     this.#nodes = createNodesGetter(record, this.#options.settings);
   }
 
-  async #openToClients(incarnation: {
+  async #startFrontends(incarnation: {
     readonly node: DynamoNode;
     readonly transport: TcpTransport;
     readonly resources: CloserStack;
@@ -226,12 +226,13 @@ export class NodePorts {
         clientTls: this.#clientTls,
         componentCounters: () => counters.readAll(),
         allowedOrigins: settings.allowedOrigins,
-        processStats: () => readProcessStats({ meter, copies: this.#options.copies }, version, openPorts),
-        loopbackNames: loopbackNamesOf(settings),
+        processStats: () =>
+          readProcessStats({ meter, backupSnapshots: this.#options.backupSnapshots }, version, openPorts),
+        loopbackNames: loopbackNames(settings),
         access,
         peerClient: createPeerHttpClient(nodes, dataDirectory),
         tracing: this.#options.tracing,
-        backupSnapshots: this.#options.copies,
+        backupSnapshots: this.#options.backupSnapshots,
         joinConfig: buildJoinConfig(settings),
         history,
         redis: redis.gateway,
@@ -250,11 +251,11 @@ export class NodePorts {
       httpProtocol(frontend.server, frontend),
     ];
     // If peers have their own address, do not accept peer connections on the client address: the operator may want the two isolated.
-    const peers = peerListen === undefined ? transport.protocols : [];
-    const port = await listenOn(this.#listen, (port) =>
-      this.#clientPortProtocols(clientProtocols, port, peers),
+    const peerProtocols = peerListen === undefined ? transport.protocols : [];
+    const port = await listenOn(this.#listenAddress, (port) =>
+      this.#clientPortProtocols(clientProtocols, port, peerProtocols),
     );
-    this.#listen = { ...this.#listen, port };
+    this.#listenAddress = { ...this.#listenAddress, port };
     if (peerListen !== undefined) await listenOn(peerListen, () => transport.protocols);
     if (sharedListen !== undefined && !sharesPort(settings, observer)) return;
     if (sharedListen !== undefined)
@@ -266,7 +267,7 @@ export class NodePorts {
     await this.#openSentinelPort(node, resources, listenOn);
   }
 
-  async #openSentinelPort(node: DynamoNode, resources: CloserStack, listenOn: ListenOn): Promise<void> {
+  async #openSentinelPort(node: DynamoNode, resources: CloserStack, listenOn: ListenFunction): Promise<void> {
     const { settings } = this.#options;
     if (settings.sentinel === undefined) return;
     const members = (): RedisFrontendConfig['members'] => redisMembers(this.#nodes());
@@ -289,7 +290,7 @@ export class NodePorts {
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
-  #createListener(resources: CloserStack, openPorts: SharedPort[]): ListenOn {
+  #createListener(resources: CloserStack, openPorts: SharedPort[]): ListenFunction {
     return async (address, createProtocols, reusePort = false) => {
       const protocols = createProtocols(() => port);
       const port: SharedPort = new SharedPort({
@@ -308,14 +309,14 @@ export class NodePorts {
 
   /**
    * The protocols that a client port accepts. These are the `clientProtocols` protocols (over TLS, in plaintext, or both) and the protocols in
-   * `peers`.
+   * `peerProtocols`.
    */
   #clientPortProtocols(
     clientProtocols: readonly PortProtocol[],
     port: () => SharedPort,
-    peers: readonly PortProtocol[],
+    peerProtocols: readonly PortProtocol[],
   ): readonly PortProtocol[] {
-    if (this.#clientTls === undefined) return [...peers, ...clientProtocols];
+    if (this.#clientTls === undefined) return [...peerProtocols, ...clientProtocols];
     const encrypted: PortProtocol = {
       ...this.#clientTls.createProtocol(
         (socket) => port().detectProtocol(socket, clientProtocols),
@@ -324,26 +325,31 @@ export class NodePorts {
       closeIdle: () => clientProtocols.some(({ closeIdle }) => closeIdle?.()),
     };
     const isRequired = this.#options.settings.tls?.mode === 'required';
-    return [encrypted, ...peers, ...(isRequired ? tlsRequiredHandlers : clientProtocols)];
+    return [encrypted, ...peerProtocols, ...(isRequired ? tlsRequiredHandlers : clientProtocols)];
   }
 
   #watchUsers(resources: CloserStack): void {
     const { clock, observer, settings } = this.#options;
     const { nodesFile } = settings;
     if (nodesFile === undefined) return;
-    const watch = new UsersWatcher({ nodesFile, access: this.#access, clock, observer });
-    this.#usersWatch = watch;
-    resources.add(() => watch.stop());
+    const watcher = new UsersWatcher({ nodesFile, access: this.#access, clock, observer });
+    this.#usersWatcher = watcher;
+    resources.add(() => watcher.stop());
   }
 }
 
 async function readProcessStats(
-  { meter, copies }: { readonly meter: ProcessMeter; readonly copies: BackupSnapshots },
+  { meter, backupSnapshots }: { readonly meter: ProcessMeter; readonly backupSnapshots: BackupSnapshots },
   version: string,
   ports: readonly SharedPort[],
 ): Promise<ProcessStats> {
   const connections = ports.reduce((sum, port) => sum + port.connections, 0);
-  return { ...(await meter.read()), version, connections, lastBackupWallMs: await copies.lastBackupWallMs() };
+  return {
+    ...(await meter.read()),
+    version,
+    connections,
+    lastBackupWallMs: await backupSnapshots.lastBackupWallMs(),
+  };
 }
 
 /**
@@ -412,7 +418,7 @@ function createPeerHttpClient(nodes: () => readonly ClusterNode[], dataDirectory
 }
 
 /** If the node listens only on loopback addresses, returns its configured host names. Otherwise returns undefined. */
-function loopbackNamesOf({ listen, sharedListen, node }: ServeSettings): readonly string[] | undefined {
+function loopbackNames({ listen, sharedListen, node }: ServeSettings): readonly string[] | undefined {
   if (![listen, sharedListen ?? listen].every(({ host }) => isLoopbackName(host))) return undefined;
   return [node.address.host, clientAddressOf(node).host];
 }
@@ -431,23 +437,23 @@ function storagePaths({ dataDirectory }: ServeSettings): {
 function openPeerTls(
   { settings, clock, observer }: NodePortsOptions,
   record: () => ClusterRecord | undefined,
-  read: CredentialsLoader,
+  loadCredentials: CredentialsLoader,
 ): PeerTls | undefined {
   const { peerTls, node } = settings;
   if (peerTls === undefined) return undefined;
   const names = (id: NodeId): readonly string[] => peerNames(record(), settings)(id);
-  const credentials = read({ files: peerTls, names: names(node.id), clock, observer });
+  const credentials = loadCredentials({ files: peerTls, names: names(node.id), clock, observer });
   return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, names, clock });
 }
 
 /** Loads the node's certificate for client connections. Returns undefined if client TLS is off. Throws `CONFIG_INVALID`. */
 function openClientTls(
   { settings: { tls, node }, clock, observer }: Pick<NodePortsOptions, 'settings' | 'clock' | 'observer'>,
-  read: CredentialsLoader,
+  loadCredentials: CredentialsLoader,
 ): ClientTls | undefined {
   if (tls === undefined) return undefined;
   const { host: clientHost } = clientAddressOf(node);
-  const credentials = read({ files: tls, names: undefined, clientHost, clock, observer });
+  const credentials = loadCredentials({ files: tls, names: undefined, clientHost, clock, observer });
   return new ClientTls({ credentials, requiresClientCertificate: tls.clientCertificates, clock, observer });
 }
 

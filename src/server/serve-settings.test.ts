@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test';
 
 import type { NodeId } from '../core/config.ts';
 import { createInitialRecord } from '../core/ring/cluster-record.ts';
-import { writeJoinFile } from './joined-node.ts';
+import { writeJoinFile } from './join-cluster.ts';
 import { toClusterMember } from '../config/record-nodes.ts';
 import { expandWorkers } from '../config/worker-members.ts';
 import { resolveServeSettings, type ServeOptions } from './serve-settings.ts';

@@ -30,12 +30,12 @@ import type { ClusterNode, WorkerIdentity } from '../config/cluster-node.ts';
 import { UsageFailure } from '../program/command-failure.ts';
 import type { LogFormat } from './log-observer.ts';
 import type { LogLevel } from '../ports/observer.ts';
-import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../config/default-nodes-file.ts';
+import { defaultConfigPath, defaultDataRoot, resolveNodesFilePath } from '../config/default-nodes-file.ts';
 import { parseSharedSettings, readNodesFile, singleNodeSettings } from '../config/nodes-file.ts';
 import { toClusterNodes, emptyFileNodes } from '../config/record-nodes.ts';
-import { hasData, joinCluster, readJoinStateFromDisk, readJoinFile, type JoinedNode } from './joined-node.ts';
+import { hasData, joinCluster, readJoinStateFromDisk, readJoinFile, type JoinState } from './join-cluster.ts';
 import { workerDirectory } from './worker-folders.ts';
-import { expandWorkers, workerProblems } from '../config/worker-members.ts';
+import { expandWorkers, validateWorkers } from '../config/worker-members.ts';
 
 export interface ServeOptions {
   readonly id?: string;
@@ -77,7 +77,7 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   /** The nodes listed in the nodes file; undefined if this node has no nodes file. */
   readonly listedNodes: readonly ClusterNode[] | undefined;
   /** The cluster record that this node received when it joined; undefined for founding members. */
-  readonly joined: ClusterRecord | undefined;
+  readonly joinRecord: ClusterRecord | undefined;
   readonly listen: Address;
   /** A separate address for peer connections; undefined if peers connect to `listen`. */
   readonly peerListen: Address | undefined;
@@ -135,20 +135,22 @@ export async function resolveServeSettings(
     return standalone(options, requestedWorkers ?? 1, finder);
   }
   const file =
-    options.config === undefined ? undefined : await readNodesFile(nodesFilePath(options.config), options.id);
-  const joined = await joinIfNeeded(options, requestedWorkers ?? 1, file);
+    options.config === undefined
+      ? undefined
+      : await readNodesFile(resolveNodesFilePath(options.config), options.id);
+  const joinState = await joinIfNeeded(options, requestedWorkers ?? 1, file);
   const settings =
-    joined === undefined
-      ? (file ?? (await readNodesFile(nodesFilePath(defaultConfigPath), options.id)))
-      : await resolveJoinedSettings(joined, parseNodeId(options.id ?? ''), file);
+    joinState === undefined
+      ? (file ?? (await readNodesFile(resolveNodesFilePath(defaultConfigPath), options.id)))
+      : await resolveJoinedSettings(joinState, parseNodeId(options.id ?? ''), file);
   const id = options.id ?? requireSingleNodeId(settings);
   const node = findNode(settings, id);
-  rejectLoneWorker(node, options);
+  rejectWorkerId(node, options);
   const workers = listWorkers(settings, node).length;
   if (requestedWorkers !== undefined && requestedWorkers !== workers) {
     const workersText =
       options.workers === 'auto' ? `auto (${requestedWorkers} on this machine)` : requestedWorkers;
-    if (joined !== undefined)
+    if (joinState !== undefined)
       throw new UsageFailure(
         `--workers ${workersText} does not match the worker count with which ${id} joined the cluster (${workers}).`,
       );
@@ -159,13 +161,15 @@ export async function resolveServeSettings(
   }
   const resolved = mergeSettings(settings, options, findWorker(settings, node, options.worker));
   const members =
-    joined === undefined ? settings.nodes : toClusterNodes(joined.record.members, file ?? emptyFileNodes);
+    joinState === undefined
+      ? settings.nodes
+      : toClusterNodes(joinState.record.members, file ?? emptyFileNodes);
   return {
     ...resolved,
     warnings: [...resolved.warnings, ...loopbackWarnings(resolved.node, members)],
-    joined: joined?.record,
-    listedNodes: (joined === undefined ? settings : file)?.nodes,
-    nodesFile: (joined === undefined ? settings : file)?.path,
+    joinRecord: joinState?.record,
+    listedNodes: (joinState === undefined ? settings : file)?.nodes,
+    nodesFile: (joinState === undefined ? settings : file)?.path,
   };
 }
 
@@ -177,7 +181,7 @@ async function joinIfNeeded(
   options: ServeOptions,
   workers: number,
   file: ClusterSettings | undefined,
-): Promise<JoinedNode | undefined> {
+): Promise<JoinState | undefined> {
   const { id, join: seed, dataDir } = options;
   if (id === undefined) {
     if (seed === undefined) return undefined;
@@ -189,26 +193,26 @@ async function joinIfNeeded(
   // `--join` address, since no member may be up yet.
   const isRestored = seed !== undefined && !(await hasData(dataDirectory));
   const isUnlisted = file !== undefined && (listedNode === undefined || isRestored);
-  const saved =
+  const savedState =
     (await readJoinFile(dataDirectory)) ??
     (isUnlisted ? await readJoinStateFromDisk(dataDirectory, id) : undefined);
   const hasMoved =
-    saved !== undefined &&
-    hasOtherAddress(
-      saved,
+    savedState !== undefined &&
+    hasAddressChanged(
+      savedState,
       id,
-      listedNode ? advertisedAddressesOf(listedNode) : advertisedAddressesFromOptions(options),
+      listedNode ? advertisedAddresses(listedNode) : advertisedAddressesFromOptions(options),
     );
-  if (seed === undefined || (!hasMoved && (saved !== undefined || (await hasData(dataDirectory))))) {
-    return saved;
+  if (seed === undefined || (!hasMoved && (savedState !== undefined || (await hasData(dataDirectory))))) {
+    return savedState;
   }
-  const joining =
+  const joiningNodes =
     listedNode === undefined
       ? buildJoiningNodes(options, parseNodeId(id), workers)
       : listWorkers(file ?? { nodes: [] }, listedNode);
   const zone = options.zone ?? (listedNode?.zone === '' ? undefined : listedNode?.zone);
   const certificate = resolvePeerTls({ id: parseNodeId(id), worker: undefined }, file?.peerTls, options);
-  return await joinCluster(joining, {
+  return await joinCluster(joiningNodes, {
     seed: await chooseJoinSeed(seed, id, file),
     zone,
     dataDirectory,
@@ -234,8 +238,8 @@ async function chooseJoinSeed(
     : joinAddress;
   if ((await chooseNode([seed])).kind === 'found') return seed;
   const others = listMainNodes(file).filter((node) => node.id !== id);
-  const probed = await chooseNode(others.map(clientAddressOf));
-  return probed.kind === 'found' ? probed.address : seed;
+  const probeResult = await chooseNode(others.map(clientAddressOf));
+  return probeResult.kind === 'found' ? probeResult.address : seed;
 }
 
 /** The addresses that a node advertises. A field is undefined if neither an option nor the nodes file specifies it. */
@@ -245,7 +249,7 @@ interface AdvertisedAddresses {
   readonly peerAddr: Address | undefined;
 }
 
-function advertisedAddressesOf(node: ClusterNode): AdvertisedAddresses {
+function advertisedAddresses(node: ClusterNode): AdvertisedAddresses {
   const { address, peerAddress, worker } = node;
   return { address: clientAddressOf(node), peerAddr: worker === undefined ? peerAddress : address };
 }
@@ -266,8 +270,8 @@ function advertisedAddressesFromOptions({ addr, listen, peerListen }: ServeOptio
 }
 
 /** Whether the node's address differs from its address in the cluster record, which the other members use. */
-function hasOtherAddress(
-  { record }: JoinedNode,
+function hasAddressChanged(
+  { record }: JoinState,
   id: string,
   { address, peerAddr }: AdvertisedAddresses,
 ): boolean {
@@ -290,14 +294,14 @@ function buildJoiningNodes(options: ServeOptions, id: NodeId, workers: number): 
     );
   }
   const entry = { id, addr: address, peerAddr, zone, weight, workers };
-  const [problem] = workerProblems(entry);
+  const [problem] = validateWorkers(entry);
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
   return expandWorkers([entry]);
 }
 
 /** The settings of a node that has joined. Shared settings come from its nodes file, if it has one. */
 async function resolveJoinedSettings(
-  { settings, record, path, needsNodesFile }: JoinedNode,
+  { settings, record, path, needsNodesFile }: JoinState,
   id: NodeId,
   file: ClusterSettings | undefined,
 ): Promise<ClusterSettings> {
@@ -330,7 +334,7 @@ async function standalone(
     workers,
     ...(workers > 1 && { peerAddr: peerListen && toLocalAddress(peerListen) }),
   };
-  const [problem] = workerProblems(entry);
+  const [problem] = validateWorkers(entry);
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
   const settings = singleNodeSettings(entry);
   const dataDir = options.dataDir ?? join(standaloneDataRoot, standaloneId);
@@ -352,7 +356,7 @@ function findWorker(settings: ClusterSettings, node: ClusterNode, number = 1): C
   );
 }
 
-function rejectLoneWorker(node: ClusterNode, options: ServeOptions): void {
+function rejectWorkerId(node: ClusterNode, options: ServeOptions): void {
   const { worker } = node;
   if (worker === undefined || worker.number === 1) return;
   throw new UsageFailure(
@@ -380,7 +384,7 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
     },
     node,
     listedNodes: undefined,
-    joined: undefined,
+    joinRecord: undefined,
     ...listenAddresses,
     sentinel: sentinelSettings(options, settings, listenAddresses),
     rewritesAddresses: options.addressRewrite ?? true,
@@ -494,8 +498,8 @@ function workerAddresses(
 
 function requireSingleNodeId(settings: ClusterSettings): string {
   const nodes = listMainNodes(settings);
-  const [only, ...others] = nodes;
-  if (only !== undefined && others.length === 0) return only.id;
+  const [onlyNode, ...others] = nodes;
+  if (onlyNode !== undefined && others.length === 0) return onlyNode.id;
   const ids = nodes.map((node) => node.id).join(', ');
   throw new UsageFailure(
     `${settings.path ?? 'The nodes file'} has several nodes: use --id to choose the node to start (${ids}).`,

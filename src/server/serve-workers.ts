@@ -14,7 +14,7 @@ import { clientAddressOf } from '../config/cluster-settings.ts';
 import { workerCountVariable } from '../frontends/memory/process-memory.ts';
 import { checkBindable } from './bind-check.ts';
 import { CommandFailure, exitCodes, UsageFailure } from '../program/command-failure.ts';
-import { checkDataOwner } from './foreign-data.ts';
+import { checkDataOwner } from './data-owner-check.ts';
 import { removePidFile, findRunningProcess, workersPidFileName, writePidFile } from './pid-file.ts';
 import type { SighupHandler } from './sighup-handler.ts';
 import type { ServeSettings } from './serve-settings.ts';
@@ -65,8 +65,8 @@ export async function serveWorkers(
   });
   sighup.onReload(() => supervisor.reload());
   const stopRequested = stopOnSignal(supervisor, observer);
-  const started = await supervisor.start();
-  if (started.kind === 'serving') {
+  const startOutcome = await supervisor.start();
+  if (startOutcome.kind === 'serving') {
     observer.log(
       'info',
       'workers.started',
@@ -80,12 +80,14 @@ export async function serveWorkers(
   }
   const exits = await supervisor.stop();
   await removePidFile(dataDirectory, workersPidFileName);
-  if (started.kind === 'failed') {
-    const exitText = describeExit(started.exit);
-    const message = `Worker ${started.worker} ${exitText} during startup, so all workers were stopped.`;
-    throw started.exit.code === exitCodes.usage ? new UsageFailure(message) : new CommandFailure(message);
+  if (startOutcome.kind === 'failed') {
+    const exitText = describeExit(startOutcome.exit);
+    const message = `Worker ${startOutcome.worker} ${exitText} during startup, so all workers were stopped.`;
+    throw startOutcome.exit.code === exitCodes.usage
+      ? new UsageFailure(message)
+      : new CommandFailure(message);
   }
-  if (started.kind === 'stopped' && exits.some(({ code }) => code === exitCodes.workerRemoved)) {
+  if (startOutcome.kind === 'stopped' && exits.some(({ code }) => code === exitCodes.workerRemoved)) {
     throw new UsageFailure(`${settings.config.id} is no longer a member of the cluster, so it cannot start.`);
   }
   return combineExitCodes(exits, observer);
@@ -133,11 +135,11 @@ function buildWorkerArgs(settings: ServeSettings): readonly string[] {
 }
 
 async function checkNotRunning(dataDirectory: string): Promise<void> {
-  const running = await findRunningProcess(dataDirectory, workersPidFileName);
-  if (running === undefined) return;
+  const runningProcess = await findRunningProcess(dataDirectory, workersPidFileName);
+  if (runningProcess === undefined) return;
   throw new StoreError(
     'DIRECTORY_LOCKED',
-    `process ${running.pid} is already running workers in ${dataDirectory}`,
+    `process ${runningProcess.pid} is already running workers in ${dataDirectory}`,
   );
 }
 

@@ -88,23 +88,23 @@ export class ServiceLog {
     }
     this.#readySinceMs ??= nowMs;
     if (this.#isReady === true) return;
-    const steadyMs = nowMs - this.#readySinceMs;
-    if (this.#isReady === false && steadyMs < programLimits.serviceStableMs) return;
+    const stableMs = nowMs - this.#readySinceMs;
+    if (this.#isReady === false && stableMs < programLimits.serviceStableMs) return;
     const outage = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
-    const recoveredMessage = `read and write quorums have been available again for ${formatDuration(steadyMs)}, after an outage of ${outage}`;
+    const recoveredMessage = `read and write quorums have been available again for ${formatDuration(stableMs)}, after an outage of ${outage}`;
     const isFirst = this.#isReady === undefined;
     this.#isReady = true;
     this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : recoveredMessage);
   }
 
   #checkFailures(counters: ReturnType<StatusApi['counters']>, state: string, nowMs: number): void {
-    const sinceLineMs = nowMs - (this.#failuresLoggedAtMs ?? -Infinity);
-    if (sinceLineMs < programLimits.failureLogIntervalMs) return;
+    const sinceLastLogMs = nowMs - (this.#failuresLoggedAtMs ?? -Infinity);
+    if (sinceLastLogMs < programLimits.failureLogIntervalMs) return;
     const newFailures = this.#takeNewFailures(counters);
     const total = Object.values(newFailures).reduce((sum, count) => sum + count, 0);
     if (total > 0) {
       const span =
-        this.#failuresLoggedAtMs === undefined ? '' : ` in the last ${formatDuration(sinceLineMs)}`;
+        this.#failuresLoggedAtMs === undefined ? '' : ` in the last ${formatDuration(sinceLastLogMs)}`;
       this.#failuresLoggedAtMs = nowMs;
       const fields = { ...newFailures, state };
       this.#log(
@@ -115,7 +115,7 @@ export class ServiceLog {
       );
     } else if (this.#failuresLoggedAtMs !== undefined) {
       this.#failuresLoggedAtMs = undefined;
-      this.#log('info', 'requests.answered', `no request has failed for ${formatDuration(sinceLineMs)}`);
+      this.#log('info', 'requests.answered', `no request has failed for ${formatDuration(sinceLastLogMs)}`);
     }
   }
 

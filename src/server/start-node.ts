@@ -118,9 +118,9 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
       write: log === undefined ? createLineWriter(process.stderr) : (line) => log(line.trimEnd()),
     }),
   });
-  const started = await supervisor.start();
-  if (started.kind !== 'serving') {
-    const [exit] = started.kind === 'failed' ? [started.exit] : await supervisor.exited;
+  const startOutcome = await supervisor.start();
+  if (startOutcome.kind !== 'serving') {
+    const [exit] = startOutcome.kind === 'failed' ? [startOutcome.exit] : await supervisor.exited;
     const reason = exit?.reason ?? `the node ${exit === undefined ? 'did not start' : describeExit(exit)}`;
     throw new StoreError('NOT_READY', reason);
   }
@@ -128,7 +128,7 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
   const tls = settings.nodes[0]?.address.tls;
   const withTls = (address: Address): Address => (tls === undefined ? address : { ...address, tls });
   const url = formatUrl(withTls(toLocalAddress(listen)));
-  const others = initialMembers
+  const peerUrls = initialMembers
     .filter((member) => !isSameAddress(member, localAddress))
     .map((other) => formatUrl(withTls(other)));
   const stop = async (): Promise<void> => {
@@ -138,7 +138,7 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
   };
   return {
     url,
-    client: (clientOptions) => connect([url, ...others], clientOptions),
+    client: (clientOptions) => connect([url, ...peerUrls], clientOptions),
     stop,
     [Symbol.asyncDispose]: stop,
   };
@@ -160,8 +160,8 @@ async function buildIdentityArgs(
         `${formatAddress(localAddress)}. Set join[${storedIndex}] to ${formatAddress(localAddress)} on all instances`,
     );
   }
-  const probed = await chooseNode(initialMembers);
-  const seed = probed.kind === 'found' ? probed.address : (initialMembers[0] ?? localAddress);
+  const probeResult = await chooseNode(initialMembers);
+  const seed = probeResult.kind === 'found' ? probeResult.address : (initialMembers[0] ?? localAddress);
   const id =
     state?.nodeId ??
     formatAddress(localAddress)
@@ -226,9 +226,9 @@ async function findLocalAddress(initialMembers: readonly Address[]): Promise<Add
   );
 }
 
-function isSameAddress(left: Address, other: Address): boolean {
+function isSameAddress(left: Address, right: Address): boolean {
   const hostOf = ({ host }: Address): string => (host === 'localhost' ? '127.0.0.1' : host);
-  return left.port === other.port && hostOf(left) === hostOf(other);
+  return left.port === right.port && hostOf(left) === hostOf(right);
 }
 
 function requireAddress(name: string, text: string, parsed: ParsedAddress): Address {

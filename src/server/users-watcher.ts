@@ -63,10 +63,10 @@ export class UsersWatcher {
     const { nodesFile } = this.#options;
     const fingerprint = fingerprintFiles([nodesFile, this.#path]);
     if (fingerprint === this.#fingerprint) {
-      const replaced = [nodesFile, this.#path].find(isStaleBindMount);
-      if (replaced === undefined) return;
+      const replacedPath = [nodesFile, this.#path].find(isStaleBindMount);
+      if (replacedPath === undefined) return;
       return this.#logError(
-        `${replaced} was replaced outside this container, which still sees the old file: ` +
+        `${replacedPath} was replaced outside this container, which still sees the old file: ` +
           'restart the container, and mount the folder instead of the file',
       );
     }

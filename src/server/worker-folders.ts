@@ -15,7 +15,7 @@ import { join } from 'node:path';
 
 import { StoreError } from '../core/errors.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
-import { hasData, listFolder } from './joined-node.ts';
+import { hasData, listFolder } from './join-cluster.ts';
 
 export function workerDirectory(dataDirectory: string, worker: number): string {
   return worker === 1 ? dataDirectory : join(dataDirectory, `worker-${worker}`);

@@ -66,10 +66,10 @@ interface WorkerSlot {
 export class WorkerSupervisor {
   readonly #options: WorkerSupervisorOptions;
   readonly #slots: readonly WorkerSlot[];
-  readonly #started = createDeferred<WorkersStartOutcome>();
+  readonly #startOutcome = createDeferred<WorkersStartOutcome>();
   readonly #allExited = createDeferred<readonly WorkerExit[]>();
   #isStopping = false;
-  #failed: { readonly worker: number; readonly exit: WorkerExit } | undefined;
+  #startFailure: { readonly worker: number; readonly exit: WorkerExit } | undefined;
 
   constructor(options: WorkerSupervisorOptions) {
     this.#options = options;
@@ -98,7 +98,7 @@ export class WorkerSupervisor {
   /** Starts all workers. Resolves once all are serving, or once all have exited because one failed to start. */
   start(): Promise<WorkersStartOutcome> {
     for (const slot of this.#slots) this.#launch(slot);
-    return this.#started.promise;
+    return this.#startOutcome.promise;
   }
 
   /** Asks all workers to stop, and disables restarts. Resolves to the exit status of each worker. */
@@ -143,7 +143,7 @@ export class WorkerSupervisor {
 
   #resolveIfServing(): void {
     const isReady = this.#slots.every(({ hasServed, isRemoved }) => hasServed || isRemoved);
-    if (isReady) this.#started.resolve({ kind: 'serving' });
+    if (isReady) this.#startOutcome.resolve({ kind: 'serving' });
   }
 
   #onExit(slot: WorkerSlot, exit: WorkerExit): void {
@@ -157,7 +157,7 @@ export class WorkerSupervisor {
       return;
     }
     if (!slot.hasServed) {
-      this.#failed = { worker: slot.worker, exit };
+      this.#startFailure = { worker: slot.worker, exit };
       void this.stop();
       return;
     }
@@ -179,8 +179,8 @@ export class WorkerSupervisor {
 
   #resolveIfAllExited(): void {
     if (this.#slots.some(({ process }) => process !== undefined)) return;
-    this.#started.resolve(
-      this.#failed === undefined ? { kind: 'stopped' } : { kind: 'failed', ...this.#failed },
+    this.#startOutcome.resolve(
+      this.#startFailure === undefined ? { kind: 'stopped' } : { kind: 'failed', ...this.#startFailure },
     );
     this.#allExited.resolve(this.#slots.flatMap(({ lastExit }) => lastExit ?? []));
   }

@@ -9,7 +9,7 @@ import { formatAddress } from '../../src/program/address.ts';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { joinCluster } from '../../src/server/joined-node.ts';
+import { joinCluster } from '../../src/server/join-cluster.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { featureLevels } from '../../src/core/ring/cluster-level.ts';

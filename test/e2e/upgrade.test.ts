@@ -91,7 +91,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   await clients.goOn();
   await clients.end();
 
-  assert.equal(await cluster.stop('n1'), 'ended');
+  assert.equal(await cluster.stop('n1'), 'stopped');
   const data = cluster.dataDirectory('n1');
   const before = await listFolderContent(data);
   const again = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', data];

@@ -85,7 +85,7 @@ async function stopAll(
   },
 ): Promise<void> {
   const outcomes = await Promise.all(nodes.map((node) => strategy.stop(node)));
-  const messages = { 'not-running': 'was not running', ended: 'stopped', killed: strategy.killed };
+  const messages = { 'not-running': 'was not running', stopped: 'stopped', killed: strategy.killed };
   for (const [index, { id }] of nodes.entries()) {
     const outcome = outcomes[index] ?? 'not-running';
     if (outcome !== 'still-running') printLine(`${id} ${messages[outcome]}`);

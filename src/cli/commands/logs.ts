@@ -40,7 +40,11 @@ async function logs(ids: readonly string[], options: LogsOptions): Promise<void>
   for (const file of files) {
     file.offset = await fileSize(file.path);
     if (file.offset === 0) printDiagnostic(`${file.prefix}no log yet at ${file.path}`);
-    for (const line of await readLastLines(file.path, { count: options.lines, since: 0, until: file.offset }))
+    for (const line of await readLastLines(file.path, {
+      count: options.lines,
+      startOffset: 0,
+      endOffset: file.offset,
+    }))
       printLine(`${file.prefix}${line}`);
   }
   while (options.follow === true && isStdoutOpen()) {

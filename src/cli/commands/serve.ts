@@ -292,7 +292,7 @@ async function runUntilStopped(
   const running = await composeNode(settings, {
     observer,
     onFatal: (reason) => void exitOnFatalError(reason, nodeRef.running, observer),
-    onGone: (reason) => {
+    onRemoved: (reason) => {
       outcome = 'removed';
       removed.resolve(reason);
     },

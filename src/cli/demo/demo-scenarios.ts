@@ -146,7 +146,7 @@ function runRestart(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
       async () => {
         const outcomes = await Promise.all(cluster.ids.map((id) => cluster.stop(id)));
         expect(
-          outcomes.every((outcome) => outcome === 'ended'),
+          outcomes.every((outcome) => outcome === 'stopped'),
           `expected all nodes to exit cleanly, but the outcomes were: ${outcomes.join(', ')}`,
         );
       },

@@ -6,7 +6,7 @@
  * a few thousand fixed positions.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
 import { scanPositionOf } from '../../replica/groups/group-scan.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
@@ -49,7 +49,7 @@ export async function scanReadable(
       const entries = visible.filter(({ token }) => token.high < cursorHigh).map(({ entry }) => entry);
       return { kind: 'page', entries, next: { high: cursorHigh, low: 0 } };
     }
-    await nextTurn();
+    await yieldToEventLoop();
   }
   return { kind: 'page', entries: visible.map(({ entry }) => entry), next: undefined };
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import fc from 'fast-check';
 import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { computeReplyLimits, type ReplyBudget } from './reply-budget.ts';
@@ -56,13 +56,13 @@ test('waiters are served in order, hold nothing meanwhile, and are not overtaken
   first.tryGrow(5 * mebibyte);
   const served: string[] = [];
   const waits = [first.wait(40 * mebibyte).then(() => served.push('first'))];
-  await nextTurn();
+  await yieldToEventLoop();
   assert.equal(budget.reservedBytes, 30 * mebibyte);
   assert.equal(second.tryGrow(10 * mebibyte), false);
   waits.push(second.wait(10 * mebibyte).then(() => served.push('second')));
   const modest = createClientReservation(budget);
   assert.equal(modest.tryGrow(mebibyte), true, 'a modest reply passes the queue');
-  await nextTurn();
+  await yieldToEventLoop();
   holder.release();
   await waits[0];
   assert.deepEqual(served, ['first']);
@@ -79,7 +79,7 @@ test('a waiter is refused at its deadline, or when its connection closes, and le
   });
   const leaving = createClientReservation(budget);
   const waiting = leaving.wait(mebibyte);
-  await nextTurn();
+  await yieldToEventLoop();
   leaving.account.close();
   free();
   await assert.rejects(waiting, { code: 'OVERLOADED' });
@@ -111,7 +111,7 @@ test('requests that grow, wait and leave in any order all finish, and return all
         if (leaves) setImmediate(() => reservation.account.close());
         for (const bytes of sizes) {
           if (!reservation.tryGrow(bytes)) await reservation.wait(bytes).catch(() => assert.ok(leaves));
-          await nextTurn();
+          await yieldToEventLoop();
         }
         reservation.release();
       };

@@ -4,7 +4,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 
 import { networkLimits } from '../network-limits.ts';
 import { FileDisk } from './file-disk.ts';
@@ -53,7 +53,7 @@ test('a large file is unlinked first, and then truncated', async () => {
     while (!isRemoved) {
       const { size } = fstatSync(descriptor);
       if (existsSync(join(root, 'a'))) assert.equal(size, content.length);
-      await nextTurn();
+      await yieldToEventLoop();
     }
     await removed;
     assert.deepEqual(await readdir(root), []);

@@ -34,15 +34,15 @@ export function chooseMaster(
   current: MasterChoice,
   { members, peerChoices, hasQuorum, termMin = 0 }: ClusterView,
 ): MasterChoice {
-  const healthy = listHealthyNodes(members);
+  const healthyNodes = listHealthyNodes(members);
   const { term, master, isForced } = peerChoices.reduce(
     (best, choice) => (outranks(choice, best) ? choice : best),
     current,
   );
-  const seesMaster = master !== undefined && healthy.includes(master);
+  const seesMaster = master !== undefined && healthyNodes.includes(master);
   const unchanged = { term, master, seesMaster, ...(isForced === true && { isForced }) };
-  if (isConfirmed(unchanged, peerChoices) || !hasQuorum || healthy[0] === undefined) return unchanged;
-  return { term: Math.max(term + 1, termMin), master: healthy[0], seesMaster: true };
+  if (isConfirmed(unchanged, peerChoices) || !hasQuorum || healthyNodes[0] === undefined) return unchanged;
+  return { term: Math.max(term + 1, termMin), master: healthyNodes[0], seesMaster: true };
 }
 
 /**
@@ -62,7 +62,7 @@ export function chooseSuccessor(
  * Chooses the first healthy node, or no node if there is no quorum. Used when the cluster's compatibility level does not support gossiping
  * the choice.
  */
-export function chooseFirst({ members, hasQuorum }: ClusterView): MasterChoice {
+export function chooseFirstHealthy({ members, hasQuorum }: ClusterView): MasterChoice {
   const [master] = hasQuorum ? listHealthyNodes(members) : [];
   return { term: 0, master, seesMaster: master !== undefined };
 }
@@ -84,11 +84,11 @@ export function reachesQuorum(
   isUp: (member: NodeId) => boolean,
 ): boolean {
   const quorumSize = Math.max(Math.min(r, w), Math.ceil(n / 2));
-  let reached = 0;
+  let quorumPartitionCount = 0;
   for (let partition = 0; partition < placement.partitions; partition++) {
-    if (countJointly(getReplicaSet(placement, partition), isUp) >= quorumSize) reached++;
+    if (countJointly(getReplicaSet(placement, partition), isUp) >= quorumSize) quorumPartitionCount++;
   }
-  return reached > placement.partitions / 2;
+  return quorumPartitionCount > placement.partitions / 2;
 }
 
 /**
@@ -96,10 +96,10 @@ export function reachesQuorum(
  * if no node is fully healthy.
  */
 export function listHealthyNodes(members: ClusterView['members']): readonly NodeId[] {
-  const impaired = new Set(members.filter(({ isEligible }) => !isEligible).map(({ node }) => node));
-  const serving = members.filter(({ isEligible }) => isEligible).map(({ node }) => node);
-  const fullyHealthy = serving.filter((node) => !impaired.has(node));
-  return [...new Set(fullyHealthy.length > 0 ? fullyHealthy : serving)].toSorted();
+  const degradedNodes = new Set(members.filter(({ isEligible }) => !isEligible).map(({ node }) => node));
+  const servingNodes = members.filter(({ isEligible }) => isEligible).map(({ node }) => node);
+  const fullyHealthy = servingNodes.filter((node) => !degradedNodes.has(node));
+  return [...new Set(fullyHealthy.length > 0 ? fullyHealthy : servingNodes)].toSorted();
 }
 
 function outranks(left: MasterChoice, right: MasterChoice): boolean {

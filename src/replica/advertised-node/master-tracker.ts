@@ -18,7 +18,7 @@ import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import {
-  chooseFirst,
+  chooseFirstHealthy,
   chooseMaster,
   chooseSuccessor,
   listHealthyNodes,
@@ -80,8 +80,8 @@ interface MasterTrackerDependencies {
 
 const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isEligible', 'isQueried'] as const;
 
-const noQuorum = 'for most keys, this node does not reach a majority of the replicas';
-const homeUnreachable = 'this node cannot reach the home region, although its peers can';
+const noQuorumReason = 'for most keys, this node does not reach a majority of the replicas';
+const homeUnreachableReason = 'this node cannot reach the home region, although its peers can';
 
 export class MasterTracker implements MasterApi {
   readonly #dependencies: () => MasterTrackerDependencies;
@@ -94,7 +94,7 @@ export class MasterTracker implements MasterApi {
     hasQuorum: false,
   };
   #master: NodeId | undefined;
-  #healthy: readonly NodeId[] = [];
+  #healthyNodes: readonly NodeId[] = [];
   #unhealthyReason: string | undefined;
   #sentinelPort: number | undefined;
   #reachesHome = false;
@@ -102,11 +102,11 @@ export class MasterTracker implements MasterApi {
   #isolatedSinceMs = Infinity;
   /** Whether this node has lost its role by a forced failover, and has not yet disconnected its clients. */
   #wasDeposed = false;
-  #quorum:
-    | { readonly placement: PlacementTable; readonly up: string; readonly isReached: boolean }
+  #cachedQuorum:
+    | { readonly placement: PlacementTable; readonly liveMemberIds: string; readonly isReached: boolean }
     | undefined;
   /** After this node has become unable to serve, peers may still send clients to it until this monotonic time. */
-  #shedsUntilMs = -Infinity;
+  #shedClientsUntilMs = -Infinity;
   #cancelAnnouncement: CancelTimer | undefined;
   #onRecomputed: (() => void) | undefined;
   #stage: 'serving' | 'handing-over' | 'stopped' = 'serving';
@@ -136,7 +136,7 @@ export class MasterTracker implements MasterApi {
   }
 
   get healthyNodes(): readonly NodeId[] {
-    return this.#healthy;
+    return this.#healthyNodes;
   }
 
   unhealthyReason(): string | undefined {
@@ -180,44 +180,44 @@ export class MasterTracker implements MasterApi {
     this.#checkHomeLinks(nowMs);
     this.recompute();
     const { isEligible, isQueried } = this.#localState;
-    const shouldShed = !isEligible && isQueried && nowMs <= this.#shedsUntilMs;
+    const shouldShed = !isEligible && isQueried && nowMs <= this.#shedClientsUntilMs;
     // A client that is disconnected too early may ask a peer that still advertises this node.
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
     if (shouldStepDown) this.#wasDeposed = false;
     if (shouldShed || shouldStepDown) for (const listener of this.#listeners) listener.onStepDown?.();
   }
 
-  /** Recomputes the choice, starting from `from`. Called whenever a peer has replied or gone down. */
-  recompute(from: MasterChoice = this.#localState): void {
+  /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */
+  recompute(initialChoice: MasterChoice = this.#localState): void {
     if (this.#stage === 'stopped') return;
     const { services, epoch } = this.#dependencies();
     const { id: self, members, timing } = epoch.config;
     const nowMs = services.clock.monotonicNow();
-    const up = new Map<NodeId, MasterView | undefined>();
+    const liveViews = new Map<NodeId, MasterView | undefined>();
     for (const { id } of members) {
       // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
       const status = services.health.isUp(id, nowMs) ? services.health.statusOf(id) : undefined;
-      if (status !== undefined || id === self) up.set(id, status?.masterView);
+      if (status !== undefined || id === self) liveViews.set(id, status?.masterView);
     }
-    const hasQuorum = up.has(self) && this.#reachesQuorum(up);
-    const reason = hasQuorum ? this.#findLocalProblem(nowMs) : noQuorum;
+    const hasQuorum = liveViews.has(self) && this.#reachesQuorum(liveViews);
+    const reason = hasQuorum ? this.#findLocalProblem(nowMs) : noQuorumReason;
     const canServe = reason === undefined;
     const isEligible = canServe && this.#stage === 'serving';
     this.#unhealthyReason = isEligible ? undefined : (reason ?? 'this node is stopping');
-    const peerChoices = [...up.values()].filter((naming) => naming !== undefined);
+    const peerChoices = [...liveViews.values()].filter((masterView) => masterView !== undefined);
     const view = (this.#view = {
       peerChoices,
       hasQuorum,
       termMin: Math.floor(services.clock.wallNow() / 1_000),
       members: members.map(({ id, node = id }) => ({
         node,
-        isEligible: id === self ? isEligible : up.has(id) && countsAsEligible(up.get(id)),
+        isEligible: id === self ? isEligible : liveViews.has(id) && isPeerEligible(liveViews.get(id)),
       })),
     });
-    const before = this.#localState;
-    const choice = this.#canGossip ? chooseMaster(from, view) : chooseFirst(view);
+    const previousState = this.#localState;
+    const choice = this.#canGossip ? chooseMaster(initialChoice, view) : chooseFirstHealthy(view);
     const isQueried =
-      this.#wasQueried || before.isQueried || peerChoices.some((peerState) => peerState.isQueried);
+      this.#wasQueried || previousState.isQueried || peerChoices.some((peerState) => peerState.isQueried);
     this.#localState = {
       ...choice,
       isEligible,
@@ -225,12 +225,12 @@ export class MasterTracker implements MasterApi {
       ...(this.#reachesHome && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
     };
-    if (choice.master !== before.master && before.master === this.#localNode)
+    if (choice.master !== previousState.master && previousState.master === this.#localNode)
       this.#wasDeposed = choice.isForced === true;
-    if (before.isEligible && !canServe) {
-      this.#shedsUntilMs = nowMs + replicaLimits.shedClientsFactor * timing.peerDownAfterMs;
+    if (previousState.isEligible && !canServe) {
+      this.#shedClientsUntilMs = nowMs + replicaLimits.shedClientsFactor * timing.peerDownAfterMs;
     }
-    if (isQueried && announcedFields.some((field) => before[field] !== this.#localState[field]))
+    if (isQueried && announcedFields.some((field) => previousState[field] !== this.#localState[field]))
       this.#announceSoon();
     this.#setMaster(isConfirmed(choice, peerChoices) ? choice.master : undefined);
     this.#setHealthy(listHealthyNodes(view.members));
@@ -284,7 +284,7 @@ export class MasterTracker implements MasterApi {
     const { services, epoch } = this.#dependencies();
     // When a whole region fails or returns, the members notice at slightly different times. That must move no client.
     const isIsolated = nowMs - this.#isolatedSinceMs >= epoch.config.timing.peerDownAfterMs;
-    return isIsolated ? homeUnreachable : services.nodeClock.mintProblem?.message;
+    return isIsolated ? homeUnreachableReason : services.nodeClock.mintProblem?.message;
   }
 
   /** A member that can't forward writes to their home region is unhealthy only if clients would be better off at a peer. */
@@ -308,12 +308,12 @@ export class MasterTracker implements MasterApi {
   /** A cached `reachesQuorum`, which rescans the partitions only when the live peers or the placement have changed. */
   #reachesQuorum(members: ReadonlyMap<NodeId, unknown>): boolean {
     const { config, placement } = this.#dependencies().epoch;
-    const up = [...members.keys()].join();
-    if (this.#quorum?.placement !== placement || this.#quorum.up !== up) {
+    const liveMemberIds = [...members.keys()].join();
+    if (this.#cachedQuorum?.placement !== placement || this.#cachedQuorum.liveMemberIds !== liveMemberIds) {
       const isReached = reachesQuorum(placement, config.quorum, (id) => members.has(id));
-      this.#quorum = { placement, up, isReached };
+      this.#cachedQuorum = { placement, liveMemberIds, isReached };
     }
-    return this.#quorum.isReached;
+    return this.#cachedQuorum.isReached;
   }
 
   #announceSoon(): void {
@@ -332,8 +332,8 @@ export class MasterTracker implements MasterApi {
   }
 
   #setHealthy(healthyNodes: readonly NodeId[]): void {
-    if (healthyNodes.join() === this.#healthy.join()) return;
-    this.#healthy = healthyNodes;
+    if (healthyNodes.join() === this.#healthyNodes.join()) return;
+    this.#healthyNodes = healthyNodes;
     for (const listener of this.#listeners) listener.onHealthChange?.();
   }
 }
@@ -342,7 +342,7 @@ export class MasterTracker implements MasterApi {
  * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
  * Treating it as healthy makes nodes that start together choose the same node.
  */
-function countsAsEligible(naming: MasterView | undefined): boolean {
+function isPeerEligible(masterView: MasterView | undefined): boolean {
   // compat(level 4): earlier releases don't report `isEligible`.
-  return naming?.master === undefined || naming.isEligible;
+  return masterView?.master === undefined || masterView.isEligible;
 }

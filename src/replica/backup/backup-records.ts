@@ -83,8 +83,8 @@ export class BackupRecords implements AsyncDisposable {
   /** Yields the records of a partition in batches, including tombstones. */
   async *readBatches(partition: number): AsyncGenerator<readonly StoredRecord[]> {
     const range = merkleRange(merkleRoot(partition), this.partitions);
-    for (let from: Token | undefined = range.first; from !== undefined;) {
-      const batch = await this.#readBatch({ first: from, last: range.last });
+    for (let startToken: Token | undefined = range.first; startToken !== undefined;) {
+      const batch = await this.#readBatch({ first: startToken, last: range.last });
       const resolved = await Promise.all(
         batch.records.map(async (record) => {
           const [base, write] = [await this.#resolveIntent(record), batch.writes.get(keyToString(record))];
@@ -101,7 +101,7 @@ export class BackupRecords implements AsyncDisposable {
           const write = isGroupRecord(record) ? batch.writes.get(keyToString(record)) : undefined;
           return write === undefined || this.#isEvicted(write) ? [record] : [record, write];
         });
-      from = batch.next;
+      startToken = batch.next;
     }
   }
 
@@ -114,10 +114,10 @@ export class BackupRecords implements AsyncDisposable {
     if (isLedgerKey(record)) return undefined;
     if (!record.isIntent) return record;
     const { ledger, before, after } = decodeIntent(record);
-    const stored = await Promise.all(
+    const ledgerRecords = await Promise.all(
       this.#stores.map(async (store) => await store.get(ledger, store.partitioner.tokenOf(ledger))),
     );
-    const transactions = stored.flatMap((entry) => decodeLedger(entry?.version.value));
+    const transactions = ledgerRecords.flatMap((entry) => decodeLedger(entry?.version.value));
     const isCommitted = transactions.some(
       (transaction) => transaction.isCommitted && compareDots(transaction.dot, record) === 0,
     );
@@ -137,22 +137,22 @@ export class BackupRecords implements AsyncDisposable {
     readonly writes: ReadonlyMap<string, StoredRecord>;
     readonly next: Token | undefined;
   }> {
-    const pages = [
+    const reads = [
       ...this.#stores.map((store) => store.readRange(range, batchBytes)),
       ...this.#stores.flatMap((store) =>
         store.hints().map(({ target }) => readHintBatch(store, target, range)),
       ),
     ];
-    const batches = await Promise.all(pages);
+    const batches = await Promise.all(reads);
     const [next] = batches.flatMap((batch) => batch.next ?? []).toSorted(compareTokens);
     const newest = new Map<string, StoredRecord>();
     const writes = new Map<string, StoredRecord>();
     for (const record of batches.flatMap(({ records }) => records)) {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
-      const name = keyToString(record);
-      const stored = newest.get(name);
-      newest.set(name, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
-      if (!record.isConsensus) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
+      const keyId = keyToString(record);
+      const stored = newest.get(keyId);
+      newest.set(keyId, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
+      if (!record.isConsensus) writes.set(keyId, mergeRecords(writes.get(keyId) ?? record, record));
     }
     return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), writes, next };
   }
@@ -162,7 +162,7 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   /** The keys stored in a record: normally only its own key, but the record of a key group holds all of the group's keys. */
-  keysIn(record: StoredRecord): Iterable<KeyContent> | AsyncIterable<KeyContent> {
+  listKeys(record: StoredRecord): Iterable<KeyContent> | AsyncIterable<KeyContent> {
     const { key, version } = record;
     const pages = this.#pages.pagesOf(record);
     return pages !== undefined && isGroupRecord(record)
@@ -170,19 +170,21 @@ export class BackupRecords implements AsyncDisposable {
       : [{ key, version, pages }];
   }
 
-  /** Whether a key was written or deleted after it joined `group`. `ungrouped` is the key's own record, from before it joined. */
-  async isSupersededIn(group: Uint8Array, ungrouped: StoredRecord): Promise<boolean> {
-    const stored = await Promise.all(
+  /** Whether a key was written or deleted after it joined `group`. `ungroupedRecord` is the key's own record, from before it joined. */
+  async isSupersededInGroup(group: Uint8Array, ungroupedRecord: StoredRecord): Promise<boolean> {
+    const groupRecords = await Promise.all(
       this.#stores.map(async (store) => await store.get(group, store.partitioner.tokenOf(group))),
     );
-    const newest = stored
+    const newest = groupRecords
       .flatMap((entry) => (entry?.isConsensus === true ? entry : []))
       .toSorted(compareDots)
       .at(-1);
     const record = newest && (await this.#resolveIntent(newest));
     const pages = record && isGroupRecord(record) ? this.#pages.pagesOf(record) : undefined;
     return (
-      record !== undefined && pages !== undefined && (await supersedesUngrouped(record, pages, ungrouped))
+      record !== undefined &&
+      pages !== undefined &&
+      (await supersedesUngrouped(record, pages, ungroupedRecord))
     );
   }
 

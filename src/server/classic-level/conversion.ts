@@ -154,8 +154,8 @@ class Conversion {
 
   /** Merges all records and hints into the store, and returns their number. */
   async #mergeRecords(store: LogStore): Promise<number> {
-    let digests = 0;
-    let records = 0;
+    let digestCount = 0;
+    let recordCount = 0;
     let merges: (() => Promise<unknown>)[] = [];
     let bytes = 0;
     const mergeAll = async (): Promise<void> => {
@@ -164,9 +164,9 @@ class Conversion {
       bytes = 0;
     };
     for await (const row of this.#rows()) {
-      if (row.key[0] === digestKind) digests++;
+      if (row.key[0] === digestKind) digestCount++;
       if (row.key[0] !== recordKind) continue;
-      records++;
+      recordCount++;
       const record = this.#decodeRow(row);
       if (record === undefined) continue;
       const space = new TextDecoder().decode(row.key.subarray(2, 2 + (row.key[1] ?? 0)));
@@ -175,8 +175,8 @@ class Conversion {
       if (bytes >= storageLimits.conversionBatchBytes) await mergeAll();
     }
     await mergeAll();
-    if (records < digests) this.#reportCorruption(`${digests - records} records are missing`);
-    return records;
+    if (recordCount < digestCount) this.#reportCorruption(`${digestCount - recordCount} records are missing`);
+    return recordCount;
   }
 
   /** Decodes the record in a row. Returns undefined if the row is corrupt. */

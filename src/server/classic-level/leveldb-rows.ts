@@ -27,15 +27,15 @@ export async function* readRows(
   onCorruption: CorruptionHandler,
 ): AsyncGenerator<Row> {
   const { tables, logs } = await listFiles(disk, folder);
-  const inMemory: LevelEntry[] = [];
+  const logEntries: LevelEntry[] = [];
   for (const path of logs) {
     const file = await disk.open(path, 'read');
     for await (const record of readLogRecords(file, onCorruption)) {
-      for (const entry of decodeBatch(record)) inMemory.push(entry);
+      for (const entry of decodeBatch(record)) logEntries.push(entry);
     }
     await file.close();
   }
-  const sources = [new EntrySource(singleBlock(inMemory.sort(compareEntries)))];
+  const sources = [new EntrySource(singleBlock(logEntries.sort(compareEntries)))];
   await sources[0]?.advance();
   let lastKey: Uint8Array | undefined;
   try {
@@ -46,7 +46,7 @@ export async function* readRows(
       );
       const [table] = tables;
       const entry = smallestSource?.entry;
-      if (table !== undefined && (entry === undefined || compareBytes(table.smallest, entry.key) <= 0)) {
+      if (table !== undefined && (entry === undefined || compareBytes(table.smallestKey, entry.key) <= 0)) {
         tables.shift();
         const source = new EntrySource(readTableFile(disk, table.path, onCorruption));
         sources.push(source);
@@ -146,40 +146,43 @@ function decodeBatch(record: Uint8Array): LevelEntry[] {
 
 interface LevelFiles {
   /** The tables, sorted by their smallest keys. */
-  readonly tables: { readonly path: string; readonly smallest: Uint8Array }[];
+  readonly tables: { readonly path: string; readonly smallestKey: Uint8Array }[];
   readonly logs: readonly string[];
 }
 
 /** Lists the live tables and logs by replaying the `MANIFEST`, which is itself a log of changes. */
 async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
   const names = (await disk.list(folder)).map(({ name }) => name);
-  const current = await disk.open(`${folder}/${currentFileName}`, 'read');
-  const text = new Uint8Array(await current.size());
-  await current.read(text, 0);
-  await current.close();
+  const currentFile = await disk.open(`${folder}/${currentFileName}`, 'read');
+  const text = new Uint8Array(await currentFile.size());
+  await currentFile.read(text, 0);
+  await currentFile.close();
   const manifest = new TextDecoder().decode(text).trim();
   if (!names.includes(manifest))
     throw corruptDatabaseError(folder, `${currentFileName} refers to a manifest file that does not exist`);
   const file = await disk.open(`${folder}/${manifest}`, 'read');
-  const list = new TableList();
+  const tableList = new TableList();
   try {
     const failOnCorruption: CorruptionHandler = ({ reason }) => {
       throw corruptDatabaseError(folder, `${manifest}: ${reason}`);
     };
-    for await (const edit of readLogRecords(file, failOnCorruption)) list.apply(new LittleEndianReader(edit));
+    for await (const edit of readLogRecords(file, failOnCorruption))
+      tableList.apply(new LittleEndianReader(edit));
   } finally {
     await file.close();
   }
-  const tables = Array.from(list.tables, ([number, smallest]) => {
+  const tables = Array.from(tableList.tables, ([number, smallestKey]) => {
     const name = names.find(
       (candidate) => /\.(ldb|sst)$/.test(candidate) && Number.parseInt(candidate, 10) === number,
     );
     if (name === undefined) throw corruptDatabaseError(folder, `table ${number} is missing`);
-    return { path: `${folder}/${name}`, smallest };
+    return { path: `${folder}/${name}`, smallestKey };
   });
-  const logs = names.filter((name) => name.endsWith('.log') && Number.parseInt(name, 10) >= list.firstLog);
+  const logs = names.filter(
+    (name) => name.endsWith('.log') && Number.parseInt(name, 10) >= tableList.firstLogNumber,
+  );
   return {
-    tables: tables.toSorted((left, right) => compareBytes(left.smallest, right.smallest)),
+    tables: tables.toSorted((left, right) => compareBytes(left.smallestKey, right.smallestKey)),
     logs: logs.map((name) => `${folder}/${name}`),
   };
 }
@@ -187,7 +190,7 @@ async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
 /** The live tables (table number to smallest key), and the number of the first log that has not yet been flushed to a table. */
 class TableList {
   readonly tables = new Map<number, Uint8Array>();
-  firstLog = 0;
+  firstLogNumber = 0;
 
   /** Applies one change, a list of tagged fields (`db/version_edit.cc`). */
   apply(edit: LittleEndianReader): void {
@@ -195,7 +198,7 @@ class TableList {
     while (!edit.isAtEnd) {
       const tag = edit.varint();
       if (tag === 1) edit.lengthPrefixed();
-      else if (tag === 2) this.firstLog = edit.varint();
+      else if (tag === 2) this.firstLogNumber = edit.varint();
       else if (tag === 5) {
         edit.varint();
         edit.lengthPrefixed();
@@ -215,7 +218,7 @@ class TableList {
       }
     }
     // Apply additions last, because a table that moves to another level is both removed and added in the same change.
-    for (const [number, smallest] of added) this.tables.set(number, smallest);
+    for (const [number, smallestKey] of added) this.tables.set(number, smallestKey);
   }
 }
 

@@ -81,8 +81,8 @@ async function readBlock(
   onCorruption: CorruptionHandler,
 ): Promise<readonly StoredEntry[]> {
   const stored = new Uint8Array(length + blockTrailerBytes);
-  const read = await file.read(stored, offset);
-  if (read < stored.length || readMaskedCrc(stored, length + 1) !== crc32c(stored, 0, length + 1)) {
+  const bytesRead = await file.read(stored, offset);
+  if (bytesRead < stored.length || readMaskedCrc(stored, length + 1) !== crc32c(stored, 0, length + 1)) {
     onCorruption({ file: file.path, offset, reason: 'a block fails its checksum' });
     return [];
   }
@@ -97,12 +97,12 @@ function decodeBlock(block: Uint8Array): StoredEntry[] {
   const entries: StoredEntry[] = [];
   let previousKey = new Uint8Array(0);
   while (cursor.offset < end) {
-    const shared = cursor.varint();
+    const sharedBytes = cursor.varint();
     const restBytes = cursor.varint();
     const valueBytes = cursor.varint();
-    const key = new Uint8Array(shared + restBytes);
-    key.set(previousKey.subarray(0, shared));
-    key.set(cursor.take(restBytes), shared);
+    const key = new Uint8Array(sharedBytes + restBytes);
+    key.set(previousKey.subarray(0, sharedBytes));
+    key.set(cursor.take(restBytes), sharedBytes);
     entries.push([key, cursor.take(valueBytes)]);
     previousKey = key;
   }

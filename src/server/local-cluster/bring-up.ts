@@ -7,7 +7,7 @@
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { initialVersion } from '../../core/ring/cluster-record.ts';
-import { hasData, writeJoinFile, readJoinFile } from '../joined-node.ts';
+import { hasData, writeJoinFile, readJoinFile } from '../join-cluster.ts';
 import {
   formatNode,
   createNodeConfig,
@@ -20,7 +20,7 @@ import { clusterSchema } from '../../frontends/http/openapi/response-schemas.ts'
 import { hasStatus, KeyClient } from '../../program/api-client/key-client.ts';
 import { checkHealth, checkReadiness } from '../../program/api-client/health-check.ts';
 import { AuthFailure } from '../../program/api-client/reply-fields.ts';
-import { checkDataOwner } from '../foreign-data.ts';
+import { checkDataOwner } from '../data-owner-check.ts';
 import { launchNode, checkPorts, type LaunchedNode } from './launch-node.ts';
 import { dataDirectoryOf, findMainProcess, type LocalCluster } from './local-cluster.ts';
 import { prepareLog } from './node-log.ts';
@@ -87,12 +87,12 @@ async function seedClusterRecord(cluster: LocalCluster, node: ClusterNode): Prom
  * started must be compatible with the rest.
  */
 async function checkDataOwners(cluster: LocalCluster, nodes: readonly ClusterNode[]): Promise<void> {
-  const starting = new Set(nodes.flatMap((node) => listWorkers(cluster.settings, node)));
+  const startingNodes = new Set(nodes.flatMap((node) => listWorkers(cluster.settings, node)));
   const problems: string[] = [];
   for (const node of cluster.settings.nodes) {
-    const { id, ...shared } = createNodeConfig(cluster.settings, node.id);
+    const { id, ...sharedConfig } = createNodeConfig(cluster.settings, node.id);
     // Check the node id stored in a data directory only for the nodes that are about to start.
-    const config = starting.has(node) ? { ...shared, id } : shared;
+    const config = startingNodes.has(node) ? { ...sharedConfig, id } : sharedConfig;
     const problem = await checkDataOwner(dataDirectoryOf(cluster, node), config);
     if (problem !== undefined) problems.push(problem);
   }
@@ -105,23 +105,23 @@ async function checkDataOwners(cluster: LocalCluster, nodes: readonly ClusterNod
  * not ready.
  */
 export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: number): Promise<void> {
-  let waiting = new Map<ClusterNode, string>();
+  let notReadyReasons = new Map<ClusterNode, string>();
   const ready = await waitUntil(
     async () => {
       const results = await Promise.all(
         nodes.map(async (node) => ({ node, result: await checkReadiness(node.address) })),
       );
-      waiting = new Map(
+      notReadyReasons = new Map(
         results.flatMap(({ node, result }) =>
           result.kind === 'ok' ? [] : [[node, result.message] as const],
         ),
       );
-      return waiting.size === 0;
+      return notReadyReasons.size === 0;
     },
     { timeoutMs: waitMs },
   );
   if (ready) return;
-  const lines = [...waiting].map(([node, message]) => `${formatNode(node)} is not ready: ${message}`);
+  const lines = [...notReadyReasons].map(([node, message]) => `${formatNode(node)} is not ready: ${message}`);
   throw new CommandFailure(`${lines.join('\n')}\nGave up waiting after ${Math.round(waitMs / 1000)} s.`);
 }
 
@@ -177,9 +177,9 @@ async function describeUnseenPeers(
     if (error instanceof AuthFailure) throw error;
     return `${formatNode(node)} did not report which peers are up: ${errorMessageOf(error)}`;
   }
-  const unseen = nodes.filter(({ id }) => id !== node.id && !peersUp.includes(id)).map(({ id }) => id);
-  if (unseen.length === 0) return undefined;
-  return `${formatNode(node)} does not see ${unseen.join(', ')} yet`;
+  const unseenIds = nodes.filter(({ id }) => id !== node.id && !peersUp.includes(id)).map(({ id }) => id);
+  if (unseenIds.length === 0) return undefined;
+  return `${formatNode(node)} does not see ${unseenIds.join(', ')} yet`;
 }
 
 async function waitForRunning(

@@ -36,10 +36,10 @@ export async function findFirstFreePort(min: number, max: number): Promise<numbe
 export async function findFreePortsFrom(min: number, count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let port = min; ports.length < count; port++) {
-    const free = await findFirstFreePort(port, portMax);
-    if (free === undefined)
+    const freePort = await findFirstFreePort(port, portMax);
+    if (freePort === undefined)
       throw new Error(`found only ${ports.length} of ${count} free ports at or above ${min}`);
-    ports.push((port = free));
+    ports.push((port = freePort));
   }
   return ports;
 }
@@ -51,8 +51,8 @@ export async function findFreePortRange(count: number): Promise<number | undefin
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const first = randomInt(portMin, portMax - count);
     const ports = Array.from({ length: count }, (_, index) => first + index);
-    const free = await Promise.all(ports.map(canBind));
-    if (!free.includes(false)) return first;
+    const areFree = await Promise.all(ports.map(canBind));
+    if (!areFree.includes(false)) return first;
   }
   return undefined;
 }

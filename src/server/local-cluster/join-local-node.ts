@@ -2,7 +2,7 @@
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { hasData, joinCluster } from '../joined-node.ts';
+import { hasData, joinCluster } from '../join-cluster.ts';
 import {
   clientAddressOf,
   resolvePeerTls,
@@ -50,8 +50,8 @@ async function planNewNode(
   id: NodeId,
   { weight = 1 }: JoinOptions,
 ): Promise<readonly ClusterNode[]> {
-  const listed = file.nodes.find((node) => node.id === id);
-  if (listed !== undefined) return listWorkers(file, listed);
+  const listedNode = file.nodes.find((node) => node.id === id);
+  if (listedNode !== undefined) return listWorkers(file, listedNode);
   const usedPorts = [...file.nodes, ...settings.nodes].flatMap((node) => [
     node.address.port,
     clientAddressOf(node).port,

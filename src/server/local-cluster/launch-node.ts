@@ -72,8 +72,8 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
   async function failure(outcome: string): Promise<LaunchOutcome> {
     const lines = await readLastLines(logPath, {
       count: failureLogLines,
-      since: logStart,
-      until: await fileSize(logPath),
+      startOffset: logStart,
+      endOffset: await fileSize(logPath),
     });
     const output = lines.length === 0 ? ['(no output)'] : lines;
     return {

@@ -21,7 +21,7 @@ import { UsageFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { readLocalMembers } from '../../config/local-members.ts';
 import { describeMemberMismatch, computeInitialFingerprint } from '../../config/record-nodes.ts';
-import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../../config/default-nodes-file.ts';
+import { defaultConfigPath, defaultDataRoot, resolveNodesFilePath } from '../../config/default-nodes-file.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { pidFileName, findRunningProcess, workersPidFileName, type RunningProcess } from '../pid-file.ts';
 import { workerDirectory } from '../worker-folders.ts';
@@ -52,7 +52,7 @@ export interface ClusterLocation {
 
 /** Reads the nodes file; throws `CONFIG_INVALID`. */
 export async function openLocalCluster(location: ClusterLocation): Promise<LocalCluster> {
-  const path = nodesFilePath(location.config);
+  const path = resolveNodesFilePath(location.config);
   const [configPath, dataRoot] = [resolve(path), resolve(location.dataDir)];
   const isDefault =
     resolve(location.config) === resolve(defaultConfigPath) && dataRoot === resolve(defaultDataRoot);
@@ -120,8 +120,8 @@ export async function findProcesses(
 ): Promise<readonly RunningProcess[]> {
   const main = findMainProcess(cluster, node);
   const workers = node.worker === undefined ? [] : listWorkers(cluster.settings, node);
-  const found = await Promise.all([main, ...workers.map((worker) => findProcess(cluster, worker))]);
-  return found.filter((running) => running !== undefined);
+  const processes = await Promise.all([main, ...workers.map((worker) => findProcess(cluster, worker))]);
+  return processes.filter((nodeProcess) => nodeProcess !== undefined);
 }
 
 /** The running process that is using a member's data directory, if any. */

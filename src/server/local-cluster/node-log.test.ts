@@ -17,20 +17,20 @@ afterEach(() => rm(folder, { recursive: true }));
 
 test('the last lines are those between the start of this run and now', async () => {
   await writeFile(path, 'old\n');
-  const since = await prepareLog(folder);
+  const startOffset = await prepareLog(folder);
   await appendFile(path, 'one\ntwo\nthree\n');
-  const until = await fileSize(path);
+  const endOffset = await fileSize(path);
   await appendFile(path, 'later\n');
-  assert.deepEqual(await readLastLines(path, { count: 10, since, until }), ['one', 'two', 'three']);
-  assert.deepEqual(await readLastLines(path, { count: 2, since, until }), ['two', 'three']);
-  assert.deepEqual(await readLastLines(path, { count: 0, since, until }), []);
+  assert.deepEqual(await readLastLines(path, { count: 10, startOffset, endOffset }), ['one', 'two', 'three']);
+  assert.deepEqual(await readLastLines(path, { count: 2, startOffset, endOffset }), ['two', 'three']);
+  assert.deepEqual(await readLastLines(path, { count: 0, startOffset, endOffset }), []);
 });
 
 test('a line that begins before the part read is left out', async () => {
   const line = 'x'.repeat(1023);
   await writeFile(path, `${line}\n`.repeat(300));
-  const until = await fileSize(path);
-  const lines = await readLastLines(path, { count: 1_000, since: 0, until });
+  const endOffset = await fileSize(path);
+  const lines = await readLastLines(path, { count: 1_000, startOffset: 0, endOffset });
   assert.ok(lines.length > 200);
   assert.ok(lines.every((shown) => shown === line));
 });

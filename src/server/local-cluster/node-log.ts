@@ -35,13 +35,13 @@ export async function prepareLog(dataDirectory: string): Promise<number> {
 /** The last `count` lines of a log between two offsets; empty if the log does not exist. */
 export async function readLastLines(
   path: string,
-  range: { readonly count: number; readonly since: number; readonly until: number },
+  range: { readonly count: number; readonly startOffset: number; readonly endOffset: number },
 ): Promise<readonly string[]> {
-  const { count, since, until } = range;
-  const start = Math.max(since, until - tailBytesMax);
-  const lines = (await readRange(path, start, until)).split('\n');
+  const { count, startOffset, endOffset } = range;
+  const start = Math.max(startOffset, endOffset - tailBytesMax);
+  const lines = (await readRange(path, start, endOffset)).split('\n');
   // Drop the first line if it may be partial, and the empty string after the last line break.
-  if (start > since) lines.shift();
+  if (start > startOffset) lines.shift();
   if (lines.at(-1) === '') lines.pop();
   return count === 0 ? [] : lines.slice(-count);
 }
@@ -55,9 +55,9 @@ export async function readNewLines(
   // If the file has shrunk, the log was rotated, so read from the start.
   const start = size < offset ? 0 : offset;
   const text = await readRange(path, start, Math.min(size, start + tailBytesMax));
-  const complete = text.slice(0, text.lastIndexOf('\n') + 1);
-  if (complete === '') return { lines: [], offset: start };
-  return { lines: complete.slice(0, -1).split('\n'), offset: start + Buffer.byteLength(complete) };
+  const completeText = text.slice(0, text.lastIndexOf('\n') + 1);
+  if (completeText === '') return { lines: [], offset: start };
+  return { lines: completeText.slice(0, -1).split('\n'), offset: start + Buffer.byteLength(completeText) };
 }
 
 /** The size of a log in bytes; 0 if the file does not exist. */

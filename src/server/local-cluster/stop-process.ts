@@ -8,34 +8,37 @@ import { waitUntil } from '../../program/wait-until.ts';
 /** Maximum time to wait after SIGKILL. The kernel terminates a process immediately, unless the process is blocked on a hung disk. */
 const killWaitMs = 5_000;
 
-export type StopOutcome = 'not-running' | 'ended' | 'killed' | 'still-running';
+export type StopOutcome = 'not-running' | 'stopped' | 'killed' | 'still-running';
 
 /** Sends SIGKILL to all processes of a node. */
-export async function killNode(running: readonly RunningProcess[]): Promise<StopOutcome> {
-  return running.length === 0 ? 'not-running' : kill(running);
+export async function killNode(processes: readonly RunningProcess[]): Promise<StopOutcome> {
+  return processes.length === 0 ? 'not-running' : kill(processes);
 }
 
 /**
- * Sends SIGTERM to the main process (the first in `running`), which stops its workers. Processes that are still running after `timeoutMs` get
+ * Sends SIGTERM to the main process (the first in `processes`), which stops its workers. Processes that are still running after `timeoutMs` get
  * SIGKILL.
  */
-export async function stopNode(running: readonly RunningProcess[], timeoutMs: number): Promise<StopOutcome> {
-  const [first] = running;
+export async function stopNode(
+  processes: readonly RunningProcess[],
+  timeoutMs: number,
+): Promise<StopOutcome> {
+  const [first] = processes;
   if (first === undefined) return 'not-running';
   signal(first.pid, 'SIGTERM');
-  if (await waitForExit(running, timeoutMs)) return 'ended';
-  return kill(running);
+  if (await waitForExit(processes, timeoutMs)) return 'stopped';
+  return kill(processes);
 }
 
-async function kill(running: readonly RunningProcess[]): Promise<StopOutcome> {
-  for (const { pid } of running) signal(pid, 'SIGKILL');
-  return (await waitForExit(running, killWaitMs)) ? 'killed' : 'still-running';
+async function kill(processes: readonly RunningProcess[]): Promise<StopOutcome> {
+  for (const { pid } of processes) signal(pid, 'SIGKILL');
+  return (await waitForExit(processes, killWaitMs)) ? 'killed' : 'still-running';
 }
 
-function waitForExit(running: readonly RunningProcess[], timeoutMs: number): Promise<boolean> {
+function waitForExit(processes: readonly RunningProcess[], timeoutMs: number): Promise<boolean> {
   return waitUntil(
     async () => {
-      const areRunning = await Promise.all(running.map(isStillRunning));
+      const areRunning = await Promise.all(processes.map(isStillRunning));
       return !areRunning.includes(true);
     },
     { timeoutMs },

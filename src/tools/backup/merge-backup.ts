@@ -95,8 +95,8 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     try {
       const group = record.tombstone ? undefined : groupKeys.groupOf(record);
       const isGroup = isGroupRecord(record);
-      if (group !== undefined && !isGroup && (await records.isSupersededIn(group, record))) return;
-      for await (const content of records.keysIn(record)) {
+      if (group !== undefined && !isGroup && (await records.isSupersededInGroup(group, record))) return;
+      for await (const content of records.listKeys(record)) {
         const isDeleted = isGroup && isMigrating && (await records.hasPendingDelete(record, content.key));
         if (!isDeleted) await write(content);
       }

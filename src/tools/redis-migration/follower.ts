@@ -9,7 +9,7 @@
  * in the cluster until the user passes `--accept-loss`.
  */
 
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop, setTimeout as sleep } from 'node:timers/promises';
 
 import { databaseCount } from '../../frontends/redis/databases/database.ts';
 import { formatAddress } from '../../program/address.ts';
@@ -506,7 +506,7 @@ class Follower {
 
   async #catchUp(): Promise<void> {
     // Wait one tick, so that concurrent callers share a single `INFO` request.
-    await nextTurn();
+    await yieldToEventLoop();
     this.#catchUpTask = undefined;
     const client = await this.#clients.server.get(0);
     const { offset } = parseInfo(String(await client.callOrThrow('INFO', 'replication')));

@@ -4,7 +4,7 @@
  * Not for production use. A test can set `write` or `read` to override the outcome of later operations.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { LatencyHistogram } from '../../../src/core/latency/latency-histogram.ts';
 import { compareTokens, murmurHash, type Token } from '../../../src/core/ring/token.ts';
@@ -627,7 +627,7 @@ function cursor(text: string): ScanCursor {
 }
 
 async function runToCompletion<Result>(run: () => Result | 'unfinished'): Promise<Result> {
-  for (; ; await nextTurn()) {
+  for (; ; await yieldToEventLoop()) {
     const result = run();
     if (result !== 'unfinished') return result;
   }

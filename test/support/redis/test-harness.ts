@@ -6,7 +6,7 @@
  */
 
 import { once } from 'node:events';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { createDeferred } from '../../../src/core/async/deferred.ts';
@@ -60,7 +60,7 @@ export async function startRedisHarness(
     wallNow: () => node.wallMs,
   });
   // The frontend reads and watches its settings at startup. Clear those reads and watchers, so that tests count only client activity.
-  await nextTurn();
+  await yieldToEventLoop();
   node.watchers.clear();
   node.gets.length = 0;
   const sockets: Socket[] = [];

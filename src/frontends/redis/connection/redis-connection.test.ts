@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import {
   found,
@@ -13,7 +13,7 @@ import { createDeferred } from '../../../core/async/deferred.ts';
 
 /** Waits until sent bytes have passed through the kernel. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 50; turn++) await nextTurn();
+  for (let turn = 0; turn < 50; turn++) await yieldToEventLoop();
 }
 
 test('pipelined writes of different keys run concurrently, and their replies keep their order', async (context) => {

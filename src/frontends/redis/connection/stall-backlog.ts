@@ -9,7 +9,7 @@
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop, setTimeout as sleep } from 'node:timers/promises';
 import type { AdmissionApi } from '../../../replica/node-api.ts';
 
 /** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
@@ -34,7 +34,7 @@ export class StallBacklog {
     let idleTicks = 0;
     const onAccept = (): void => void (idleTicks = 0);
     subscribe(acceptChannel, onAccept);
-    while (idleTicks++ < idleTicksMin) await nextTurn();
+    while (idleTicks++ < idleTicksMin) await yieldToEventLoop();
     unsubscribe(acceptChannel, onAccept);
     this.drainedStallCount = Math.max(this.drainedStallCount, stallCount);
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
@@ -29,8 +29,8 @@ async function startAfterSlowWrite(context: TestContext, config?: Parameters<typ
     };
     const [before, processed] = [stateOf(), frontend.stats.commandsProcessed];
     client.send(pipelineOf(['HINCRBY slow n 1', ...requests]));
-    while (frontend.stats.commandsProcessed === processed) await nextTurn();
-    for (let turn = 0; turn < 20; turn++) await nextTurn();
+    while (frontend.stats.commandsProcessed === processed) await yieldToEventLoop();
+    for (let turn = 0; turn < 20; turn++) await yieldToEventLoop();
     const isOvertaken = stateOf() !== before;
     slow.resolve();
     const [, ...replies] = await client.replies(requests.length + 1);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
 import { call, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
@@ -117,7 +117,7 @@ test('pipelined updates of one key are batched in order, and each gets its own r
   const change = node.changeRecords.bind(node);
   node.changeRecords = async (request) => {
     changes++;
-    await nextTurn();
+    await yieldToEventLoop();
     return await change(request);
   };
   const client = await harness.connect();
@@ -166,7 +166,7 @@ test('slow pipelined updates are split into several batches, and keep their orde
   let changes = 0;
   node.changeRecords = async (request) => {
     changes++;
-    await nextTurn();
+    await yieldToEventLoop();
     return await change(request);
   };
   const client = await harness.connect();
@@ -198,12 +198,12 @@ test('updates of one key by many clients share a batch until it is evaluated, an
   first?.send(multibulk('INCR', 'n'));
   await begun[0]?.promise;
   for (const client of clients.slice(1, 10)) client.send(multibulk('INCR', 'n'));
-  while (harness.frontend.stats.commandsProcessed < 10) await nextTurn();
+  while (harness.frontend.stats.commandsProcessed < 10) await yieldToEventLoop();
   second?.close();
   // Clients that arrive later share the next batch, which has a later deadline.
   node.wallMs += batchOpenMsMax + 1;
   for (const client of clients.slice(10)) client.send(multibulk('INCR', 'n'));
-  while (harness.frontend.stats.commandsProcessed < clients.length) await nextTurn();
+  while (harness.frontend.stats.commandsProcessed < clients.length) await yieldToEventLoop();
   end[0]?.resolve();
   await begun[1]?.promise;
   end[1]?.resolve();
@@ -222,7 +222,7 @@ test('the single-key commands and the scripts of a connection never share a batc
   const id = (await client.reply()).slice(1).trim();
   const change = harness.node.changeRecords.bind(harness.node);
   harness.node.changeRecords = async (request) => {
-    await nextTurn();
+    await yieldToEventLoop();
     return await change(request);
   };
   const odd = [`{a}\0${id}`, `scripts ${id} {a}`];
@@ -249,7 +249,7 @@ test('a user who has just lost a permission is refused, and the rest of the batc
   await call(bob, 'AUTH bob bob-token');
   const change = node.changeRecords.bind(node);
   node.changeRecords = async (request) => {
-    while (harness.frontend.stats.commandsProcessed < 4) await nextTurn();
+    while (harness.frontend.stats.commandsProcessed < 4) await yieldToEventLoop();
     access.users = createUsers({ ada: rights.ada, bob: {} });
     return await change(request);
   };

@@ -9,7 +9,7 @@
  * Cluster-mode clients query every node, and get from each node only the keys in its hash slots.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
@@ -199,7 +199,7 @@ async function scanLivePage(
     next !== undefined;
     pageCount++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
   ) {
-    if (pageCount > 1) await nextTurn();
+    if (pageCount > 1) await yieldToEventLoop();
     const page = unwrapPage(
       await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
     );

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 
 import { noOutbox } from '../../../../test/support/redis/command-keys.ts';
 import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
@@ -289,7 +289,7 @@ test('pipelined scripts on one key group are batched in order, and a stopped scr
   let changes = 0;
   node.changeRecords = async (request) => {
     changes++;
-    await nextTurn();
+    await yieldToEventLoop();
     return await change(request);
   };
   const add = "return redis.call('RPUSH', KEYS[1], ARGV[1]) + redis.call('INCRBY', KEYS[2], 10)";
@@ -362,7 +362,7 @@ test('a read-only script sees the writes sent before it, and none sent after it'
     // The read takes longer than the write.
     node.read = async (request) => {
       node.read = undefined;
-      for (let turns = 20; turns > 0; turns--) await nextTurn();
+      for (let turns = 20; turns > 0; turns--) await yieldToEventLoop();
       return await node.get(request);
     };
     client.send(Buffer.concat([multibulk(...reader), multibulk(...writer)]));

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { call, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
@@ -37,9 +37,9 @@ async function runConcurrently(
     const processed = frontend.stats.commandsProcessed + requests.length;
     client.send(Buffer.concat(requests.map((request) => multibulk(...splitArgs(request)))));
     replies.push(client.replies(requests.length).then((all) => parseReply(all.at(-1) ?? '')));
-    while (frontend.stats.commandsProcessed < processed) await nextTurn();
+    while (frontend.stats.commandsProcessed < processed) await yieldToEventLoop();
   }
-  await nextTurn();
+  await yieldToEventLoop();
   held.resolve();
   const reader = await login('ops');
   return { replies: await Promise.all(replies), updates, get: (key) => call(reader, `GET ${key}`) };

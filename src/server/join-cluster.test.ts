@@ -12,7 +12,7 @@ import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
 import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
 import { resolveServeSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
-import { writeJoinFile, readJoinFile } from './joined-node.ts';
+import { writeJoinFile, readJoinFile } from './join-cluster.ts';
 
 const shared = { clusterName: 'shop', partitions: 16, n: 3, r: 2, w: 2, timing: { heartbeatMs: 300 } };
 
@@ -68,7 +68,7 @@ test('a node that joins gets its settings from a member, and needs it only once'
     zone: 'b',
     disk: '',
   });
-  assert.deepEqual(settings.joined, member.node.members.record);
+  assert.deepEqual(settings.joinRecord, member.node.members.record);
   await member.stop();
   assert.deepEqual(await serve({ listen, zone: 'b', weight: 2 }), settings);
 });

@@ -32,9 +32,9 @@ import { toClusterMember } from '../config/record-nodes.ts';
 import { parseJson, readJsonText } from '../program/json/json-file.ts';
 import { describeCause } from '../program/system-error.ts';
 
-export const joinedFileName = 'joined.json';
+export const joinFileName = 'joined.json';
 
-export interface JoinedNode {
+export interface JoinState {
   /** Fields of a nodes file, without `nodes`. */
   readonly settings: Readonly<Record<string, unknown>>;
   readonly record: ClusterRecord;
@@ -47,10 +47,10 @@ export interface JoinedNode {
  * Reads the settings and the cluster record that a node received when it joined. Returns undefined if the node has not joined. Throws
  * `CONFIG_INVALID`.
  */
-export async function readJoinFile(dataDirectory: string): Promise<JoinedNode | undefined> {
+export async function readJoinFile(dataDirectory: string): Promise<JoinState | undefined> {
   const names = await listFolder(dataDirectory);
-  if (!names.includes(joinedFileName)) return undefined;
-  const path = join(dataDirectory, joinedFileName);
+  if (!names.includes(joinFileName)) return undefined;
+  const path = join(dataDirectory, joinFileName);
   const hint =
     'It was written when this node joined its cluster. Restore it, or join with an empty data directory.';
   const text = await readJsonText(path, hint, storageLimits.clusterFileBytesMax);
@@ -66,7 +66,7 @@ export async function readJoinFile(dataDirectory: string): Promise<JoinedNode | 
 export async function readJoinStateFromDisk(
   dataDirectory: string,
   id: string,
-): Promise<JoinedNode | undefined> {
+): Promise<JoinState | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
   const record = state?.record;
   const members = [...(record?.members ?? []), ...(record?.removed ?? [])];
@@ -91,7 +91,7 @@ export async function joinCluster(
     readonly certificate: PeerTlsSettings | undefined;
     readonly hasNodesFile: boolean;
   },
-): Promise<JoinedNode> {
+): Promise<JoinState> {
   const { seed, zone, dataDirectory, certificate, hasNodesFile } = options;
   await requireCertificateFiles(certificate);
   const members = workers.map((worker) => {
@@ -115,9 +115,9 @@ export async function joinCluster(
         : `${name} can't join, because ${member} does not respond: ${result.message}`,
     );
   }
-  const joined = parseJoinReply(result.value, join(dataDirectory, joinedFileName));
-  await writeJoinFile(dataDirectory, joined);
-  return joined;
+  const joinState = parseJoinReply(result.value, join(dataDirectory, joinFileName));
+  await writeJoinFile(dataDirectory, joinState);
+  return joinState;
 }
 
 /** The id of the cluster that a data directory belongs to; undefined for a new directory. */
@@ -141,7 +141,7 @@ async function requireCertificateFiles(certificate: PeerTlsSettings | undefined)
   }
 }
 
-function parseJoinReply(reply: RouteReply<'POST /cluster/members'>, path: string): JoinedNode {
+function parseJoinReply(reply: RouteReply<'POST /cluster/members'>, path: string): JoinState {
   const { settings, record, needs_nodes_file: needsNodesFile } = reply;
   return { settings, record: parseClusterRecord(JSON.stringify(record)), needsNodesFile, path };
 }
@@ -149,7 +149,7 @@ function parseJoinReply(reply: RouteReply<'POST /cluster/members'>, path: string
 /** Writes `joined.json`. The node starts from the cluster record in that file until it has stored a record in `cluster.json`. */
 export async function writeJoinFile(
   dataDirectory: string,
-  { settings, record, needsNodesFile }: Omit<JoinedNode, 'path'>,
+  { settings, record, needsNodesFile }: Omit<JoinState, 'path'>,
 ): Promise<void> {
   const fields = [
     `"settings":${JSON.stringify(settings, undefined, 2)}`,
@@ -159,7 +159,7 @@ export async function writeJoinFile(
   const text = `{${fields.join(',\n')}}\n`;
   const disk = new FileDisk({ root: dataDirectory });
   await disk.makeDirectory('');
-  await writeAtomically(disk, joinedFileName, (file) => file.write([Buffer.from(text)], 0));
+  await writeAtomically(disk, joinFileName, (file) => file.write([Buffer.from(text)], 0));
 }
 
 /** The names of the entries in a folder; empty if the folder does not exist. */
