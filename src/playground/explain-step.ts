@@ -67,9 +67,9 @@ const explainers: Readonly<Record<string, Explainer>> = {
     return `The network splits: ${left} on one side, ${right} on the other. Clients still reach all nodes.`;
   },
   heal: () => 'The network partition heals.',
-  sleep: ([time = '']) => `${spellDuration(time)} pass${/^1(\D|000ms)/.test(time) ? 'es' : ''}.`,
+  sleep: ([time = '']) => `${formatDuration(time)} pass${/^1(\D|000ms)/.test(time) ? 'es' : ''}.`,
   clock: ([node, jump = '']) =>
-    `The clock of ${node} is set ${jump.startsWith('-') ? 'back' : 'ahead'} by ${spellDuration(jump)}.`,
+    `The clock of ${node} is set ${jump.startsWith('-') ? 'back' : 'ahead'} by ${formatDuration(jump)}.`,
   disk: ([node, state]) =>
     state === 'full'
       ? `The disk of ${node} is full.`
@@ -95,11 +95,11 @@ export function explainStep(command: string): string {
 export function explainOutput(command: string, [output, ...rest]: readonly string[]): string {
   if (output === undefined || /^(?:refused|no answer)\b/.test(output)) return '';
   const [name = ''] = splitArgs(command);
-  const [, done, needed] = /: (\d+) of (\d+) /.exec(output) ?? [];
+  const [, replyCount, requiredCount] = /: (\d+) of (\d+) /.exec(output) ?? [];
   if (name === 'put' || name === 'delete') {
     if (output === 'stored') return 'Enough nodes have the write on disk, so the client can rely on it.';
     if (output.startsWith('unknown'))
-      return `Only ${done} of ${needed} nodes confirmed the write. The write may or may not survive, so the client is told that the outcome is unknown.`;
+      return `Only ${replyCount} of ${requiredCount} nodes confirmed the write. The write may or may not survive, so the client is told that the outcome is unknown.`;
   }
   if (
     ['add', 'cas', 'lock', 'both'].includes(name) &&
@@ -109,9 +109,9 @@ export function explainOutput(command: string, [output, ...rest]: readonly strin
   if (name === 'get') {
     if (output === 'nothing') return 'Enough nodes agree that there is no value.';
     if (output.startsWith('unavailable'))
-      return done === undefined
+      return replyCount === undefined
         ? ''
-        : `Only ${done} of ${needed} required nodes can answer reliably, so the read fails rather than risk a wrong result.`;
+        : `Only ${replyCount} of ${requiredCount} required nodes can answer reliably, so the read fails rather than risk a wrong result.`;
     return 'This is the newest version among the nodes that answered.';
   }
   return '';
@@ -125,9 +125,9 @@ function describeQuorum(letter: string, singular: string, plural: string, args: 
 }
 
 /** Spells out a duration: `1s` and `+1s` become `1 second`. */
-function spellDuration(text: string): string {
+function formatDuration(text: string): string {
   const [, count = '', unit = ''] = /^[+-]?([\d.]+)([a-z]+)$/.exec(text) ?? [];
-  if (unit === 'ms' && Number(count) >= 1_000) return spellDuration(`${Number(count) / 1_000}s`);
+  if (unit === 'ms' && Number(count) >= 1_000) return formatDuration(`${Number(count) / 1_000}s`);
   const name = { ms: 'millisecond', s: 'second', min: 'minute', h: 'hour' }[unit];
   return name === undefined ? text : `${count} ${name}${count === '1' ? '' : 's'}`;
 }

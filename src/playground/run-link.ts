@@ -56,9 +56,9 @@ export function parseRunLink(link: string): SharedRun | undefined {
   if (steps === undefined) throw invalidLink('it contains neither a lesson nor steps');
   const traceHash = fields.get('hash');
   if (traceHash === undefined || !/^[0-9a-f]{16}$/.test(traceHash)) throw invalidLink('it is truncated');
-  const texts = steps.split(';').map(unescapeStep);
-  if (texts.length > stepsMax) throw invalidLink(`it has more than ${stepsMax} steps`);
-  return { seed, steps: texts, traceHash };
+  const decodedSteps = steps.split(';').map(unescapeStep);
+  if (decodedSteps.length > stepsMax) throw invalidLink(`it has more than ${stepsMax} steps`);
+  return { seed, steps: decodedSteps, traceHash };
 }
 
 function escapeStep(step: string): string {

@@ -47,15 +47,15 @@ export function buildScenes(lines: readonly TraceLine[]): Scene[] {
       if (clause.name === 'has') builder.stored.push({ node, key, value });
       continue;
     }
-    const name = `${from} ${to} ${id} ${line.request ?? line.reply}`;
+    const messageKey = `${from} ${to} ${id} ${line.request ?? line.reply}`;
     if (line.what === 'arrived') {
-      sequencer.markReceived(to, name);
+      sequencer.markReceived(to, messageKey);
       continue;
     }
     const purpose = classifyMessage(line, requestPurposes.get(`${to} ${from} ${id}`));
     if (purpose === undefined) continue;
     if (line.request !== undefined) requestPurposes.set(`${from} ${to} ${id}`, purpose);
-    const builder = sequencer.builderFor(from, line.micros, name);
+    const builder = sequencer.builderFor(from, line.micros, messageKey);
     const isLost = line.what !== 'sent';
     builder.messages.push({ from, to, purpose, isLost });
     const clause = isLost ? lostClause : describeMessage(purpose, line);
@@ -69,23 +69,23 @@ class SceneSequencer {
   readonly #builders: SceneBuilder[] = [];
   /** For each node, the index of the latest shot from which the node has received a message. */
   readonly #lastReceivedScene = new Map<string, number>();
-  readonly #sceneOfMessage = new Map<string, number>();
-  #first = 0;
+  readonly #sceneByMessage = new Map<string, number>();
+  #firstOpenIndex = 0;
   #lastMicros = 0;
 
   /** Returns the shot to which a node's current action belongs. If the action sends a message, `message` identifies it. */
   builderFor(node: string, micros: number, message?: string): SceneBuilder {
-    if (micros - this.#lastMicros > sceneGapMicros) this.#first = this.#builders.length;
+    if (micros - this.#lastMicros > sceneGapMicros) this.#firstOpenIndex = this.#builders.length;
     this.#lastMicros = micros;
-    const index = Math.max(this.#first, (this.#lastReceivedScene.get(node) ?? -1) + 1);
-    if (message !== undefined) this.#sceneOfMessage.set(message, index);
+    const index = Math.max(this.#firstOpenIndex, (this.#lastReceivedScene.get(node) ?? -1) + 1);
+    if (message !== undefined) this.#sceneByMessage.set(message, index);
     return (this.#builders[index] ??= new SceneBuilder(micros));
   }
 
   markReceived(node: string, message: string): void {
     this.#lastReceivedScene.set(
       node,
-      Math.max(this.#lastReceivedScene.get(node) ?? -1, this.#sceneOfMessage.get(message) ?? -1),
+      Math.max(this.#lastReceivedScene.get(node) ?? -1, this.#sceneByMessage.get(message) ?? -1),
     );
   }
 

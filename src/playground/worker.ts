@@ -6,7 +6,7 @@
  */
 
 import { installDeterminismGuard } from '../sim/kernel/determinism-guard.ts';
-import { ObservedRun } from './observed-run.ts';
+import { PlaygroundRun } from './playground-run.ts';
 
 /** The global scope of a Web Worker. Declared here because the project compiles with Node's types, which lack it. */
 declare const self: {
@@ -30,12 +30,12 @@ function yieldToEventLoop(): Promise<void> {
   });
 }
 
-let run: ObservedRun | undefined;
+let run: PlaygroundRun | undefined;
 /** The tail of a promise chain that executes steps sequentially. */
 let queueTail = Promise.resolve();
 
 self.addEventListener('message', ({ data }) => {
-  if (typeof data === 'number') run = new ObservedRun({ seed: data, nextTick: yieldToEventLoop });
+  if (typeof data === 'number') run = new PlaygroundRun({ seed: data, nextTick: yieldToEventLoop });
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a worker is no window
   else queueTail = queueTail.then(async () => self.postMessage(await run?.step(String(data))));
 });

@@ -35,7 +35,7 @@ async function openIdentity(machine: SimDisk): Promise<NodeIdentity> {
     disk,
     config,
     previous: await loadVerifiedState(disk, config),
-    random: new SimRandom(machine.operations),
+    random: new SimRandom(machine.operationCount),
     logEntries: 0,
   });
 }

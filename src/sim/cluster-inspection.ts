@@ -8,7 +8,7 @@ import { storageLimits } from '../storage/storage-limits.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import type { ScanCursor } from '../storage/store.ts';
 import type { Violation } from './checkers/violation.ts';
-import { checkReplicaCount, type NodeKeys } from './checkers/copies-are-exactly-n.ts';
+import { checkReplicaCount, type NodeKeys } from './checkers/replica-count.ts';
 import { checkHintsDrained } from './checkers/hints-drain.ts';
 import type { NodeIndex } from './checkers/index-survives-restarts.ts';
 import { checkReplicasConverge, type KeyCopies, type PartitionHashes } from './checkers/replicas-converge.ts';
@@ -104,17 +104,17 @@ export async function checkPlacement(
 export async function dumpIndex({ store, id }: SimNode): Promise<NodeIndex> {
   const lines: string[] = [];
   if (store === undefined) return { node: id, lines };
-  let after: ScanCursor | undefined;
+  let cursor: ScanCursor | undefined;
   do {
-    const { entries, next } = await store.scan({ after, limit: storageLimits.scanPageMax });
+    const { entries, next } = await store.scan({ after: cursor, limit: storageLimits.scanPageMax });
     for (const { key, fingerprint, recordBytes } of entries) {
       const { dot, tombstone, expiresAtMs, checksum } = fingerprint;
       lines.push(
         [decoder.decode(key), formatDot(dot), tombstone, expiresAtMs, checksum, recordBytes].join(' '),
       );
     }
-    after = next;
-  } while (after !== undefined);
+    cursor = next;
+  } while (cursor !== undefined);
   for (const { target, count, bytes } of store.hints()) {
     lines.push(`${count} hints for ${target}, ${bytes} bytes`);
   }

@@ -7,8 +7,8 @@
 export class Coverage {
   readonly #counts = new Map<string, number>();
 
-  count(name: string, by = 1): void {
-    this.#counts.set(name, (this.#counts.get(name) ?? 0) + by);
+  count(name: string, amount = 1): void {
+    this.#counts.set(name, (this.#counts.get(name) ?? 0) + amount);
   }
 
   read(name: string): number {

@@ -15,7 +15,7 @@ import { typicalDisk, slowDisk } from './disk/disk-latency.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { FaultKind } from './plans/fault-kinds.ts';
-import { selectFrailNodes, type SwarmPlan } from './plans/swarm-plan.ts';
+import { selectUnreliableNodes, type SwarmPlan } from './plans/swarm-plan.ts';
 
 /**
  * Maximum number of disk operations and sends before an armed crash fires. An armed crash is scheduled by operation count, so that it
@@ -48,35 +48,35 @@ export class FaultInjector {
   readonly #plan: SwarmPlan;
   readonly #random: SimRandom;
   #stopped = false;
-  #injected = 0;
+  #faultCount = 0;
   #isRolling = false;
   /** The number of stepped clocks, including corrected clocks that other nodes may still believe to be wrong. */
-  #wrongClocks = 0;
+  #wrongClockCount = 0;
   #hasLagged = false;
   readonly #cancelReadErrors = new Map<NodeId, () => void>();
 
-  /** `stream` is the label of the random number stream. Give a second cluster a different label, so that it gets different faults. */
+  /** `randomLabel` is the label of the random number stream. Give a second cluster a different label, so that it gets different faults. */
   constructor(options: {
     readonly world: World;
     readonly cluster: SimCluster;
     readonly plan: SwarmPlan;
-    readonly stream?: string;
+    readonly randomLabel?: string;
   }) {
     this.#world = options.world;
     this.#cluster = options.cluster;
     this.#plan = options.plan;
-    this.#random = options.world.random.fork(options.stream ?? 'faults');
+    this.#random = options.world.random.fork(options.randomLabel ?? 'faults');
   }
 
   /** The number of faults injected so far. */
-  get injected(): number {
-    return this.#injected;
+  get faultCount(): number {
+    return this.#faultCount;
   }
 
   start(): void {
     const actions: Readonly<Record<FaultKind, (() => void) | undefined>> = {
-      kills: () => this.#crashOne({ kind: 'killed', unsynced: 'lose' }),
-      powerLosses: () => this.#crashOne(this.#powerLoss()),
+      kills: () => this.#crashRandomNode({ kind: 'killed', unsynced: 'lose' }),
+      powerLosses: () => this.#crashRandomNode(this.#drawPowerLoss()),
       powerLossesOfAll: () => this.#crashAll(),
       armedCrashes: () => this.#armCrash(),
       // Torn writes have no loop of their own, because they are injected as part of power losses.
@@ -85,14 +85,14 @@ export class FaultInjector {
       oneWayPartitions: () => void this.#blockOneWay(),
       slowLinks: () => void this.#slowLink(),
       slowOwners: () => void this.#slowReplica(),
-      resets: () => this.#reset(),
+      resets: () => this.#resetConnection(),
       pauses: () => void this.#pause(),
       slowDisks: () => void this.#slowDisk(),
       diskErrors: () => this.#failDisk(),
       readErrors: () => void this.#failReads(),
       fullDisks: () => void this.#fillDisk(),
-      gracefulRestarts: () => this.#stop(this.#pickNode()),
-      rollingRestarts: () => void this.#restartAll(),
+      gracefulRestarts: () => this.#stopNode(this.#pickNode()),
+      rollingRestarts: () => void this.#rollingRestart(),
       clockJumps: () => this.#setClock(this.#pickNode()),
       clockSteps: () => void this.#stepClock(),
       clockStepsOfAll: () => void this.#stepAllClocks(),
@@ -105,14 +105,14 @@ export class FaultInjector {
       lyingSyncs: undefined,
     };
     const { faults } = this.#plan;
-    for (const [kind, act] of Object.entries(actions) as [FaultKind, (() => void) | undefined][]) {
-      if (act !== undefined && faults[kind]) void this.#loop(kind, act);
+    for (const [kind, inject] of Object.entries(actions) as [FaultKind, (() => void) | undefined][]) {
+      if (inject !== undefined && faults[kind]) void this.#runFaultLoop(kind, inject);
     }
     // With `lyingSyncs`, an fsync reports success without persisting the data. Only the log is affected. If the state file were affected
     // too, the node would refuse to start, and the run would test nothing.
-    if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.ignoredSyncFolder = 'log/';
+    if (faults.lyingSyncs) for (const node of this.#unreliableNodes()) node.disk.ignoredSyncFolder = 'log/';
     void this.#restartLoop();
-    void this.#upgradeLockedOut();
+    void this.#upgradeLockedOutNodes();
   }
 
   /**
@@ -120,7 +120,7 @@ export class FaultInjector {
    * without waiting for an initial member that has not responded yet. If that member runs an earlier
    * release, it cannot connect until it is upgraded.
    */
-  async #upgradeLockedOut(): Promise<void> {
+  async #upgradeLockedOutNodes(): Promise<void> {
     const cluster = this.#cluster;
     const remainingMicros = (this.#plan.upgradedAtMicros ?? 0) - this.#world.scheduler.nowMicros;
     const isLockedOut = (): boolean =>
@@ -150,11 +150,11 @@ export class FaultInjector {
     this.#world.note('the last fault is over');
   }
 
-  async #loop(kind: string, inject: () => void): Promise<void> {
+  async #runFaultLoop(kind: string, inject: () => void): Promise<void> {
     for (;;) {
       await this.#world.sleep(this.#random.skewed(1, 3 * this.#plan.faultPauseMicros));
       if (this.#stopped) return;
-      this.#injected += 1;
+      this.#faultCount += 1;
       this.#world.coverage.count(`fault.${kind}`);
       this.#world.traceLog?.add('fault', undefined, { fault: kind });
       inject();
@@ -163,44 +163,46 @@ export class FaultInjector {
 
   /** Whenever a node is down, waits for a random delay and then restarts it. */
   async #restartLoop(): Promise<void> {
-    const due = new Map<SimNode, number>();
+    const restartAtMicros = new Map<SimNode, number>();
     while (!this.#stopped) {
       const now = this.#world.scheduler.nowMicros;
       for (const node of this.#cluster.nodes) {
-        if (node.isRunning) due.delete(node);
-        else if (!due.has(node)) due.set(node, now + this.#random.skewed(0, this.#plan.restartMicrosMax));
-        else if ((due.get(node) ?? 0) <= now) this.#cluster.start(node);
+        if (node.isRunning) restartAtMicros.delete(node);
+        else if (!restartAtMicros.has(node))
+          restartAtMicros.set(node, now + this.#random.skewed(0, this.#plan.restartMicrosMax));
+        else if ((restartAtMicros.get(node) ?? 0) <= now) this.#cluster.start(node);
       }
       await this.#world.sleep(restartPollMicros);
     }
   }
 
-  #powerLoss(): CrashMode {
-    const tears = this.#plan.faults.tornWrites && this.#random.below(4) !== 0;
-    return { kind: 'powerLost', unsynced: tears ? 'tear' : 'lose' };
+  #drawPowerLoss(): CrashMode {
+    const isTorn = this.#plan.faults.tornWrites && this.#random.below(4) !== 0;
+    return { kind: 'powerLost', unsynced: isTorn ? 'tear' : 'lose' };
   }
 
   #pickNode(): SimNode {
     return this.#random.pick(this.#cluster.nodes);
   }
 
-  #crashOne(mode: CrashMode): void {
+  #crashRandomNode(mode: CrashMode): void {
     const node = this.#pickNode();
-    for (const each of mode.kind === 'killed' ? [node] : this.#workersOnSameMachine(node)) each.crash(mode);
+    for (const victim of mode.kind === 'killed' ? [node] : this.#workersOnSameMachine(node))
+      victim.crash(mode);
   }
 
   #crashAll(): void {
-    this.#cluster.powerLoss(this.#powerLoss().unsynced);
+    this.#cluster.powerLoss(this.#drawPowerLoss().unsynced);
   }
 
   #armCrash(): void {
     const mode =
-      this.#random.below(2) === 0 ? this.#powerLoss() : ({ kind: 'killed', unsynced: 'lose' } as const);
+      this.#random.below(2) === 0 ? this.#drawPowerLoss() : ({ kind: 'killed', unsynced: 'lose' } as const);
     this.#pickNode().armCrash(1 + this.#random.below(armedOperationsMax), mode);
   }
 
-  #frailNodes(): readonly SimNode[] {
-    return selectFrailNodes(this.#cluster.nodes, this.#plan);
+  #unreliableNodes(): readonly SimNode[] {
+    return selectUnreliableNodes(this.#cluster.nodes, this.#plan);
   }
 
   /** The workers of the machine on which `node` runs. */
@@ -212,10 +214,11 @@ export class FaultInjector {
   }
 
   #emptyDisk(): void {
-    for (const node of this.#workersOnSameMachine(this.#random.pick(this.#frailNodes()))) node.replaceDisk();
+    for (const node of this.#workersOnSameMachine(this.#random.pick(this.#unreliableNodes())))
+      node.replaceDisk();
   }
 
-  #stop(node: SimNode): void {
+  #stopNode(node: SimNode): void {
     if (!node.isServing) return;
     node.stop().catch((error: unknown) => {
       this.#world.note(`${node.id} did not stop cleanly: ${errorMessageOf(error)}`);
@@ -223,13 +226,13 @@ export class FaultInjector {
   }
 
   /** Performs a rolling restart: waits for each node to come back up before stopping the next. */
-  async #restartAll(): Promise<void> {
+  async #rollingRestart(): Promise<void> {
     if (this.#isRolling) return;
     this.#isRolling = true;
     this.#world.note('a rolling restart begins');
     for (const node of this.#cluster.nodes) {
       if (this.#stopped) break;
-      this.#stop(node);
+      this.#stopNode(node);
       await this.#cluster.waitUntil(() => !node.isRunning, rollingTimeoutMicros);
       this.#cluster.start(node);
       await this.#cluster.waitUntil(() => node.isServing, rollingTimeoutMicros);
@@ -249,32 +252,32 @@ export class FaultInjector {
     const { nodes } = this.#cluster;
     // Keep the wrong clocks in the minority, or nodes cannot tell which clocks are right. Clusters of one or two nodes are exempt, since
     // any wrong clock would break that rule.
-    if (nodes.length > 2 && 2 * (this.#wrongClocks + 1) >= nodes.length) return;
-    this.#wrongClocks += 1;
-    const byMs = this.#random.between(clockStepMsMin, clockStepMsMax);
-    const offsetMs = this.#random.below(2) === 0 ? byMs : -byMs;
+    if (nodes.length > 2 && 2 * (this.#wrongClockCount + 1) >= nodes.length) return;
+    this.#wrongClockCount += 1;
+    const deltaMs = this.#random.between(clockStepMsMin, clockStepMsMax);
+    const offsetMs = this.#random.below(2) === 0 ? deltaMs : -deltaMs;
     this.#world.note(`the clock of ${node.id} is stepped to ${offsetMs} ms from true time`);
     node.hardware.setOffset(offsetMs);
     await this.#world.sleep(this.#random.skewed(0, clockStepMicrosMax));
     if (!this.#stopped) this.#setClock(node);
     await this.#world.sleep(clockExchangeMicros);
-    this.#wrongClocks -= 1;
+    this.#wrongClockCount -= 1;
   }
 
   #lagClock(): void {
     if (this.#hasLagged) return;
     this.#hasLagged = true;
     const { id, hardware } = this.#pickNode();
-    const byMs = this.#random.between(1, clockLagMsMax);
-    this.#world.note(`the clock of ${id} is set back by ${byMs} ms`);
-    hardware.jump(-byMs);
+    const deltaMs = this.#random.between(1, clockLagMsMax);
+    this.#world.note(`the clock of ${id} is set back by ${deltaMs} ms`);
+    hardware.jump(-deltaMs);
   }
 
   async #stepAllClocks(): Promise<void> {
     const { nodes } = this.#cluster;
-    const byMs = this.#random.between(clockStepMsMin, clockStepMsMax);
-    this.#world.note(`all clocks are stepped to ${byMs} ms from true time`);
-    for (const { hardware } of nodes) hardware.setOffset(byMs);
+    const deltaMs = this.#random.between(clockStepMsMin, clockStepMsMax);
+    this.#world.note(`all clocks are stepped to ${deltaMs} ms from true time`);
+    for (const { hardware } of nodes) hardware.setOffset(deltaMs);
     await this.#world.sleep(this.#random.skewed(0, clockStepMicrosMax));
     if (!this.#stopped) for (const node of nodes) this.#setClock(node);
   }
@@ -284,7 +287,7 @@ export class FaultInjector {
     const ids = nodes.map((node) => node.id);
     const { workers } = this.#plan;
     const isLeft = Array.from({ length: Math.ceil(ids.length / workers) }, () => this.#random.below(2) === 0);
-    const left = ids.filter((_, at) => isLeft[Math.floor(at / workers)]);
+    const left = ids.filter((_, index) => isLeft[Math.floor(index / workers)]);
     const right = ids.filter((id) => !left.includes(id));
     const mode = this.#random.below(2) === 0 ? 'drop' : 'hold';
     this.#world.note(`partition [${left.join()}] | [${right.join()}] (${mode})`);
@@ -319,25 +322,25 @@ export class FaultInjector {
 
   async #slowReplica(): Promise<void> {
     const { network, nodes } = this.#cluster;
-    const slow = this.#pickNode().id;
+    const slowId = this.#pickNode().id;
     const delayMicrosMax = this.#random.between(10_000, slowReplicaMicrosMax);
     const conditions = { ...network.conditions, delayMicrosMin: delayMicrosMax >>> 1, delayMicrosMax };
-    this.#world.note(`messages to and from ${slow} take up to ${delayMicrosMax / 1000} ms`);
-    for (const { id } of nodes) this.#setBothLinks(slow, id, conditions);
+    this.#world.note(`messages to and from ${slowId} take up to ${delayMicrosMax / 1000} ms`);
+    for (const { id } of nodes) this.#setBothLinks(slowId, id, conditions);
     await this.#world.sleep(this.#random.skewed(0, partitionMicrosMax));
-    for (const { id } of nodes) this.#setBothLinks(slow, id, undefined);
+    for (const { id } of nodes) this.#setBothLinks(slowId, id, undefined);
   }
 
-  #setBothLinks(one: NodeId, other: NodeId, conditions: LinkConditions | undefined): void {
-    this.#cluster.network.setLink(one, other, conditions);
-    this.#cluster.network.setLink(other, one, conditions);
+  #setBothLinks(left: NodeId, right: NodeId, conditions: LinkConditions | undefined): void {
+    this.#cluster.network.setLink(left, right, conditions);
+    this.#cluster.network.setLink(right, left, conditions);
   }
 
-  #reset(): void {
+  #resetConnection(): void {
     const { network } = this.#cluster;
-    const [one, other] = [this.#pickNode().id, this.#pickNode().id];
-    if (this.#random.below(2) === 0) network.reset(one, other);
-    else network.cutNextFrame(one, other);
+    const [left, right] = [this.#pickNode().id, this.#pickNode().id];
+    if (this.#random.below(2) === 0) network.reset(left, right);
+    else network.cutNextFrame(left, right);
   }
 
   async #pause(): Promise<void> {
@@ -353,14 +356,14 @@ export class FaultInjector {
   /** Makes either the next fsync or the next few writes of a node's log fail. A failed write may be partial. */
   #failDisk(): void {
     const { disk } = this.#pickNode();
-    const kind = this.#random.below(3);
-    if (kind === 0) disk.failNext({ operation: 'sync', pathIncludes: 'log/' });
+    const choice = this.#random.below(3);
+    if (choice === 0) disk.failNext({ operation: 'sync', pathIncludes: 'log/' });
     else {
       disk.failNext({
         operation: 'write',
         pathIncludes: 'log/',
         times: this.#random.between(1, 3),
-        code: kind === 1 ? 'DISK_FULL' : 'DISK_WRITE_FAILED',
+        code: choice === 1 ? 'DISK_FULL' : 'DISK_WRITE_FAILED',
         bytesWritten: this.#random.skewed(0, 500),
       });
     }
@@ -373,16 +376,20 @@ export class FaultInjector {
   async #failReads(): Promise<void> {
     const node = this.#pickNode();
     const { disk, id } = node;
-    const reads = { operation: 'read', pathIncludes: 'log/' } as const;
+    const readFault = { operation: 'read', pathIncludes: 'log/' } as const;
     if (this.#random.below(2) === 0) {
       // Cancel any read failures that are still pending, since startup tolerates only a few read errors.
       this.#cancelReadErrors.get(id)?.();
-      this.#cancelReadErrors.set(id, disk.failNext({ ...reads, times: this.#random.between(1, 3) }));
+      this.#cancelReadErrors.set(id, disk.failNext({ ...readFault, times: this.#random.between(1, 3) }));
       return;
     }
     this.#world.note(`the disk of ${id} cannot be read`);
-    const isFrail = this.#frailNodes().includes(node);
-    const cancel = disk.failNext({ ...reads, times: Infinity, onlyWhile: () => isFrail || node.isServing });
+    const isUnreliable = this.#unreliableNodes().includes(node);
+    const cancel = disk.failNext({
+      ...readFault,
+      times: Infinity,
+      onlyWhile: () => isUnreliable || node.isServing,
+    });
     await this.#world.sleep(this.#random.skewed(0, readErrorMicrosMax));
     this.#world.note(`the disk of ${id} can be read again`);
     cancel();
@@ -390,7 +397,7 @@ export class FaultInjector {
 
   /** Simulates bit rot: flips one bit in a log or snapshot file of a frail node. */
   #flipBit(): void {
-    const { disk, id } = this.#random.pick(this.#frailNodes());
+    const { disk, id } = this.#random.pick(this.#unreliableNodes());
     const paths = disk.paths().filter((path) => /^(?:log|snapshot)\/\d/.test(path));
     if (paths.length === 0) return;
     const path = this.#random.pick(paths);
@@ -403,7 +410,7 @@ export class FaultInjector {
 
   /** Takes a snapshot of a disk and restores it later. Writes in between are lost. */
   async #rollBackDisk(): Promise<void> {
-    const node = this.#random.pick(this.#frailNodes());
+    const node = this.#random.pick(this.#unreliableNodes());
     const snapshot = node.snapshotDisk();
     await this.#world.sleep(this.#random.skewed(0, rollbackAgeMicrosMax));
     if (!this.#stopped) node.rollBackDisk(snapshot);

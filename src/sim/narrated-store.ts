@@ -59,17 +59,17 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
         report(key, `reads ${record === undefined ? 'nothing' : describeVersion(record.version)}`),
       ),
     fingerprint: (key, token) =>
-      tap(store.fingerprint(key, token), (digest) =>
-        report(key, `reads digest ${digest === undefined ? 'nothing' : describeVersion(digest)}`),
+      tap(store.fingerprint(key, token), (fingerprint) =>
+        report(key, `reads digest ${fingerprint === undefined ? 'nothing' : describeVersion(fingerprint)}`),
       ),
     removeRecord: (record) =>
       tap(store.removeRecord(record), () =>
         report(record.key, `${describeVersion(record.version)} removed: this node is not a replica`),
       ),
-    replaceCorrupt: (corrupt, records) =>
-      tap(store.replaceCorrupt(corrupt, records), (isReplaced) => {
+    replaceCorrupt: (corruptDot, records) =>
+      tap(store.replaceCorrupt(corruptDot, records), (isReplaced) => {
         for (const { key, version } of isReplaced ? records : []) {
-          report(key, `${describeVersion(version)} replaced a corrupt version from ${corrupt.wallMs}`);
+          report(key, `${describeVersion(version)} replaced a corrupt version from ${corruptDot.wallMs}`);
         }
       }),
   });

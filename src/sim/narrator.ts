@@ -25,7 +25,7 @@ export class Narrator {
   readonly #key: Uint8Array;
   readonly #lines: string[] = [];
   /** The ids of requests about the key. Replies do not name the key, so they are recognised by these ids. */
-  readonly #requests = new Set<string>();
+  readonly #requestIds = new Set<string>();
   #scheduler: Scheduler | undefined;
   #lastSource = '';
   #repeats = 0;
@@ -71,10 +71,10 @@ export class Narrator {
 
   #describe(message: Message, id: string): string | undefined {
     if (message.type === 'reply') {
-      return this.#requests.has(id) ? this.#describeReply(message.reply) : undefined;
+      return this.#requestIds.has(id) ? this.#describeReply(message.reply) : undefined;
     }
     const text = this.#describeRequest(message.request);
-    if (text !== undefined) this.#requests.add(id);
+    if (text !== undefined) this.#requestIds.add(id);
     return text;
   }
 
@@ -87,7 +87,9 @@ export class Narrator {
       case 'get-fingerprints': {
         // The lower half of a token is the same for all partitioners.
         const { low } = murmurHash(this.#key);
-        const isRequested = request.tokens.some((word, at) => at % tokenWords === 1 && word === (low | 0));
+        const isRequested = request.tokens.some(
+          (word, index) => index % tokenWords === 1 && word === (low | 0),
+        );
         return isRequested ? 'get fingerprint' : undefined;
       }
       case 'put': {
@@ -135,6 +137,6 @@ export class Narrator {
 }
 
 /** Formats a version as its id, with a prefix if it is a tombstone. */
-export function describeVersion(digest: VersionFingerprint): string {
-  return `${digest.tombstone ? 'tombstone ' : ''}${formatDot(digest.dot)}`;
+export function describeVersion(fingerprint: VersionFingerprint): string {
+  return `${fingerprint.tombstone ? 'tombstone ' : ''}${formatDot(fingerprint.dot)}`;
 }

@@ -38,9 +38,9 @@ export function measureLoad(
   const { segments, queuedBytes } = store.status();
   return {
     ...node.load,
-    timers: clock.timers,
+    timers: clock.timerCount,
     openFiles: disk.openFiles,
-    waiting: scope.waiting,
+    waiting: scope.queueLength,
     hintBytes: store.hints().reduce((sum, { bytes }) => sum + bytes, 0),
     logBytes: queuedBytes,
     segments,

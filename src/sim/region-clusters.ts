@@ -6,18 +6,18 @@ import { healthyLink, type LinkConditions } from './network/link-conditions.ts';
 import type { SimNetwork } from './network/sim-network.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
-/** Adds latency to the links between two groups of nodes. Each message takes between `fromMs` and `toMs` milliseconds. */
+/** Adds latency to the links between two groups of nodes. Each message takes between `minMs` and `maxMs` milliseconds. */
 export function addWanLatency(
   network: SimNetwork,
   left: readonly NodeId[],
   right: readonly NodeId[],
   {
-    fromMs,
-    toMs,
+    minMs,
+    maxMs,
     link = healthyLink,
-  }: { readonly fromMs: number; readonly toMs: number; readonly link?: LinkConditions },
+  }: { readonly minMs: number; readonly maxMs: number; readonly link?: LinkConditions },
 ): void {
-  const conditions = { ...link, delayMicrosMin: fromMs * 1_000, delayMicrosMax: toMs * 1_000 };
+  const conditions = { ...link, delayMicrosMin: minMs * 1_000, delayMicrosMax: maxMs * 1_000 };
   for (const leftId of left) {
     for (const rightId of right) {
       network.setLink(leftId, rightId, conditions);

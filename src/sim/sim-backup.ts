@@ -9,7 +9,7 @@ import { SimClient } from './clients/sim-client.ts';
 import { SimDisk } from './disk/sim-disk.ts';
 import { ProcessScope } from './kernel/process-scope.ts';
 import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
-import type { ScenarioContext } from './scenarios/under-faults.ts';
+import type { ScenarioContext } from './scenarios/fault-phase.ts';
 import type { SimNode } from './sim-node.ts';
 
 const folder = 'backups/taken';
@@ -49,7 +49,7 @@ async function copyNode(client: SimClient, node: SimNode): Promise<SimDisk | und
     ),
   );
   const copy = new SimDisk();
-  for (const path of node.disk.paths().filter((each) => each.startsWith(`${folder}/`))) {
+  for (const path of node.disk.paths().filter((candidate) => candidate.startsWith(`${folder}/`))) {
     copy.writeNow(path.slice(folder.length + 1), node.disk.readNow(path) ?? new Uint8Array(0));
     node.disk.removeNow(path);
   }

@@ -59,12 +59,12 @@ export class SimCluster {
   /** The machines of all current and former members, with their disks. */
   readonly #machines = new Map<NodeId, SimNode>();
   /** Whether the mixed-version phase is in progress: a node that starts may run an earlier release. */
-  #isMixed: boolean;
+  #isMixedVersion: boolean;
 
   constructor(world: World, options: ClusterOptions) {
     this.#world = world;
     const { members, conditions, upgrade, network } = options;
-    this.#isMixed = upgrade !== undefined;
+    this.#isMixedVersion = upgrade !== undefined;
     const foundingLevel = upgrade?.from.level ?? latestLevel;
     const config = { foundingLevel, upgrade: 'automatic', ...options.config } as const;
     if (upgrade !== undefined) world.scheduler.at(upgrade.atMicros, () => this.#endUpgrade());
@@ -91,8 +91,8 @@ export class SimCluster {
 
   /** Updates the network's member list with this cluster's nodes, keeping the nodes of any other cluster on the same network. */
   #updateNetworkMembers(): void {
-    const others = this.network.members.filter((id) => !this.#machines.has(id));
-    this.network.members = [...others, ...this.nodes.map(({ id }) => id)];
+    const foreignIds = this.network.members.filter((id) => !this.#machines.has(id));
+    this.network.members = [...foreignIds, ...this.nodes.map(({ id }) => id)];
   }
 
   /**
@@ -102,8 +102,9 @@ export class SimCluster {
     members: readonly Member[],
     settings: SharedSettings & Pick<NodeConfig, 'caches'> = {},
   ): void {
-    const running = this.nodes.filter((node) => node.isRunning).map(({ id }) => id);
-    if (running.length > 0) throw new StoreError('INTERNAL', `${running.join(', ')} must be stopped first`);
+    const runningIds = this.nodes.filter((node) => node.isRunning).map(({ id }) => id);
+    if (runningIds.length > 0)
+      throw new StoreError('INTERNAL', `${runningIds.join(', ')} must be stopped first`);
     const config = { ...this.#options.config, ...settings };
     this.#options = { ...this.#options, config };
     this.placement = computeInitialPlacement(members, config);
@@ -112,12 +113,12 @@ export class SimCluster {
   }
 
   /** Adds a machine for a member that joined the running cluster. Does not start the node. */
-  addJoinedMember(member: Member, joined: ClusterRecord): SimNode {
+  addJoinedMember(member: Member, joinRecord: ClusterRecord): SimNode {
     // The record may come from a member that runs another release, so it is serialized and parsed again.
-    const node = this.#newMachine(
+    const node = this.#createMachine(
       member.id,
       this.#options.members,
-      parseClusterRecord(serializeClusterRecord(joined)),
+      parseClusterRecord(serializeClusterRecord(joinRecord)),
     );
     this.nodes = [...this.nodes, node];
     this.#updateNetworkMembers();
@@ -134,17 +135,17 @@ export class SimCluster {
     return members.map(({ id }) => {
       const existing = this.#machines.get(id);
       existing?.configure({ ...this.#options.config, id, members });
-      return existing ?? this.#newMachine(id, members);
+      return existing ?? this.#createMachine(id, members);
     });
   }
 
-  #newMachine(id: NodeId, members: readonly Member[], joined?: ClusterRecord): SimNode {
+  #createMachine(id: NodeId, members: readonly Member[], joinRecord?: ClusterRecord): SimNode {
     const { config, openStore, clockOffsetMs, clockDriftPerMillion, startsNearWraparound } = this.#options;
     const machine = new SimNode({
       world: this.#world,
       network: this.network,
       config: { ...config, id, members },
-      joined,
+      joinRecord,
       openStore,
       startsNearWraparound,
       pickEarlierRelease: (random) => this.#pickEarlierRelease(id, random),
@@ -156,20 +157,20 @@ export class SimCluster {
   }
 
   #pickEarlierRelease(id: NodeId, random: SimRandom): OtherRelease | undefined {
-    if (!this.#isMixed) return undefined;
+    if (!this.#isMixedVersion) return undefined;
     const isLast = !this.nodes.some((node) => node.id !== id && node.runsEarlierRelease);
     return random.below(isLast ? lastUpgradeOneIn : 2) === 0 ? undefined : this.#options.upgrade?.from;
   }
 
   /**
    * Waits until all nodes run the current release and the compatibility level has risen. Resolves to a list of error messages, empty on
-   * success. `startJoined` must start members that have joined but have no machine yet, since the level cannot rise without them.
+   * success. `startJoinedNodes` must start members that have joined but have no machine yet, since the level cannot rise without them.
    */
-  async waitForUpgrade(timeoutMicros: number, startJoined?: () => void): Promise<readonly string[]> {
+  async waitForUpgrade(timeoutMicros: number, startJoinedNodes?: () => void): Promise<readonly string[]> {
     if (this.#options.upgrade === undefined) return [];
-    if (this.#isMixed) this.#endUpgrade();
+    if (this.#isMixedVersion) this.#endUpgrade();
     const isUpgraded = (): boolean => {
-      startJoined?.();
+      startJoinedNodes?.();
       for (const node of this.nodes) this.start(node);
       return this.nodes.every(({ api }) => api?.members.record.level === latestLevel);
     };
@@ -180,7 +181,7 @@ export class SimCluster {
 
   /** Ends the mixed-version phase. Every node that still runs an earlier release is restarted with the current release. */
   #endUpgrade(): void {
-    this.#isMixed = false;
+    this.#isMixedVersion = false;
     for (const node of this.nodes.filter(
       ({ runsEarlierRelease, isRunning }) => runsEarlierRelease && isRunning,
     )) {

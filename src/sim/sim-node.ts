@@ -99,7 +99,7 @@ export class SimNode {
     readonly world: World;
     readonly network: SimNetwork;
     readonly config: NodeConfig;
-    readonly joined?: ClusterRecord | undefined;
+    readonly joinRecord?: ClusterRecord | undefined;
     readonly openStore: OpenStore;
     readonly pickEarlierRelease: EarlierReleasePicker;
     readonly clockOffsetMs?: number;
@@ -112,7 +112,7 @@ export class SimNode {
     this.#world = world;
     this.#network = options.network;
     this.#config = config;
-    this.#joinRecord = options.joined;
+    this.#joinRecord = options.joinRecord;
     this.#openStore = options.openStore;
     this.#pickEarlierRelease = options.pickEarlierRelease;
     this.#random = world.random.fork(`node ${config.id}`);
@@ -231,7 +231,7 @@ export class SimNode {
       world.coverage.count(`starts.level-${release.level}`);
     }
     try {
-      incarnation.process = await release.NodeProcess.start(this.#buildMachine(incarnation, random));
+      incarnation.process = await release.NodeProcess.start(this.#buildEnvironment(incarnation, random));
     } catch (error) {
       // Errors of a dead process must not reach any caller.
       if (this.#incarnation !== incarnation) return await new Promise(() => undefined);
@@ -249,7 +249,7 @@ export class SimNode {
   }
 
   /** Builds the simulated environment (disk, clock, network and store) for one incarnation. */
-  #buildMachine(incarnation: Incarnation, random: SimRandom): NodeEnvironment {
+  #buildEnvironment(incarnation: Incarnation, random: SimRandom): NodeEnvironment {
     const config = this.#config;
     const { clock, scope, release } = incarnation;
     const maxLevel = release.level;
@@ -269,10 +269,10 @@ export class SimNode {
       serialStart: this.#serialStart,
       addressesOf: () => undefined,
       joinRecord: this.#joinRecord,
-      lockDisk: async (opened) => opened.add(await disk.lock()),
+      lockDisk: async (closers) => closers.add(await disk.lock()),
       openStore: async () => {
         const onFailed = (): void => this.#exitAfterSyncFailure(incarnation);
-        const opening = this.#openStore({
+        const storePromise = this.#openStore({
           config,
           disk,
           clock,
@@ -282,7 +282,7 @@ export class SimNode {
           otherRelease: release,
           caches,
         });
-        const store = await (caches?.open(opening) ?? opening);
+        const store = await (caches?.open(storePromise) ?? storePromise);
         const { narrator, traceLog } = this.#world;
         const isObserved = narrator !== undefined || traceLog !== undefined;
         incarnation.store = isObserved ? withNarration(this.id, store, { narrator, traceLog }) : store;
@@ -297,9 +297,12 @@ export class SimNode {
           record,
           maxLevel,
         }),
-        startFrontends: async (node, opened) => {
+        startFrontends: async (node, closers) => {
           if (caches !== undefined)
-            incarnation.caches = await release.serveCaches({ node, caches, config, clock, observer }, opened);
+            incarnation.caches = await release.serveCaches(
+              { node, caches, config, clock, observer },
+              closers,
+            );
           incarnation.servingSinceMicros ??= this.#world.scheduler.nowMicros;
           this.#report('serves', `serves, incarnation ${self.incarnation}`);
         },
@@ -400,11 +403,11 @@ export class SimNode {
 
   /** Called before every disk operation and send of this node. Counts down to the armed crash, if any, and triggers it. */
   beforeIo(): void {
-    const armed = this.#crashCountdown;
-    if (armed === undefined || this.#incarnation === undefined || --armed.operations > 0) return;
+    const countdown = this.#crashCountdown;
+    if (countdown === undefined || this.#incarnation === undefined || --countdown.operations > 0) return;
     this.#crashCountdown = undefined;
     this.#world.coverage.count('crash.in-midst-of-code');
-    this.crash(armed.mode);
+    this.crash(countdown.mode);
   }
 
   #report(event: string, text: string): void {
@@ -430,10 +433,10 @@ function createObserver(node: NodeId, { scope, release }: Incarnation, world: Wo
       traceLog?.add('log', node, { level, event, message });
       if (level === 'warn' || level === 'error') narrator?.logNodeEvent(node, event, message);
     },
-    count: (counter, by) => {
+    count: (counter, amount) => {
       if (!scope.isAlive) return;
-      coverage.count(counter, by);
-      if (release.level < latestLevel) coverage.count(`earlier-release ${counter}`, by);
+      coverage.count(counter, amount);
+      if (release.level < latestLevel) coverage.count(`earlier-release ${counter}`, amount);
     },
   };
 }

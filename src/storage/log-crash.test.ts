@@ -108,7 +108,7 @@ async function liveUntil(at: number, fate: UnsyncedPolicy, more: TestOptions): P
   };
   const crashed = disk.whenCrashed();
   await Promise.race([live(disk, guarantees, more).catch(() => undefined), crashed]);
-  const operations = disk.operations;
+  const operations = disk.operationCount;
   // The power also fails during recovery, at a different operation each time, until a recovery completes.
   const second = operations + (at % 17);
   disk.beforeOperation = (_operation, _path, index) => {
@@ -141,7 +141,7 @@ describe('a power cut', () => {
       const guarantees = new Guarantees();
       await live(disk, guarantees, {});
       assert.ok(guarantees.compactions >= 2, 'the life is long enough to compact');
-      for (let at = first; at < disk.operations; at += step) await liveUntil(at, fate, {});
+      for (let at = first; at < disk.operationCount; at += step) await liveUntil(at, fate, {});
     });
   }
 
@@ -151,7 +151,7 @@ describe('a power cut', () => {
     const compactions = await liveRelaxed(disk, new Map(), relaxed);
     assert.ok(compactions >= 1);
     // The stride is odd, so that lost and torn writes alternate.
-    for (let at = 0; at < disk.operations; at += 3) {
+    for (let at = 0; at < disk.operationCount; at += 3) {
       const cut = new SimDisk({ random: new SimRandom(at) });
       cut.unsyncedPolicy = at % 2 === 0 ? 'lose' : 'tear';
       cut.beforeOperation = (_operation, _path, index) => {

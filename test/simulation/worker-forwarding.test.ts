@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { createDeferred } from '../../src/core/async/deferred.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
-import { limitMemory } from '../../src/sim/clients/scarce-memory.ts';
+import { injectMemoryPressure } from '../../src/sim/clients/memory-pressure.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { collectPushes, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
@@ -136,7 +136,7 @@ test('an early script that pushes changes nothing until the earlier writes of it
   withPair('k', async ({ client, connect, other, world }) => {
     const finished = createDeferred<void>();
     let areRunning = true;
-    limitMemory(client.session, world, world.random.fork('memory'));
+    injectMemoryPressure(client.session, world, world.random.fork('memory'));
     const earlierWrites = { isPending: () => areRunning, wait: () => finished.promise };
     Object.assign(client.session.request ?? assert.fail(), { earlierWrites });
     const reply = client.call('EVAL return(redis.call([[rpush]],KEYS[1],0)) 1 k');

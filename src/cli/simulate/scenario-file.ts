@@ -15,7 +15,7 @@ import { partitionerNames } from '../../core/ring/partitioner.ts';
 import { clientLimits } from '../../frontends/client-limits.ts';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
 import { faultKinds, type FaultKind } from '../../sim/plans/fault-kinds.ts';
-import { frailNodesMax, type SwarmPlan } from '../../sim/plans/swarm-plan.ts';
+import { unreliableNodesMax, type SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { scenarios } from '../../sim/scenarios/scenario-list.ts';
 import { uniqueValueBytesMin } from '../../sim/clients/unique-value.ts';
 import { formatProblems } from '../../program/json/schema-problems.ts';
@@ -197,8 +197,8 @@ function findContradictions(plan: SwarmPlan): string[] {
       'plan.conditions.delayMicrosMin is above delayMicrosMax',
     ],
     [
-      frailNodes > frailNodesMax(quorum),
-      `plan.frailNodes is ${frailNodes}, but with this quorum at most ${frailNodesMax(quorum)} ` +
+      frailNodes > unreliableNodesMax(quorum),
+      `plan.frailNodes is ${frailNodes}, but with this quorum at most ${unreliableNodesMax(quorum)} ` +
         'nodes may lose durable data. The number must be below w, below n / 2, and at most n - r',
     ],
     [

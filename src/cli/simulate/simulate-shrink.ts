@@ -40,11 +40,11 @@ export async function shrinkFailure(options: {
     findFailingSeed: (plan, firstSeed) =>
       findFailingSeed({ runners, plan, firstSeed, guarantee, deadlineMs }),
     shouldStop: () => performance.now() > deadlineMs,
-    onKept: (reduction) => printDiagnostic(`  ${reduction}`),
+    onReduced: (reduction) => printDiagnostic(`  ${reduction}`),
   });
   await Promise.all(runners.map((runner) => runner.stop()));
   printDiagnostic(
-    `${shrunk.kept} of ${shrunk.tried} reductions still fail; the smaller scenario has seed ${shrunk.seed}.`,
+    `${shrunk.acceptedCount} of ${shrunk.attemptCount} reductions still fail; the smaller scenario has seed ${shrunk.seed}.`,
   );
   const text = formatScenario({ why: `breaks ${guarantee}`, seed: shrunk.seed, plan: shrunk.plan });
   if (file === true) printLine(text);

@@ -8,7 +8,7 @@ import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { lessons } from '../../playground/lessons.ts';
 import { parseRunLink, type SharedRun } from '../../playground/run-link.ts';
 import { inMacrotask } from '../../sim/kernel/drain.ts';
-import { playStory, type PlayedStory } from '../../sim/stories/play-story.ts';
+import { playStory, type StoryResult } from '../../sim/stories/play-story.ts';
 import { storySeed } from '../../sim/stories/story-script.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { readJsonText } from '../../program/json/json-file.ts';
@@ -42,7 +42,7 @@ async function readStory(source: string, link: SharedRun | undefined): Promise<s
   return text.replaceAll('\r\n', '\n');
 }
 
-async function play(text: string, seed: number): Promise<PlayedStory> {
+async function play(text: string, seed: number): Promise<StoryResult> {
   return await inMacrotask(() => withUsageErrors(() => playStory(text, seed)));
 }
 

@@ -109,7 +109,7 @@ test('a conversion that is cut short anywhere loses nothing and doubles nothing'
   const whole = await diskOf('n1');
   await (await openConverted(whole)).close();
   // Every third operation, with unsynced data alternately kept and lost.
-  for (let at = 0; at < whole.operations; at += 3) {
+  for (let at = 0; at < whole.operationCount; at += 3) {
     const disk = await diskOf('n1');
     disk.unsyncedPolicy = at % 2 === 0 ? 'lose' : 'tear';
     await finishesBeforePowerCut(disk, at, () => openConverted(disk));

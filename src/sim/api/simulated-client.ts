@@ -123,9 +123,9 @@ function formatContext(dot: Dot | undefined): string | undefined {
 
 function buildRequest(
   key: string,
-  { context, ...others }: SimulatedRequest,
+  { context, ...overrides }: SimulatedRequest,
 ): RequestOptions & { readonly key: Uint8Array } {
-  const request = { ...others, key: encoder.encode(key) };
+  const request = { ...overrides, key: encoder.encode(key) };
   if (context === undefined) return request;
   const dot = parseDot(context);
   if (dot === undefined)

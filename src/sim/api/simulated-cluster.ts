@@ -83,10 +83,10 @@ export class SimulatedCluster {
   async restart(node?: string): Promise<void> {
     const nodes = node === undefined ? this.#cluster.nodes : [this.#getNode(node)];
     if (await this.#cluster.startAll(startTimeoutMicros, nodes)) return;
-    const down = nodes.filter((one) => !one.isServing).map((one) => one.id);
+    const downIds = nodes.filter((candidate) => !candidate.isServing).map((candidate) => candidate.id);
     throw new StoreError(
       'INTERNAL',
-      `${down.join(', ')} did not start: ${this.#cluster.failedStarts.join('; ')}`,
+      `${downIds.join(', ')} did not start: ${this.#cluster.failedStarts.join('; ')}`,
     );
   }
 

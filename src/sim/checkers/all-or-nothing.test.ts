@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { MarkingTransaction } from '../clients/marking-transactions.ts';
+import type { MarkerTransaction } from '../clients/marker-workload.ts';
 import { checkAllOrNothing } from './all-or-nothing.ts';
 
 function check(
-  outcome: MarkingTransaction['outcome'],
+  outcome: MarkerTransaction['outcome'],
   marked: readonly string[],
   when: 'during' | 'after',
 ): string {

@@ -3,12 +3,12 @@
  * whole in the end.
  */
 
-import type { MarkingTransaction, MarksRead } from '../clients/marking-transactions.ts';
+import type { MarkerTransaction, MarkerRead } from '../clients/marker-workload.ts';
 import type { Violation } from './violation.ts';
 
 export function checkAllOrNothing(input: {
-  readonly transactions: readonly MarkingTransaction[];
-  readonly reads: readonly MarksRead[];
+  readonly transactions: readonly MarkerTransaction[];
+  readonly reads: readonly MarkerRead[];
 }): Violation[] {
   return input.transactions.flatMap((transaction) => {
     const problem = input.reads.map((read) => findProblem(transaction, read)).find(Boolean);
@@ -20,13 +20,13 @@ export function checkAllOrNothing(input: {
 }
 
 function findProblem(
-  { id, keys, outcome }: MarkingTransaction,
-  { marks, isSettled }: MarksRead,
+  { id, keys, outcome }: MarkerTransaction,
+  { marks, isSettled }: MarkerRead,
 ): string | undefined {
-  const marked = keys.filter((key) => marks.get(key)?.has(id) === true);
-  const unmarked = keys.filter((key) => marks.get(key)?.has(id) === false);
-  if (marked.length > 0 && outcome === 'refused') return `has changed ${marked.join(', ')}`;
-  if (marked.length > 0 && unmarked.length > 0)
-    return `is visible in ${marked.join(', ')}, but not in ${unmarked.join(', ')}`;
-  return isSettled && outcome === 'acknowledged' && unmarked.length > 0 ? 'is lost' : undefined;
+  const markedKeys = keys.filter((key) => marks.get(key)?.has(id) === true);
+  const unmarkedKeys = keys.filter((key) => marks.get(key)?.has(id) === false);
+  if (markedKeys.length > 0 && outcome === 'refused') return `has changed ${markedKeys.join(', ')}`;
+  if (markedKeys.length > 0 && unmarkedKeys.length > 0)
+    return `is visible in ${markedKeys.join(', ')}, but not in ${unmarkedKeys.join(', ')}`;
+  return isSettled && outcome === 'acknowledged' && unmarkedKeys.length > 0 ? 'is lost' : undefined;
 }

@@ -51,15 +51,15 @@ async function listRoots(store: PageStore, partition: number): Promise<readonly 
   return roots;
 }
 
-/** The number of pages in the subtrees rooted at `names`; undefined if a page is missing. */
+/** The number of pages in the subtrees rooted at `pageIds`; undefined if a page is missing. */
 async function countPages(
   store: PageStore,
   tree: TreeName,
-  names: readonly PageId[],
+  pageIds: readonly PageId[],
 ): Promise<number | undefined> {
   let count = 0;
-  for (const name of names) {
-    const record = await store.get(tree, name);
+  for (const pageId of pageIds) {
+    const record = await store.get(tree, pageId);
     const descendants =
       record && (await countPages(store, tree, referencedIds(decodePage(record.version.value))));
     if (descendants === undefined) return undefined;

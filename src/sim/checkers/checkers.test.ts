@@ -18,13 +18,13 @@ import {
 import type { NoReply, ReadOperation } from '../clients/history.ts';
 import { uniqueValue } from '../clients/unique-value.ts';
 import { checkAcknowledgedWritesSurvive } from './acknowledged-writes-survive.ts';
-import { checkCausalOrder } from './causally-later-wins.ts';
-import { checkReplicaCount } from './copies-are-exactly-n.ts';
-import { checkClocksMonotonic } from './clocks-never-run-back.ts';
+import { checkCausalOrder } from './causal-order.ts';
+import { checkReplicaCount } from './replica-count.ts';
+import { checkClocksMonotonic } from './monotonic-clocks.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkHintsDrained } from './hints-drain.ts';
 import { checkNoInventedValues } from './no-invented-values.ts';
-import { checkMonotonicReads } from './reads-never-go-back.ts';
+import { checkMonotonicReads } from './monotonic-reads.ts';
 import { checkReplicasConverge } from './replicas-converge.ts';
 import { checkTimestampsFollowTime } from './timestamps-follow-time.ts';
 import { checkNoWritesAfterDisconnect } from './no-writes-after-disconnect.ts';

@@ -7,8 +7,8 @@ import { checkDurabilityBounds, mayBeLostInPowerLoss } from './durability-bounds
 
 const [n1, n2] = ['n1' as NodeId, 'n2' as NodeId];
 
-function loss(node: NodeId, durableToMicros: number, atMicros: number): PowerLoss {
-  return { node, atMicros, durableToMicros, servingSinceMicros: 0 };
+function loss(node: NodeId, durableUntilMicros: number, atMicros: number): PowerLoss {
+  return { node, atMicros, durableUntilMicros, servingSinceMicros: 0 };
 }
 
 describe('losses-stay-within-the-level', () => {

@@ -14,21 +14,21 @@ import type { Violation } from './violation.ts';
 const guarantee = 'losses-stay-within-the-level';
 
 /**
- * Whether at least W replicas may have lost a write, either in a power loss or because they are `frail`. A frail node's disk may lose even
+ * Whether at least W replicas may have lost a write, either in a power loss or because they are `unreliableNodes`. A frail node's disk may lose even
  * fsynced data.
  */
 export function mayBeLostInPowerLoss(
   write: WriteOperation,
   powerLosses: readonly PowerLoss[],
-  frail: ReadonlySet<string> = new Set(),
+  unreliableNodes: ReadonlySet<string> = new Set(),
 ): boolean {
   const outcome = write.end?.outcome;
   if (write.end === undefined || outcome?.kind !== 'stored') return true;
   const { micros } = write.end;
   const overlappingLosses = powerLosses.filter(
-    ({ atMicros, durableToMicros }) => atMicros >= write.startMicros && durableToMicros <= micros,
+    ({ atMicros, durableUntilMicros }) => atMicros >= write.startMicros && durableUntilMicros <= micros,
   );
-  return new Set([...frail, ...overlappingLosses.map(({ node }) => node)]).size >= outcome.required;
+  return new Set([...unreliableNodes, ...overlappingLosses.map(({ node }) => node)]).size >= outcome.required;
 }
 
 export function checkDurabilityBounds(input: {
@@ -42,10 +42,10 @@ export function checkDurabilityBounds(input: {
   if (durability.mode !== 'interval') return [];
   const { intervalMs } = durability;
   const violations: Violation[] = [];
-  for (const { node, atMicros, durableToMicros, servingSinceMicros } of powerLosses) {
+  for (const { node, atMicros, durableUntilMicros, servingSinceMicros } of powerLosses) {
     // The bound does not apply to unsynced data that an earlier process left behind, since nothing fsyncs it until the next start.
-    if (servingSinceMicros === undefined || servingSinceMicros > durableToMicros) continue;
-    const unsyncedMs = (atMicros - durableToMicros) / 1_000;
+    if (servingSinceMicros === undefined || servingSinceMicros > durableUntilMicros) continue;
+    const unsyncedMs = (atMicros - durableUntilMicros) / 1_000;
     if (unsyncedMs <= intervalMs + slackMicros / 1_000) continue;
     const message = `${node} lost power with ${Math.round(unsyncedMs)} ms of its log not fsynced; the durability level allows ${intervalMs} ms`;
     violations.push({ guarantee, key: undefined, message });

@@ -5,12 +5,14 @@ import { checkIndexSurvivesRestarts } from './index-survives-restarts.ts';
 test('index-survives-restarts detects index entries that a restart lost or added', () => {
   const before = [{ node: 'n1', lines: ['a 1', 'b 2'] }];
   const toViolations = (...lines: string[]): string[] =>
-    checkIndexSurvivesRestarts({ before, after: [{ node: 'n1', lines }], startedFrom: 'the log alone' }).map(
-      ({ message }) => message,
-    );
+    checkIndexSurvivesRestarts({
+      before,
+      after: [{ node: 'n1', lines }],
+      recoverySource: 'the log alone',
+    }).map(({ message }) => message);
   assert.deepEqual(toViolations('a 1', 'b 2'), []);
   assert.match(toViolations('a 1')[0] ?? '', /lost \[b 2\] and gained \[\]/);
   assert.match(toViolations('a 1', 'b 2', 'c 3')[0] ?? '', /lost \[\] and gained \[c 3\]/);
-  const missing = checkIndexSurvivesRestarts({ before, after: [], startedFrom: 'the log alone' });
+  const missing = checkIndexSurvivesRestarts({ before, after: [], recoverySource: 'the log alone' });
   assert.equal(missing.length, 1, 'a node that does not start has lost all');
 });

@@ -15,7 +15,7 @@ export function checkIndexSurvivesRestarts(input: {
   readonly before: readonly NodeIndex[];
   readonly after: readonly NodeIndex[];
   /** The source from which the nodes rebuilt their indexes, such as the log. Used in the violation message. */
-  readonly startedFrom: string;
+  readonly recoverySource: string;
 }): Violation[] {
   const violations: Violation[] = [];
   for (const { node, lines } of input.before) {
@@ -24,7 +24,7 @@ export function checkIndexSurvivesRestarts(input: {
     const added = current.filter((line) => !lines.includes(line));
     if (removed.length + added.length === 0) continue;
     const message =
-      `after a restart from ${input.startedFrom}, the index of ${node} ` +
+      `after a restart from ${input.recoverySource}, the index of ${node} ` +
       `lost [${removed.join(', ')}] and gained [${added.join(', ')}]`;
     violations.push({ guarantee: 'index-survives-restarts', key: undefined, message });
   }

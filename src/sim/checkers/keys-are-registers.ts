@@ -22,11 +22,11 @@ export function checkKeysAreRegisters(input: {
   const violations: Violation[] = [];
   for (const [key, operations] of groupByKey(input.history)) {
     const register = new KeyRegister(operations);
-    const overtaken = input.timestampsFollowTime ? register.overtakenWrites()[0] : undefined;
-    if (overtaken !== undefined) {
-      const { id, dot, by } = overtaken;
+    const overtakenWrite = input.timestampsFollowTime ? register.overtakenWrites()[0] : undefined;
+    if (overtakenWrite !== undefined) {
+      const { id, dot, newerVersion } = overtakenWrite;
       const message =
-        `#${by.operation.id} (${by.operation.kind}) returned ${formatDot(by.dot)}, but the later write #${id} was ` +
+        `#${newerVersion.operation.id} (${newerVersion.operation.kind}) returned ${formatDot(newerVersion.dot)}, but the later write #${id} was ` +
         `given the earlier timestamp ${formatDot(dot)}`;
       violations.push({ guarantee, key, message });
     }

@@ -19,7 +19,7 @@ export function checkNoWritesAfterDisconnect(input: {
   /** The maximum time by which the nodes' clocks may be ahead of simulation time. */
   readonly toleranceMs: number;
 }): Violation[] {
-  const abandonedAt = new Map(
+  const abandonedMicrosById = new Map(
     input.history.flatMap((operation) =>
       isWrite(operation) && operation.end?.outcome.kind === 'lost'
         ? [[operation.id, operation.end.micros] as const]
@@ -31,14 +31,14 @@ export function checkNoWritesAfterDisconnect(input: {
     const outcome = read.end?.outcome;
     if (outcome?.kind !== 'found') continue;
     const { value, dot } = outcome.version;
-    const write = parseWriterId(value) ?? 0;
-    const abandonedMicros = abandonedAt.get(write);
+    const writeId = parseWriterId(value) ?? 0;
+    const abandonedMicros = abandonedMicrosById.get(writeId);
     if (abandonedMicros === undefined) continue;
     const lateMs = dot.wallMs - simulationStartWallMs - abandonedMicros / 1_000;
     if (lateMs <= input.toleranceMs) continue;
-    const message = `#${write} got the timestamp ${formatDot(dot)}, ${Math.floor(lateMs)} ms after its client had given up`;
+    const message = `#${writeId} got the timestamp ${formatDot(dot)}, ${Math.floor(lateMs)} ms after its client had given up`;
     violations.push({ guarantee, key: read.key, message });
-    abandonedAt.delete(write);
+    abandonedMicrosById.delete(writeId);
   }
   return violations;
 }

@@ -31,8 +31,9 @@ export interface MixedCheckInput {
 export function checkOnlyLaterWritesWin(input: MixedCheckInput): Violation[] {
   return [...groupByKey(input.operations)].flatMap(([key, operations]) => {
     const history = new KeyHistory(operations, input.skewMicros, input.isEvictable(key));
-    const impossible = history.findImpossibleValues();
-    const messages = impossible.length > 0 ? impossible : [...history.findForks(), ...history.findLosses()];
+    const impossibleValues = history.findImpossibleValues();
+    const messages =
+      impossibleValues.length > 0 ? impossibleValues : [...history.findForks(), ...history.findLostWrites()];
     return messages.map((message) => ({ guarantee: 'only-later-writes-win', key, message }));
   });
 }
@@ -51,30 +52,33 @@ class KeyHistory {
   readonly #skewMicros: number;
   readonly #isEvictable: boolean;
   /**
-   * For each observed write: `byMicros` is the earliest end time of an operation that observed it, and `head` is the first id of the list
+   * For each observed write: `observedByMicros` is the earliest end time of an operation that observed it, and `head` is the first id of the list
    * that contained it.
    */
-  readonly #observed = new Map<number, { readonly byMicros: number; readonly head: number }>();
+  readonly #observedWrites = new Map<number, { readonly observedByMicros: number; readonly head: number }>();
   /** For each list, keyed by its first id: the latest start time of an operation that observed the list. */
-  readonly #currentAtMicros = new Map<number, number>();
+  readonly #lastObservedMicros = new Map<number, number>();
 
   constructor(operations: readonly MixedOperation[], skewMicros: number, isEvictable: boolean) {
-    const effective = operations.filter(({ outcome }) => outcome !== 'refused');
-    this.#operations = new Map(effective.map((operation) => [operation.id, operation]));
-    this.#writes = effective.filter(({ kind }) => kind !== 'read' && kind !== 'check');
-    this.#observations = effective.flatMap(extractObservations);
+    const effectiveOperations = operations.filter(({ outcome }) => outcome !== 'refused');
+    this.#operations = new Map(effectiveOperations.map((operation) => [operation.id, operation]));
+    this.#writes = effectiveOperations.filter(({ kind }) => kind !== 'read' && kind !== 'check');
+    this.#observations = effectiveOperations.flatMap(extractObservations);
     this.#skewMicros = skewMicros;
     this.#isEvictable = isEvictable;
     for (const { observer, list } of this.#observations) {
       const [head] = list;
       if (head === undefined) continue;
-      this.#currentAtMicros.set(
+      this.#lastObservedMicros.set(
         head,
-        Math.max(observer.startMicros, this.#currentAtMicros.get(head) ?? -Infinity),
+        Math.max(observer.startMicros, this.#lastObservedMicros.get(head) ?? -Infinity),
       );
       for (const id of list) {
-        const byMicros = Math.min(observer.endMicros, this.#observed.get(id)?.byMicros ?? Infinity);
-        this.#observed.set(id, { byMicros, head });
+        const observedByMicros = Math.min(
+          observer.endMicros,
+          this.#observedWrites.get(id)?.observedByMicros ?? Infinity,
+        );
+        this.#observedWrites.set(id, { observedByMicros, head });
       }
     }
   }
@@ -86,8 +90,8 @@ class KeyHistory {
       const invalidId = observedList.find((id, index) => {
         const write = this.#operations.get(id);
         if (write === undefined || write === reader || write.startMicros > reader.endMicros) return true;
-        const mayBegin = index === 0 && (write.kind === 'set' || write.kind === 'replace');
-        return !(mayBegin || write.kind === 'append') || observedList.indexOf(id) !== index;
+        const mayStartList = index === 0 && (write.kind === 'set' || write.kind === 'replace');
+        return !(mayStartList || write.kind === 'append') || observedList.indexOf(id) !== index;
       });
       return invalidId === undefined
         ? []
@@ -99,21 +103,22 @@ class KeyHistory {
 
   /** Finds writes that were applied twice, and values that two different updates both used as their input. */
   findForks(): string[] {
-    const previous = new Map<number, number | undefined>();
-    const next = new Map<number, number>();
+    const predecessors = new Map<number, number | undefined>();
+    const successors = new Map<number, number>();
     const messages = new Set<string>();
     const recordSuccessor = (id: number, successor: number): void => {
-      const other = next.get(id) ?? successor;
-      if (other !== successor)
-        messages.add(`both #${other} and #${successor} updated the value written by #${id}`);
-      next.set(id, other);
+      const knownSuccessor = successors.get(id) ?? successor;
+      if (knownSuccessor !== successor)
+        messages.add(`both #${knownSuccessor} and #${successor} updated the value written by #${id}`);
+      successors.set(id, knownSuccessor);
     };
     for (const { list } of this.#observations) {
       for (const [index, id] of list.entries()) {
-        const before = list[index - 1];
-        if (previous.has(id) && previous.get(id) !== before) messages.add(`#${id} took effect twice`);
-        previous.set(id, before);
-        if (before !== undefined) recordSuccessor(before, id);
+        const predecessor = list[index - 1];
+        if (predecessors.has(id) && predecessors.get(id) !== predecessor)
+          messages.add(`#${id} took effect twice`);
+        predecessors.set(id, predecessor);
+        if (predecessor !== undefined) recordSuccessor(predecessor, id);
       }
     }
     for (const { id, kind, outcome, observedList } of this.#writes) {
@@ -125,15 +130,15 @@ class KeyHistory {
   }
 
   /** Finds lost writes: a reply lacks a write that had taken effect, and no later write can have overwritten that write. */
-  findLosses(): string[] {
+  findLostWrites(): string[] {
     return this.#observations.flatMap((observation) => {
       const { observer, list } = observation;
-      const lost =
+      const lostWrite =
         this.#writes.find((write) => this.#isLost(write, observation)) ??
         this.#findEarlierAbsence(observation);
-      if (lost === undefined) return [];
+      if (lostWrite === undefined) return [];
       return [
-        `${describeOperation(observer)} saw ${formatList(list)}, but no later write explains the loss of ${describeOperation(lost)}`,
+        `${describeOperation(observer)} saw ${formatList(list)}, but no later write explains the loss of ${describeOperation(lostWrite)}`,
       ];
     });
   }
@@ -162,8 +167,8 @@ class KeyHistory {
   #findEarlierAbsence({ observer, list }: Observation): MixedOperation | undefined {
     const head = this.#operations.get(list[0] ?? 0);
     if (head === undefined) return undefined;
-    return this.#observations.find(({ observer: earlier, list: seen }) => {
-      if (seen.length > 0 || earlier.endMicros >= observer.startMicros) return false;
+    return this.#observations.find(({ observer: earlier, list: earlierList }) => {
+      if (earlierList.length > 0 || earlier.endMicros >= observer.startMicros) return false;
       // An eviction or expiry does not take effect on all nodes simultaneously, so the key may be absent on only some of them.
       if (this.#isEvictable || this.#writes.some((write) => this.#mayHaveExpired(write, earlier)))
         return false;
@@ -193,13 +198,13 @@ class KeyHistory {
    * contains `write`.
    */
   #mayReplace(winner: MixedOperation, write: MixedOperation): boolean {
-    const head = this.#observed.get(write.id)?.head;
+    const head = this.#observedWrites.get(write.id)?.head;
     if (head === winner.id || write.observedList?.[0] === winner.id) return false;
-    const currentAtMicros = Math.max(
-      this.#currentAtMicros.get(head ?? 0) ?? -Infinity,
+    const lastObservedMicros = Math.max(
+      this.#lastObservedMicros.get(head ?? 0) ?? -Infinity,
       isPlain(write) ? -Infinity : write.startMicros,
     );
-    return this.#effectiveByMicros(winner) >= currentAtMicros && this.#mayBeLater(winner, write);
+    return this.#effectiveByMicros(winner) >= lastObservedMicros && this.#mayBeLater(winner, write);
   }
 
   /** Whether `winner` may have a later timestamp than `write`. */
@@ -213,7 +218,7 @@ class KeyHistory {
   /** The time by which this write, or a later write, had definitely reached a quorum. */
   #effectiveByMicros({ id, outcome, isWeak, endMicros }: MixedOperation): number {
     const acknowledgedMicros = outcome === 'acknowledged' && isWeak !== true ? endMicros : Infinity;
-    return Math.min(acknowledgedMicros, this.#observed.get(id)?.byMicros ?? Infinity);
+    return Math.min(acknowledgedMicros, this.#observedWrites.get(id)?.observedByMicros ?? Infinity);
   }
 }
 
@@ -221,11 +226,11 @@ class KeyHistory {
 function extractObservations(observer: MixedOperation): Observation[] {
   const { id, kind, outcome, observedList, isWeak } = observer;
   if (outcome !== 'acknowledged' || isWeak === true) return [];
-  const before = observedList === undefined ? [] : [{ observer, list: observedList }];
-  if (kind === 'replace') return [...before, { observer, list: [id] }];
+  const priorObservations = observedList === undefined ? [] : [{ observer, list: observedList }];
+  if (kind === 'replace') return [...priorObservations, { observer, list: [id] }];
   return kind === 'append' && observedList !== undefined
-    ? [...before, { observer, list: [...observedList, id] }]
-    : before;
+    ? [...priorObservations, { observer, list: [...observedList, id] }]
+    : priorObservations;
 }
 
 function isAcknowledgedBefore(write: MixedOperation, reader: MixedOperation): boolean {

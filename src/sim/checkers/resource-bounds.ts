@@ -62,7 +62,7 @@ const quietLogBytesMax = 4_096;
 /** Maximum open files other than segments, such as the lock file and a checkpoint being written. */
 const nonSegmentFilesMax = 8;
 /** Maximum events queued for a paused process: three seconds of frames, timers and I/O completions. */
-const waitingMax = 5_000;
+const queuedEventsMax = 5_000;
 /**
  * Maximum peer calls in flight per client. Replication continues after the reply, up to the request timeout, so one busy client causes many
  * concurrent calls.
@@ -83,7 +83,7 @@ export function checkLoadBounds(input: {
     requests,
     calls,
     timers: quietTimersMax(nodes) + 2 * calls,
-    waiting: waitingMax,
+    waiting: queuedEventsMax,
     hintBytes: limits.hintBytesMax,
     logBytes: storageLimits.logQueueBytesMax,
     segments: storageLimits.segmentsMax,

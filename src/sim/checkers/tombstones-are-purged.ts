@@ -12,15 +12,15 @@ const guarantee = 'tombstones-go';
 export interface NodeTombstones {
   readonly node: NodeId;
   /** Keys with a tombstone in the index. */
-  readonly inIndex: readonly string[];
+  readonly indexedKeys: readonly string[];
   /** Log files that still contain a deleted key, as pairs of file and key. */
-  readonly onDisk: readonly { readonly file: string; readonly key: string }[];
+  readonly logEntries: readonly { readonly file: string; readonly key: string }[];
 }
 
 export function checkTombstonesPurged(input: { readonly nodes: readonly NodeTombstones[] }): Violation[] {
-  return input.nodes.flatMap(({ node, inIndex, onDisk }) => [
-    ...inIndex.map((key) => ({ guarantee, key, message: `${node} still holds a tombstone` })),
-    ...onDisk.map(({ file, key }) => ({
+  return input.nodes.flatMap(({ node, indexedKeys, logEntries }) => [
+    ...indexedKeys.map((key) => ({ guarantee, key, message: `${node} still holds a tombstone` })),
+    ...logEntries.map(({ file, key }) => ({
       guarantee,
       key,
       message: `${node} still has entries of the deleted key in ${file}`,

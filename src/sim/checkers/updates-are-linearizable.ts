@@ -117,8 +117,8 @@ function findLostUpdates(operations: readonly ListOperation[]): string[] {
   return operations.flatMap(({ id, kind, startMicros, endMicros, result }) => {
     if (kind === 'read' || endMicros === undefined || result !== undefined) return [];
     const laterRead = observed.find(({ startMicros: requestedMicros, result: { list } }) => {
-      const hadExisted = (firstSeenMicros.get(list[0] ?? 0) ?? Infinity) < startMicros;
-      return requestedMicros > endMicros && hadExisted && !list.includes(id);
+      const listExisted = (firstSeenMicros.get(list[0] ?? 0) ?? Infinity) < startMicros;
+      return requestedMicros > endMicros && listExisted && !list.includes(id);
     });
     if (laterRead === undefined) return [];
     return [

@@ -17,17 +17,17 @@ export class VersionTimeline {
   /** The known versions, in ascending order of both time and version. */
   readonly #versions: KnownVersion[] = [];
 
-  /** `dotOf` returns the id of the version that an operation wrote or read, or undefined to ignore the operation. */
-  constructor(operations: readonly Operation[], dotOf: (operation: Operation) => Dot | undefined) {
-    const known: KnownVersion[] = [];
+  /** `getDot` returns the id of the version that an operation wrote or read, or undefined to ignore the operation. */
+  constructor(operations: readonly Operation[], getDot: (operation: Operation) => Dot | undefined) {
+    const versions: KnownVersion[] = [];
     for (const operation of operations) {
-      const dot = dotOf(operation);
+      const dot = getDot(operation);
       if (dot !== undefined && operation.end !== undefined) {
-        known.push({ operation, dot, micros: operation.end.micros });
+        versions.push({ operation, dot, micros: operation.end.micros });
       }
     }
-    known.sort((left, right) => left.micros - right.micros);
-    for (const entry of known) {
+    versions.sort((left, right) => left.micros - right.micros);
+    for (const entry of versions) {
       const last = this.#versions.at(-1);
       if (last === undefined || compareDots(entry.dot, last.dot) > 0) this.#versions.push(entry);
     }

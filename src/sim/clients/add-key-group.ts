@@ -29,8 +29,8 @@ export async function addKeyGroup(
 ): Promise<void> {
   await world.sleep(random.below(delayMicrosMax));
   while (!isDone()) {
-    const serving = cluster.nodes.flatMap(({ isServing, api }) => (isServing && api ? [api.members] : []));
-    const members = serving.length === 0 ? undefined : random.pick(serving);
+    const memberApis = cluster.nodes.flatMap(({ isServing, api }) => (isServing && api ? [api.members] : []));
+    const members = memberApis.length === 0 ? undefined : random.pick(memberApis);
     const groups = members?.settings.groups ?? [];
     if (groups.includes(name)) return;
     if (members !== undefined && (groups.length > 0 || !hasDefaultGroups)) {

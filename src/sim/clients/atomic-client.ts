@@ -60,22 +60,22 @@ export class AtomicClient {
   /**
    * Sends an update. While the outcome is unknown, retries on any node and passes the ids of the earlier attempts in `retryOf`. Resolves to
    * the outcome if the update was definitely applied, and to undefined otherwise. Sets `operation.isRefused` if the update definitely had
-   * no effect. `counter` is the name prefix of the coverage counters.
+   * no effect. `counterPrefix` is the name prefix of the coverage counters.
    */
   async update<Result>(
     operation: ListOperation,
-    counter: string,
+    counterPrefix: string,
     request: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<UpdateOutcome<Result>>,
   ): Promise<(UpdateOutcome<Result> & { readonly kind: 'done' | 'repeated' }) | undefined> {
     const { coverage } = this.#run.world;
     let retryOf: readonly Dot[] = [];
-    for (let tries = 0; tries < retriesMax; tries++) {
+    for (let attempt = 0; attempt < retriesMax; attempt++) {
       const outcome = await this.client.call(this.pickCoordinator(operation.key), (api) =>
         request(api, retryOf.length === 0 ? {} : { retryOf }),
       );
       if (outcome.kind === 'done') return outcome;
       if (outcome.kind === 'repeated' || outcome.kind === 'unknown') {
-        coverage.count(`${counter}.${outcome.kind}`);
+        coverage.count(`${counterPrefix}.${outcome.kind}`);
       }
       if (outcome.kind === 'repeated') return outcome;
       if (outcome.kind !== 'unknown') {
@@ -99,5 +99,5 @@ export function decodeList(value: Uint8Array, trees: readonly BTree[] | undefine
   const decoder = new TextDecoder();
   const [tree] = trees ?? [];
   if (tree === undefined) return decoder.decode(value).split(',').map(Number);
-  return tree.readValues(tree.slice(0, tree.length)).map((each) => Number(decoder.decode(each)));
+  return tree.readValues(tree.slice(0, tree.length)).map((element) => Number(decoder.decode(element)));
 }

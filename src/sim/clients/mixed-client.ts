@@ -28,10 +28,10 @@ export interface MixedCluster {
   readonly onOperation?: (operation: MixedOperation, request: RequestName) => void;
 }
 
-interface Arguments {
+interface RequestArgs {
   readonly key: string;
   readonly value: string;
-  readonly other: string;
+  readonly otherKey: string;
   readonly otherValue: string;
   readonly ttl: string;
 }
@@ -40,7 +40,7 @@ interface Arguments {
 type Effect = Pick<MixedOperation, 'kind' | 'observedList'> & { readonly isUncertain?: boolean };
 
 interface RedisRequest {
-  readonly commands: (args: Arguments) => Commands;
+  readonly commands: (args: RequestArgs) => Commands;
   /** The kind of operation that the request may perform on each of its one or two keys. */
   readonly kinds: readonly MixedOperation['kind'][];
   readonly hasTtl?: true;
@@ -58,7 +58,7 @@ const redisRequests = {
   get: {
     commands: ({ key }) => [['GET', key]],
     kinds: ['read'],
-    effects: (reply) => [observed('read', reply)],
+    effects: (reply) => [observedEffect('read', reply)],
   },
   set: { commands: ({ key, value }) => [['SET', key, value]], kinds: ['set'] },
   'set-px': {
@@ -80,52 +80,58 @@ const redisRequests = {
   getdel: {
     commands: ({ key }) => [['GETDEL', key]],
     kinds: ['remove'],
-    effects: (reply) => [observed('remove', reply)],
+    effects: (reply) => [observedEffect('remove', reply)],
   },
   pexpire: {
     commands: ({ key, ttl }) => [['PEXPIRE', key, ttl]],
     kinds: ['expire'],
     hasTtl: true,
-    effects: (reply) => [reply === 0 ? observed('check', null) : { kind: 'expire' }],
+    effects: (reply) => [reply === 0 ? observedEffect('check', null) : { kind: 'expire' }],
   },
   getex: {
     commands: ({ key, ttl }) => [['GETEX', key, 'PX', ttl]],
     kinds: ['expire'],
     hasTtl: true,
-    effects: (reply) => [observed(reply === null ? 'check' : 'expire', reply)],
+    effects: (reply) => [observedEffect(reply === null ? 'check' : 'expire', reply)],
   },
   append: { commands: ({ key, value }) => [['APPEND', key, value]], kinds: ['append'] },
   getset: {
     commands: ({ key, value }) => [['GETSET', key, value]],
     kinds: ['replace'],
-    effects: (reply) => [observed('replace', reply)],
+    effects: (reply) => [observedEffect('replace', reply)],
   },
   'set-nx': {
     commands: ({ key, value }) => [['SET', key, value, 'NX', 'GET']],
     kinds: ['replace'],
-    effects: (reply) => [observed(reply === null ? 'replace' : 'check', reply)],
+    effects: (reply) => [observedEffect(reply === null ? 'replace' : 'check', reply)],
   },
   'failing-condition': {
     commands: ({ key, value }) => [['SET', key, value, 'IFEQ', 'no list', 'GET']],
     kinds: ['check'],
-    effects: (reply) => [observed('check', reply)],
+    effects: (reply) => [observedEffect('check', reply)],
   },
   transaction: {
-    commands: ({ key, value, other, otherValue }) => [
+    commands: ({ key, value, otherKey, otherValue }) => [
       ['MULTI'],
       ['GET', key],
-      ['GET', other],
+      ['GET', otherKey],
       ['APPEND', key, value],
-      ['APPEND', other, otherValue],
+      ['APPEND', otherKey, otherValue],
       ['EXEC'],
     ],
     kinds: ['append', 'append'],
-    effects: (reply) => [observed('append', itemAt(reply, 0)), observed('append', itemAt(reply, 1))],
+    effects: (reply) => [
+      observedEffect('append', itemAt(reply, 0)),
+      observedEffect('append', itemAt(reply, 1)),
+    ],
   },
   script: {
-    commands: ({ key, value, other }) => [['EVAL', appendScript, '2', key, other, value]],
+    commands: ({ key, value, otherKey }) => [['EVAL', appendScript, '2', key, otherKey, value]],
     kinds: ['append', 'check'],
-    effects: (reply) => [observed('append', itemAt(reply, 0)), observed('check', itemAt(reply, 1))],
+    effects: (reply) => [
+      observedEffect('append', itemAt(reply, 0)),
+      observedEffect('check', itemAt(reply, 1)),
+    ],
   },
 } as const satisfies Record<string, RedisRequest>;
 
@@ -136,7 +142,7 @@ export interface MixedRequest {
   readonly name: RequestName;
   readonly key: string;
   /** The second key of a transaction or a script. */
-  readonly other?: string;
+  readonly otherKey?: string;
   /** The TTL, used only by requests that set one. */
   readonly ttlMs?: number;
   readonly isSettled?: boolean;
@@ -154,17 +160,17 @@ export class MixedClient {
   }
 
   /** Sends a request and records it. Calls may run concurrently. */
-  async send({ name, key, other = key, ttlMs, isSettled }: MixedRequest): Promise<Outcome> {
+  async send({ name, key, otherKey = key, ttlMs, isSettled }: MixedRequest): Promise<Outcome> {
     const { cluster } = this;
     const id = this.#lastId + 1;
     this.#lastId += 2;
     const startMicros = cluster.nowMicros();
-    const args = { key, other, value: `${id},`, otherValue: `${id + 1},`, ttl: String(ttlMs) };
+    const args = { key, otherKey, value: `${id},`, otherValue: `${id + 1},`, ttl: String(ttlMs) };
     const { outcome, effects, hasTtl } = await this.#execute(name, args);
     for (const [index, { kind, observedList, isUncertain }] of effects.entries()) {
       const operation: MixedOperation = {
         id: id + index,
-        key: index === 0 ? key : other,
+        key: index === 0 ? key : otherKey,
         kind,
         startMicros,
         endMicros: cluster.nowMicros(),
@@ -182,7 +188,7 @@ export class MixedClient {
 
   async #execute(
     name: RequestName,
-    args: Arguments,
+    args: RequestArgs,
   ): Promise<{ readonly outcome: Outcome; readonly effects: readonly Effect[]; readonly hasTtl: boolean }> {
     if (name === 'set-w1' || name === 'delete-w1') {
       const outcome = await this.cluster.writeWithW1(args.key, name === 'set-w1' ? args.value : undefined);
@@ -231,7 +237,7 @@ export function classifyReply(reply: unknown): Outcome {
  * Returns the effect of an operation that observed `value`. A malformed value is recorded as a list with the invalid id 0, which the
  * checker reports.
  */
-function observed(kind: Effect['kind'], value: unknown): Effect {
+function observedEffect(kind: Effect['kind'], value: unknown): Effect {
   if (value === null) return { kind, observedList: [] };
   const isList = typeof value === 'string' && /^(?:\d+,)+$/.test(value);
   return { kind, observedList: isList ? value.slice(0, -1).split(',').map(Number) : [0] };

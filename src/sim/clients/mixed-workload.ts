@@ -8,7 +8,7 @@
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { requestNames, type MixedClient, type RequestName } from './mixed-client.ts';
 
-export interface MixedWorkload {
+export interface MixedWorkloadOptions {
   readonly keys: readonly string[];
   readonly durationMicros: number;
   readonly random: SimRandom;
@@ -30,8 +30,8 @@ const longTtlMs = 7 * 86_400_000;
 const shortTtlMsMax = 3_000;
 const lockTtlsMs = [100, 300, 1_000];
 const contendersPerLock = 2;
-const settledTriesMax = 10;
-const settledPauseMicros = 300_000;
+const finalReadAttemptsMax = 10;
+const finalReadRetryMicros = 300_000;
 
 /**
  * Sends all requests for the keys and resolves after the last reply. If `extraBurstAfterMicros` is set, half of the keys get an extra burst soon
@@ -39,14 +39,14 @@ const settledPauseMicros = 300_000;
  */
 export async function sendMixedRequests(
   client: MixedClient,
-  workload: MixedWorkload & { readonly extraBurstAfterMicros?: number },
+  workload: MixedWorkloadOptions & { readonly extraBurstAfterMicros?: number },
 ): Promise<void> {
   const { keys, durationMicros, extraBurstAfterMicros } = workload;
   const bursts = keys.flatMap((key) => {
     const random = workload.random.fork(key);
     const keyWorkload = new KeyWorkload(client, {
       key,
-      others: keys.filter((other) => other !== key),
+      otherKeys: keys.filter((other) => other !== key),
       random,
     });
     const burstTimes = Array.from({ length: random.between(1, burstsMax) }, () =>
@@ -58,7 +58,7 @@ export async function sendMixedRequests(
     // For most keys, the first request is a blind write, which bypasses Paxos.
     return [
       keyWorkload.send(random.below(4) === 0 ? 'append' : 'set'),
-      ...burstTimes.map((micros) => keyWorkload.burst(micros)),
+      ...burstTimes.map((micros) => keyWorkload.sendBurst(micros)),
     ];
   });
   await Promise.all(bursts);
@@ -68,24 +68,24 @@ export async function sendMixedRequests(
 class KeyWorkload {
   readonly #client: MixedClient;
   readonly #key: string;
-  readonly #others: readonly string[];
+  readonly #otherKeys: readonly string[];
   readonly #random: SimRandom;
-  readonly #names: readonly RequestName[];
+  readonly #requestNames: readonly RequestName[];
   readonly #hasShortTtls: boolean;
 
   constructor(
     client: MixedClient,
     {
       key,
-      others,
+      otherKeys,
       random,
-    }: { readonly key: string; readonly others: readonly string[]; readonly random: SimRandom },
+    }: { readonly key: string; readonly otherKeys: readonly string[]; readonly random: SimRandom },
   ) {
     this.#client = client;
     this.#key = key;
-    this.#others = others;
+    this.#otherKeys = otherKeys;
     this.#random = random;
-    this.#names = [
+    this.#requestNames = [
       random.pick(['set', 'set-w1']),
       random.pick(['del', 'getdel', 'unlink', 'delete-w1']),
       ...Array.from({ length: random.between(1, extraKindsMax) }, () => random.pick(requestNames)),
@@ -96,29 +96,29 @@ class KeyWorkload {
   async send(name: RequestName): Promise<void> {
     const random = this.#random;
     const ttlMs = this.#hasShortTtls && random.below(2) === 0 ? random.between(1, shortTtlMsMax) : longTtlMs;
-    await this.#client.send({ name, key: this.#key, other: random.pick(this.#others), ttlMs });
+    await this.#client.send({ name, key: this.#key, otherKey: random.pick(this.#otherKeys), ttlMs });
   }
 
-  async burst(afterMicros: number): Promise<void> {
+  async sendBurst(delayMicros: number): Promise<void> {
     const random = this.#random;
     const { sleep } = this.#client.cluster;
-    await sleep(afterMicros);
+    await sleep(delayMicros);
     // A read may trigger a read repair or, in a cache, a rewrite that keeps the value from being evicted. Either then races with the
     // writes.
-    const sent = random.below(2) === 0 ? [this.send('get')] : [];
+    const inFlight = random.below(2) === 0 ? [this.send('get')] : [];
     for (let remaining = random.between(1, writesPerBurstMax); remaining > 0; remaining--) {
-      if (random.below(3) === 0) await Promise.all(sent);
+      if (random.below(3) === 0) await Promise.all(inFlight);
       await sleep(random.below(random.pick(gapsMicros)));
-      sent.push(this.send(random.pick(this.#names)));
+      inFlight.push(this.send(random.pick(this.#requestNames)));
     }
-    await Promise.all(sent);
+    await Promise.all(inFlight);
     await sleep(random.below(verifyDelayMicrosMax));
     await this.send(random.pick(['get', 'failing-condition']));
   }
 }
 
 /** Runs clients that contend for each key as a lock. Nothing else may write these keys. */
-export async function contendForLocks(client: MixedClient, workload: MixedWorkload): Promise<void> {
+export async function contendForLocks(client: MixedClient, workload: MixedWorkloadOptions): Promise<void> {
   const { sleep, nowMicros } = client.cluster;
   const endMicros = nowMicros() + workload.durationMicros;
   const contend = async (key: string, random: SimRandom): Promise<void> => {
@@ -141,16 +141,16 @@ export async function contendForLocks(client: MixedClient, workload: MixedWorklo
  * Reads each key twice: with a quorum read and through Paxos. Call it once all hints have been delivered and all replicas have converged.
  * Resolves to the keys that could not be read.
  */
-export async function readSettled(client: MixedClient, keys: readonly string[]): Promise<string[]> {
-  const unreadable: string[] = [];
+export async function readFinalState(client: MixedClient, keys: readonly string[]): Promise<string[]> {
+  const unreadableKeys: string[] = [];
   for (const key of keys) {
     for (const name of ['get', 'failing-condition'] as const) {
-      let triesLeft = settledTriesMax;
-      while ((await client.send({ name, key, isSettled: true })) !== 'acknowledged' && --triesLeft > 0) {
-        await client.cluster.sleep(settledPauseMicros);
+      let attemptsLeft = finalReadAttemptsMax;
+      while ((await client.send({ name, key, isSettled: true })) !== 'acknowledged' && --attemptsLeft > 0) {
+        await client.cluster.sleep(finalReadRetryMicros);
       }
-      if (triesLeft === 0) unreadable.push(key);
+      if (attemptsLeft === 0) unreadableKeys.push(key);
     }
   }
-  return unreadable;
+  return unreadableKeys;
 }

@@ -74,8 +74,8 @@ describe('deletes-stay', () => {
 describe('tombstones-go', () => {
   test('detects tombstones in the index and on disk', () => {
     const nodes = [
-      { node, inIndex: ['a'], onDisk: [{ file: 'log/1.seg', key: 'b' }] },
-      { node, inIndex: [], onDisk: [] },
+      { node, indexedKeys: ['a'], logEntries: [{ file: 'log/1.seg', key: 'b' }] },
+      { node, indexedKeys: [], logEntries: [] },
     ];
     assert.deepEqual(
       checkTombstonesPurged({ nodes }).map(({ key }) => key),

@@ -21,16 +21,16 @@ import {
 } from './history.ts';
 
 /**
- * Returns the operations in the same order, with each read of a purged tombstone attributed to a delete. `others` are the operations of
- * other clients. A read may be attributed to a delete in `others`, but the results of those operations do not count as known versions.
+ * Returns the operations in the same order, with each read of a purged tombstone attributed to a delete. `otherOperations` are the operations of
+ * other clients. A read may be attributed to a delete in `otherOperations`, but the results of those operations do not count as known versions.
  */
 export function attributePurgedDeletes<Kind extends Operation>(
   operations: readonly Kind[],
   history: readonly Operation[] = operations,
-  others: readonly Operation[] = [],
+  otherOperations: readonly Operation[] = [],
 ): Kind[] {
   const historyByKey = groupByKey(history);
-  const allByKey = others.length === 0 ? historyByKey : groupByKey([...history, ...others]);
+  const allByKey = otherOperations.length === 0 ? historyByKey : groupByKey([...history, ...otherOperations]);
   const timelines = new Map<string, VersionTimeline>();
   const newestBefore = (key: string, micros: number): ReturnType<VersionTimeline['newestBefore']> => {
     let timeline = timelines.get(key);
@@ -44,14 +44,14 @@ export function attributePurgedDeletes<Kind extends Operation>(
   };
   return operations.flatMap((operation) => {
     if (!isEmptyRead(operation)) return [operation];
-    const known = newestBefore(operation.key, operation.startMicros);
-    if (known === undefined) return [operation];
-    if (isDeleteOrExpiring(known.operation)) return [asTombstoneRead(operation, known.dot)];
+    const knownVersion = newestBefore(operation.key, operation.startMicros);
+    if (knownVersion === undefined) return [operation];
+    if (isDeleteOrExpiring(knownVersion.operation)) return [asTombstoneRead(operation, knownVersion.dot)];
     const keyOperations = allByKey.get(operation.key) ?? [];
     if (keyOperations.some((write) => isDeleteWithUnknownDot(write, operation))) return [];
-    const dot = findEarliestDeleteAfter(known.dot, operation, keyOperations);
+    const dot = findEarliestDeleteAfter(knownVersion.dot, operation, keyOperations);
     if (dot !== undefined) return [asTombstoneRead(operation, dot)];
-    return mayBeDeletedLate(known.dot, operation, keyOperations) ? [] : [operation];
+    return mayBeDeletedLate(knownVersion.dot, operation, keyOperations) ? [] : [operation];
   });
 }
 
@@ -86,11 +86,11 @@ function isDeleteWithUnknownDot(write: Operation, read: Operation): boolean {
  */
 function mayBeDeletedLate(observedDot: Dot, read: Operation, operations: readonly Operation[]): boolean {
   const isWritten = operations.some((write) => compareDots(assignedDot(write) ?? noDot, observedDot) === 0);
-  const acknowledged = operations
+  const acknowledgedDots = operations
     .flatMap((write) => acknowledgedDot(write) ?? [])
     .filter((dot) => compareDots(dot, observedDot) < 0);
-  const last = acknowledged.toSorted(compareDots).at(-1) ?? noDot;
-  return !isWritten && findEarliestDeleteAfter(last, read, operations) !== undefined;
+  const lastAcknowledged = acknowledgedDots.toSorted(compareDots).at(-1) ?? noDot;
+  return !isWritten && findEarliestDeleteAfter(lastAcknowledged, read, operations) !== undefined;
 }
 
 function findEarliestDeleteAfter(

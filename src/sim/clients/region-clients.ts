@@ -32,10 +32,10 @@ export class RegionClients {
   }
 
   /** Performs the given number of writes. After each write, waits until it has been replicated to another region. */
-  async writeAndAwaitReplication(writes: number): Promise<void> {
+  async writeAndAwaitReplication(count: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('writes');
-    for (let write = 0; write < writes; write++) {
+    for (let index = 0; index < count; index++) {
       await world.sleep(random.skewed(0, pauseMicrosMax));
       const [node, key] = [random.pick(cluster.nodes), random.pick(keys)];
       const isDelete = random.below(4) === 0;
@@ -55,13 +55,13 @@ export class RegionClients {
   async runUpdates(count: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('changes');
-    for (let change = 0; change < count; change++) {
+    for (let index = 0; index < count; index++) {
       await world.sleep(random.skewed(0, pauseMicrosMax));
       const [first, second] = [random.pick(keys), random.pick(keys)];
       const updatedKeys = [...new Set(random.below(2) === 0 ? [first] : [first, second])].map((key) =>
         encoder.encode(key),
       );
-      const put: Mutation = { kind: 'put', value: encoder.encode(`change ${change}`) };
+      const put: Mutation = { kind: 'put', value: encoder.encode(`change ${index}`) };
       await this.#client.call(random.pick(cluster.nodes), (api) =>
         api.updateKeys({
           key: encoder.encode(first),

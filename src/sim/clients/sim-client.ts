@@ -26,7 +26,7 @@ const latencyMicrosMax = 300;
 /** The maximum time that a client takes to notice that its node has crashed. */
 const crashDetectionMicrosMax = 200_000;
 /** A clock that gains or loses more than this during a read is considered to have jumped. Drift alone stays below this threshold. */
-const jumpMs = 10;
+const clockJumpThresholdMs = 10;
 
 /**
  * If `batcher` is set, the request is batched with other requests. A batched request uses the cluster's settings, so it cannot have
@@ -63,10 +63,15 @@ export class SimClient {
     valueBytes: number,
     options: RequestOptions & BatchOption & { readonly expiresAtMs?: number } = {},
   ): Promise<WriteOperation> {
-    const { batcher, ...others } = options;
-    const { context, expiresAtMs = 0 } = others;
+    const { batcher, ...requestOptions } = options;
+    const { context, expiresAtMs = 0 } = requestOptions;
     return this.#write(node, { kind: 'put', key, valueBytes, context, expiresAtMs }, (api, client, id) => {
-      const request = { ...others, client, key: encoder.encode(key), value: uniqueValue(id, valueBytes) };
+      const request = {
+        ...requestOptions,
+        client,
+        key: encoder.encode(key),
+        value: uniqueValue(id, valueBytes),
+      };
       const { scope } = node;
       return batcher === undefined || scope === undefined
         ? api.put(request)
@@ -97,16 +102,18 @@ export class SimClient {
     this.#traceStart(operation);
     const { scheduler } = this.#world;
     const outcome = await this.call(node, async (api, client) => {
-      const [from, fromMicros] = [api.wallNow(), scheduler.nowMicros];
+      const [startWallMs, requestMicros] = [api.wallNow(), scheduler.nowMicros];
       const { scope } = node;
       const request = { ...options, client, key: encoder.encode(key) };
       const result =
         batcher === undefined || scope === undefined
           ? await api.get(request)
           : await batcher.get(api, scope, request);
-      const to = api.wallNow();
-      const hasJumped = Math.abs(to - from - (scheduler.nowMicros - fromMicros) / 1_000) > jumpMs;
-      if (!hasJumped) operation.wallMs = { from, to };
+      const endWallMs = api.wallNow();
+      const hasJumped =
+        Math.abs(endWallMs - startWallMs - (scheduler.nowMicros - requestMicros) / 1_000) >
+        clockJumpThresholdMs;
+      if (!hasJumped) operation.wallMs = { from: startWallMs, to: endWallMs };
       return result;
     });
     operation.end = { micros: this.#world.scheduler.nowMicros, outcome };
@@ -155,7 +162,7 @@ export class SimClient {
         settle({ kind: isSent ? 'lost' : 'not-sent' });
         node.scope?.enter(() => (connection.isDisconnected = true));
       });
-      scheduler.after(this.#latencyMicros(), () => {
+      scheduler.after(this.#drawLatencyMicros(), () => {
         const { api, scope } = node;
         if (api === undefined || scope === undefined) return settle({ kind: 'not-sent' });
         isSent = true;
@@ -165,14 +172,14 @@ export class SimClient {
         scope.enter(() => {
           request(api, connection).then((outcome) => {
             // The code of a crashed process may still compute a reply, but the reply must not be delivered.
-            if (scope.isAlive) scheduler.after(this.#latencyMicros(), () => settle(outcome));
+            if (scope.isAlive) scheduler.after(this.#drawLatencyMicros(), () => settle(outcome));
           }, reject);
         });
       });
     });
   }
 
-  #latencyMicros(): number {
+  #drawLatencyMicros(): number {
     return 1 + this.#random.below(latencyMicrosMax);
   }
 
@@ -188,16 +195,16 @@ export class SimClient {
   ): void {
     const { narrator, traceLog } = this.#world;
     const { id, kind, key, node } = operation;
-    traceLog?.add('answer', node, { id, operation: kind, key, outcome: describe(outcome) });
+    traceLog?.add('answer', node, { id, operation: kind, key, outcome: describeOutcome(outcome) });
     if (narrator?.isTracked(encoder.encode(operation.key)) !== true) return;
-    const started = (operation.startMicros / 1000).toFixed(3);
+    const startMsText = (operation.startMicros / 1000).toFixed(3);
     narrator.log(
-      `client: ${operation.kind} #${operation.id} at ${operation.node}, sent at ${started} ms: ${describe(outcome)}`,
+      `client: ${operation.kind} #${operation.id} at ${operation.node}, sent at ${startMsText} ms: ${describeOutcome(outcome)}`,
     );
   }
 }
 
-function describe(outcome: WriteOutcome | ReadOutcome | NoReply): string {
+function describeOutcome(outcome: WriteOutcome | ReadOutcome | NoReply): string {
   switch (outcome.kind) {
     case 'stored':
       return `stored ${formatDot(outcome.dot)} (${outcome.acknowledged} of ${outcome.required})`;

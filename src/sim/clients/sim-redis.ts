@@ -19,7 +19,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SimNode } from '../sim-node.ts';
-import type { StoreErrors } from './store-errors.ts';
+import type { StoreErrorInjector } from './store-error-injector.ts';
 
 const observer = { log: () => {}, count: () => {} };
 
@@ -27,9 +27,9 @@ export class SimRedis {
   readonly #world: World;
   /** The frontend of each running node. A restarted node gets a new frontend. */
   readonly #servers = new WeakMap<NodeApi, DatabaseContext>();
-  readonly #storeErrors: StoreErrors | undefined;
+  readonly #storeErrors: StoreErrorInjector | undefined;
 
-  constructor(world: World, storeErrors?: StoreErrors) {
+  constructor(world: World, storeErrors?: StoreErrorInjector) {
     this.#world = world;
     this.#storeErrors = storeErrors;
   }

@@ -14,10 +14,10 @@ export const uniqueValueBytesMin = 20;
 /** The value that operation `id` writes, `length` bytes long (at least `uniqueValueBytesMin`). */
 export function uniqueValue(id: number, length: number): Uint8Array {
   const bytes = new Uint8Array(length);
-  const name = `${id}/${length}/`;
-  for (let index = 0; index < name.length; index++) bytes[index] = name.charCodeAt(index);
+  const header = `${id}/${length}/`;
+  for (let index = 0; index < header.length; index++) bytes[index] = header.charCodeAt(index);
   let state = mix32(id);
-  for (let index = name.length; index < length; index++) {
+  for (let index = header.length; index < length; index++) {
     // The linear congruential generator from Numerical Recipes. Use the top byte, since the low bits are less random.
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
     bytes[index] = state >>> 24;
@@ -34,8 +34,8 @@ function mix32(id: number): number {
 
 /** Returns the id of the operation whose value is exactly `bytes`; undefined if `bytes` is not a valid generated value. */
 export function parseWriterId(bytes: Uint8Array): number | undefined {
-  const name = String.fromCharCode(...bytes.subarray(0, uniqueValueBytesMin));
-  const match = /^(\d+)\/(\d+)\//.exec(name);
+  const header = String.fromCharCode(...bytes.subarray(0, uniqueValueBytesMin));
+  const match = /^(\d+)\/(\d+)\//.exec(header);
   if (match === null) return undefined;
   const id = Number(match[1]);
   if (Number(match[2]) !== bytes.length) return undefined;

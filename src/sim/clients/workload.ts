@@ -12,7 +12,7 @@ import type { Workload } from '../plans/swarm-plan.ts';
 import { ZipfKeys } from './zipf-keys.ts';
 
 /** A read that tests expiry is sent within this time before or after the value expires. */
-const aroundExpiryMicros = 20_000;
+const expiryWindowMicros = 20_000;
 /** Longest time that a client waits for an expiry. */
 const expiryWaitMicrosMax = 1_000_000;
 
@@ -74,36 +74,37 @@ async function runClient(
   const client = new SimClient({ world, history, random: random.fork('travel'), timeoutMicros });
   const batcher = new SimBatcher(world.scheduler);
   const lastDots = new Map<string, Dot>();
-  let untilPause = 0;
-  for (let done = 0; done < workload.operationsPerClient; done++) {
-    if (untilPause === 0) {
-      untilPause = random.between(1, workload.burstMax);
+  let burstRemaining = 0;
+  for (let sentCount = 0; sentCount < workload.operationsPerClient; sentCount++) {
+    if (burstRemaining === 0) {
+      burstRemaining = random.between(1, workload.burstMax);
       await world.sleep(random.skewed(0, workload.pauseMicrosMax));
     }
-    untilPause -= 1;
+    burstRemaining -= 1;
     // Consumes no random number if the plan has no pipelines, so that saved plans replay unchanged.
     if (workload.pipelinePerMillion > 0 && random.chance(workload.pipelinePerMillion)) {
-      done += (await runPipeline({ ...options, client, batcher, random })) - 1;
+      sentCount += (await runPipeline({ ...options, client, batcher, random })) - 1;
       continue;
     }
     const node = random.pick(cluster.nodes);
     const key = keyName(options.keys.draw(random));
     const contextDot = random.chance(workload.contextPerMillion) ? lastDots.get(key) : undefined;
     const context = contextDot === undefined ? {} : { context: contextDot };
-    const kind = random.below(1_000_000);
+    const roll = random.below(1_000_000);
     let operation: Operation;
-    if (kind < workload.putPerMillion) {
+    if (roll < workload.putPerMillion) {
       const valueBytes = random.skewed(workload.valueBytesMin, workload.valueBytesMax);
-      const expires = random.chance(workload.expiryPerMillion);
+      const hasExpiry = random.chance(workload.expiryPerMillion);
       const expiresMicros = world.scheduler.nowMicros + 1_000 * random.skewed(1, workload.expiryMsMax);
-      const expiresAtMs = expires ? simulationStartWallMs + Math.floor(expiresMicros / 1_000) : 0;
+      const expiresAtMs = hasExpiry ? simulationStartWallMs + Math.floor(expiresMicros / 1_000) : 0;
       operation = await client.put(node, key, valueBytes, { ...context, expiresAtMs });
       if (hasShortTimeouts && operation.end?.outcome.kind === 'lost') {
-        const other = cluster.nodes.find(({ id, isServing }) => isServing && id !== operation.node) ?? node;
-        operation = await client.put(other, key, valueBytes);
+        const otherNode =
+          cluster.nodes.find(({ id, isServing }) => isServing && id !== operation.node) ?? node;
+        operation = await client.put(otherNode, key, valueBytes);
       }
-      if (expires) await readAroundExpiry(options, client, { key, expiresMicros, random });
-    } else if (kind < workload.putPerMillion + workload.deletePerMillion) {
+      if (hasExpiry) await readAroundExpiry(options, client, { key, expiresMicros, random });
+    } else if (roll < workload.putPerMillion + workload.deletePerMillion) {
       operation = await client.delete(node, key, context);
     } else operation = await client.get(node, key);
     const dot = returnedDot(operation) ?? acknowledgedDot(operation);
@@ -143,7 +144,7 @@ async function readAroundExpiry(
 ): Promise<void> {
   const { key, expiresMicros, random } = target;
   if (random.below(4) !== 0) return;
-  const atMicros = expiresMicros + random.between(-aroundExpiryMicros, aroundExpiryMicros);
+  const atMicros = expiresMicros + random.between(-expiryWindowMicros, expiryWindowMicros);
   const waitMicros = atMicros - world.scheduler.nowMicros;
   if (waitMicros < 0 || waitMicros > expiryWaitMicrosMax) return;
   await world.sleep(waitMicros);

@@ -12,26 +12,26 @@ const firstWeight = 1 << 14;
 
 export class ZipfKeys {
   /** The i-th entry is the sum of the first i + 1 weights. */
-  readonly #cumulative: number[] = [];
+  readonly #cumulativeWeights: number[] = [];
 
-  constructor(keys: number, exponent: number) {
+  constructor(keyCount: number, exponent: number) {
     let sum = 0;
-    for (let rank = 1; rank <= keys; rank++) {
+    for (let rank = 1; rank <= keyCount; rank++) {
       let divisor = 1;
       for (let power = 0; power < exponent; power++) divisor *= rank;
       sum += Math.max(1, Math.floor(firstWeight / divisor));
-      this.#cumulative.push(sum);
+      this.#cumulativeWeights.push(sum);
     }
   }
 
   /** Draws the index of a key. */
   draw(random: SimRandom): number {
-    const drawn = random.below(this.#cumulative.at(-1) ?? 1);
+    const sample = random.below(this.#cumulativeWeights.at(-1) ?? 1);
     let low = 0;
-    let high = this.#cumulative.length - 1;
+    let high = this.#cumulativeWeights.length - 1;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#cumulative[middle] ?? 0) <= drawn) low = middle + 1;
+      if ((this.#cumulativeWeights[middle] ?? 0) <= sample) low = middle + 1;
       else high = middle;
     }
     return low;

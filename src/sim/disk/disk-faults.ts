@@ -46,30 +46,30 @@ export interface InjectedFailure {
 }
 
 export class DiskFaults {
-  readonly #planned: { readonly fault: PlannedFault; remaining: number }[] = [];
+  readonly #pendingFaults: { readonly fault: PlannedFault; remaining: number }[] = [];
 
   /** Schedules a fault; the returned function cancels it. */
   failNext(fault: PlannedFault): () => void {
     const entry = { fault, remaining: fault.times ?? 1 };
-    this.#planned.push(entry);
+    this.#pendingFaults.push(entry);
     return () => {
       entry.remaining = 0;
     };
   }
 
   clear(): void {
-    this.#planned.length = 0;
+    this.#pendingFaults.length = 0;
   }
 
   /** Returns the failure to inject into this operation, if any, and decrements that fault's remaining count. */
   take(operation: DiskOperation, path: string): InjectedFailure | undefined {
-    for (const [index, entry] of this.#planned.entries()) {
+    for (const [index, entry] of this.#pendingFaults.entries()) {
       const { fault } = entry;
       if (entry.remaining <= 0 || fault.operation !== operation) continue;
       if (fault.pathIncludes !== undefined && !path.includes(fault.pathIncludes)) continue;
       if (fault.onlyWhile !== undefined && !fault.onlyWhile()) continue;
       entry.remaining -= 1;
-      if (entry.remaining === 0) this.#planned.splice(index, 1);
+      if (entry.remaining === 0) this.#pendingFaults.splice(index, 1);
       const error = new StoreError(
         fault.code ?? defaultErrorCode(operation),
         `${operation} ${path}: injected fault`,

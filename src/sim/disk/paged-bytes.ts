@@ -18,27 +18,27 @@ export class PagedBytes {
   /** Copies bytes from `position` into `target`; returns the number of bytes copied. */
   read(target: Uint8Array, position: number): number {
     const end = Math.min(position + target.length, this.#length);
-    let at = position;
-    while (at < end) {
-      const offset = at % pageBytes;
-      const count = Math.min(pageBytes - offset, end - at);
-      const page = this.#pages[(at - offset) / pageBytes];
-      if (page === undefined) target.fill(0, at - position, at - position + count);
-      else target.set(page.subarray(offset, offset + count), at - position);
-      at += count;
+    let cursor = position;
+    while (cursor < end) {
+      const offset = cursor % pageBytes;
+      const count = Math.min(pageBytes - offset, end - cursor);
+      const page = this.#pages[(cursor - offset) / pageBytes];
+      if (page === undefined) target.fill(0, cursor - position, cursor - position + count);
+      else target.set(page.subarray(offset, offset + count), cursor - position);
+      cursor += count;
     }
     return Math.max(0, end - position);
   }
 
   /** Copies `bytes` to `position`, growing as needed. */
   write(bytes: Uint8Array, position: number): void {
-    let done = 0;
-    while (done < bytes.length) {
-      const offset = (position + done) % pageBytes;
-      const index = (position + done - offset) / pageBytes;
-      const count = Math.min(pageBytes - offset, bytes.length - done);
-      this.#page(index).set(bytes.subarray(done, done + count), offset);
-      done += count;
+    let bytesWritten = 0;
+    while (bytesWritten < bytes.length) {
+      const offset = (position + bytesWritten) % pageBytes;
+      const index = (position + bytesWritten - offset) / pageBytes;
+      const count = Math.min(pageBytes - offset, bytes.length - bytesWritten);
+      this.#getOrCreatePage(index).set(bytes.subarray(bytesWritten, bytesWritten + count), offset);
+      bytesWritten += count;
     }
     this.#length = Math.max(this.#length, position + bytes.length);
   }
@@ -67,7 +67,7 @@ export class PagedBytes {
     this.#pages = other.#pages.map((page) => page.slice());
   }
 
-  #page(index: number): Uint8Array {
+  #getOrCreatePage(index: number): Uint8Array {
     let page = this.#pages[index];
     if (page === undefined) {
       // Fills a gap with empty pages, because `map` would skip holes in the array.

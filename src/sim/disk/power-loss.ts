@@ -10,7 +10,7 @@ export interface PowerLoss {
   readonly node: NodeId;
   readonly atMicros: number;
   /** All data written to the log before this time was durable when the power failed. */
-  readonly durableToMicros: number;
+  readonly durableUntilMicros: number;
   /** When the process started serving; undefined if the node was not serving. */
   readonly servingSinceMicros: number | undefined;
 }
@@ -20,6 +20,6 @@ export function describePowerLoss(
   { id, disk }: { readonly id: NodeId; readonly disk: SimDisk },
   servingSinceMicros: number | undefined,
 ): PowerLoss {
-  const durableToMicros = disk.unsyncedSinceMicros('log/', '.seg') ?? atMicros;
-  return { node: id, atMicros, durableToMicros, servingSinceMicros };
+  const durableUntilMicros = disk.unsyncedSinceMicros('log/', '.seg') ?? atMicros;
+  return { node: id, atMicros, durableUntilMicros, servingSinceMicros };
 }

@@ -20,10 +20,10 @@ interface EntryChange {
 export class SimDirectory {
   readonly kind = 'directory';
   #entries = new Map<string, SimEntry>();
-  readonly #durable = new Map<string, SimEntry>();
-  #unsynced: EntryChange[] = [];
-  /** The number of changes removed from the front of `#unsynced`, so that positions returned by `syncMark` stay valid. */
-  #settled = 0;
+  readonly #durableEntries = new Map<string, SimEntry>();
+  #unsyncedChanges: EntryChange[] = [];
+  /** The number of changes removed from the front of `#unsyncedChanges`, so that positions returned by `syncMark` stay valid. */
+  #flushedCount = 0;
 
   get(name: string): SimEntry | undefined {
     return this.#entries.get(name);
@@ -38,35 +38,35 @@ export class SimDirectory {
   }
 
   set(name: string, entry: SimEntry): void {
-    this.#change({ set: { name, entry } });
+    this.#recordChange({ set: { name, entry } });
   }
 
   unset(name: string): void {
-    if (this.#entries.has(name)) this.#change({ unset: name });
+    if (this.#entries.has(name)) this.#recordChange({ unset: name });
   }
 
   /** Renames within this folder, atomically. */
   move(from: string, to: string, entry: SimEntry): void {
-    this.#change({ unset: from, set: { name: to, entry } });
+    this.#recordChange({ unset: from, set: { name: to, entry } });
   }
 
   /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
-    return this.#settled + this.#unsynced.length;
+    return this.#flushedCount + this.#unsyncedChanges.length;
   }
 
   /** Makes the changes up to position `mark` (from `syncMark`) durable. */
   syncTo(mark: number): void {
-    for (const change of this.#take(mark)) applyTo(this.#durable, change);
+    for (const change of this.#takeUnsynced(mark)) applyChange(this.#durableEntries, change);
   }
 
-  /** Recursively copies the durable content of this folder. `copied` maps each entry to its copy, so that hard links are preserved. */
-  durableCopy(copied: Map<SimEntry, SimEntry>): SimDirectory {
+  /** Recursively copies the durable content of this folder. `copies` maps each entry to its copy, so that hard links are preserved. */
+  durableCopy(copies: Map<SimEntry, SimEntry>): SimDirectory {
     const copy = new SimDirectory();
-    for (const [name, entry] of this.#durable) {
+    for (const [name, entry] of this.#durableEntries) {
       const entryCopy =
-        copied.get(entry) ?? (entry.kind === 'file' ? entry.durableCopy() : entry.durableCopy(copied));
-      copied.set(entry, entryCopy);
+        copies.get(entry) ?? (entry.kind === 'file' ? entry.durableCopy() : entry.durableCopy(copies));
+      copies.set(entry, entryCopy);
       copy.set(name, entryCopy);
     }
     copy.syncTo(copy.syncMark());
@@ -77,8 +77,8 @@ export class SimDirectory {
   crash(unsyncedPolicy: UnsyncedPolicy, random: Random, visited: Set<SimEntry>): void {
     if (unsyncedPolicy !== 'keep') {
       if (unsyncedPolicy === 'tear') this.#tear(random);
-      this.#unsynced = [];
-      this.#entries = new Map(this.#durable);
+      this.#unsyncedChanges = [];
+      this.#entries = new Map(this.#durableEntries);
     }
     for (const entry of this.#entries.values()) {
       if (visited.has(entry)) continue;
@@ -88,29 +88,29 @@ export class SimDirectory {
     }
   }
 
-  #take(mark: number): EntryChange[] {
-    const count = Math.max(0, mark - this.#settled);
-    this.#settled += count;
-    return this.#unsynced.splice(0, count);
+  #takeUnsynced(mark: number): EntryChange[] {
+    const count = Math.max(0, mark - this.#flushedCount);
+    this.#flushedCount += count;
+    return this.#unsyncedChanges.splice(0, count);
   }
 
-  #change(change: EntryChange): void {
-    applyTo(this.#entries, change);
-    this.#unsynced.push(change);
+  #recordChange(change: EntryChange): void {
+    applyChange(this.#entries, change);
+    this.#unsyncedChanges.push(change);
   }
 
   #tear(random: Random): void {
     const mode = random.below(3);
     if (mode === 0) return;
-    const prefix = random.below(this.#unsynced.length + 1);
-    this.#unsynced.forEach((change, index) => {
-      const isKept = mode === 1 ? index < prefix : random.below(2) === 0;
-      if (isKept) applyTo(this.#durable, change);
+    const prefixLength = random.below(this.#unsyncedChanges.length + 1);
+    this.#unsyncedChanges.forEach((change, index) => {
+      const isKept = mode === 1 ? index < prefixLength : random.below(2) === 0;
+      if (isKept) applyChange(this.#durableEntries, change);
     });
   }
 }
 
-function applyTo(entries: Map<string, SimEntry>, change: EntryChange): void {
+function applyChange(entries: Map<string, SimEntry>, change: EntryChange): void {
   if (change.unset !== undefined) entries.delete(change.unset);
   if (change.set !== undefined) entries.set(change.set.name, change.set.entry);
 }

@@ -27,8 +27,8 @@ export interface DiskSessionOptions {
 
 export class DiskSession implements Disk, FileSession {
   readonly #options: DiskSessionOptions;
-  #alive = true;
-  #locked = false;
+  #isAlive = true;
+  #isLocked = false;
   readonly #openFiles = new Set<SimFile>();
 
   constructor(options: DiskSessionOptions) {
@@ -36,7 +36,7 @@ export class DiskSession implements Disk, FileSession {
   }
 
   kill(): void {
-    this.#alive = false;
+    this.#isAlive = false;
   }
 
   lock(): Promise<ReleaseLock> {
@@ -81,10 +81,10 @@ export class DiskSession implements Disk, FileSession {
       const source = this.#options.namespace.locate(from);
       const target = this.#options.namespace.locate(to);
       const entry = source.parent.get(source.name);
-      const replaced = target.parent.get(target.name);
+      const existing = target.parent.get(target.name);
       if (entry === undefined) throw new StoreError('DISK_NOT_FOUND', `${from}: no such file`);
-      if (entry === replaced) return;
-      if (replaced !== undefined && (replaced.kind !== entry.kind || !isReplaceable(replaced))) {
+      if (entry === existing) return;
+      if (existing !== undefined && (existing.kind !== entry.kind || !isReplaceable(existing))) {
         throw new StoreError(
           'DISK_WRITE_FAILED',
           `${to}: cannot be replaced: it is a non-empty folder or of a different type`,
@@ -140,7 +140,7 @@ export class DiskSession implements Disk, FileSession {
     return this.#openFiles;
   }
 
-  fileClosed(file: SimFile): void {
+  onFileClosed(file: SimFile): void {
     this.#openFiles.delete(file);
   }
 
@@ -151,7 +151,7 @@ export class DiskSession implements Disk, FileSession {
 
   /** Runs one operation synchronously. Throws if a fault is injected into it. */
   performSync<Result>(step: DiskStep<Result>): Result {
-    if (!this.#alive) throw this.crashedError(step.path);
+    if (!this.#isAlive) throw this.crashedError(step.path);
     const failure = this.#options.admit(step.operation, step.path);
     if (!this.isAlive) throw this.crashedError(step.path);
     if (failure !== undefined) throw failure.error;
@@ -160,7 +160,7 @@ export class DiskSession implements Disk, FileSession {
   }
 
   get isAlive(): boolean {
-    return this.#alive;
+    return this.#isAlive;
   }
 
   /** Handles a call made after the crash: rejects or never settles, depending on `afterCrash`. */
@@ -186,13 +186,13 @@ export class DiskSession implements Disk, FileSession {
   }
 
   async #run<Result>(step: DiskStep<Result>): Promise<Result> {
-    if (!this.#alive) return await this.failAfterCrash(step.path);
+    if (!this.#isAlive) return await this.failAfterCrash(step.path);
     checkDiskPath(step.path);
     const failure = this.#options.admit(step.operation, step.path);
     return await new Promise((resolve, reject) => {
       if (!this.isAlive) return;
       this.#options.schedule(step.operation, step.bytes ?? 0, () => {
-        if (!this.#alive) return;
+        if (!this.#isAlive) return;
         this.#options.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
         if (failure !== undefined) {
           step.onFailure?.(failure);
@@ -208,13 +208,13 @@ export class DiskSession implements Disk, FileSession {
   }
 
   #takeLock(): ReleaseLock {
-    if (this.#locked) {
+    if (this.#isLocked) {
       throw new StoreError('DIRECTORY_LOCKED', 'the data directory is held by another simulated process');
     }
-    this.#locked = true;
+    this.#isLocked = true;
     let isHeld = true;
     return () => {
-      if (isHeld) this.#locked = false;
+      if (isHeld) this.#isLocked = false;
       isHeld = false;
       return Promise.resolve();
     };

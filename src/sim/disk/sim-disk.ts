@@ -44,7 +44,7 @@ export interface CrashOptions {
 }
 
 /** A hook that runs before a disk operation. It may throw `SimulatedCrash` to cut the power, or a `StoreError` to fail the operation. */
-export type BeforeOperation = (operation: DiskOperation, path: string, index: number) => void;
+export type BeforeOperationHook = (operation: DiskOperation, path: string, index: number) => void;
 
 /** The durable content of a disk at some time. */
 export type DiskSnapshot = SimDirectory & { readonly __brand: 'DiskSnapshot' };
@@ -53,7 +53,7 @@ export class SimDisk implements Disk {
   /** The size of the disk. Writes that would exceed it fail with `DISK_FULL`. May be changed at any time. */
   capacityBytes: number;
   /** Called before every operation; `index` counts from 0 since the disk was created. */
-  beforeOperation: BeforeOperation | undefined;
+  beforeOperation: BeforeOperationHook | undefined;
   /** If set, fsyncs of files under this folder succeed but make nothing durable, as on some drives. The empty string matches all files. */
   ignoredSyncFolder: string | undefined;
   /** What happens to unsynced data when `beforeOperation` throws `SimulatedCrash`. */
@@ -62,7 +62,7 @@ export class SimDisk implements Disk {
   readonly #namespace: SimNamespace;
   readonly #faults = new DiskFaults();
   #session: DiskSession;
-  #operations = 0;
+  #operationCount = 0;
   readonly #crashWaiters: (() => void)[] = [];
 
   constructor(options: SimDiskOptions = {}) {
@@ -73,8 +73,8 @@ export class SimDisk implements Disk {
   }
 
   /** The number of requested operations, including failed ones. */
-  get operations(): number {
-    return this.#operations;
+  get operationCount(): number {
+    return this.#operationCount;
   }
 
   /** The total size of all files. A file with several hard links counts once, and a removed file counts while it is open. */
@@ -146,7 +146,7 @@ export class SimDisk implements Disk {
 
   /** Writes a file, creating its parent folders. The change is durable immediately. */
   writeNow(path: string, bytes: Uint8Array): void {
-    this.#namespace.ensureFile(path).editBoth((content) => {
+    this.#namespace.ensureFile(path).editDurably((content) => {
       content.truncate(0);
       content.write(bytes, 0);
     });
@@ -161,7 +161,7 @@ export class SimDisk implements Disk {
 
   /** Flips the bits of `mask` in one byte, both in the written and in the durable content. */
   corrupt(path: string, offset: number, mask: number): void {
-    this.#requireFile(path).editBoth((content) => {
+    this.#requireFile(path).editDurably((content) => {
       if (offset >= content.length) return;
       const byte = new Uint8Array(1);
       content.read(byte, offset);
@@ -171,7 +171,7 @@ export class SimDisk implements Disk {
 
   /** Truncates a file. The change is durable immediately. */
   truncateNow(path: string, length: number): void {
-    this.#requireFile(path).editBoth((content) => content.truncate(length));
+    this.#requireFile(path).editDurably((content) => content.truncate(length));
   }
 
   /**
@@ -225,12 +225,12 @@ export class SimDisk implements Disk {
   }
 
   #newSession(): DiskSession {
-    const microtask = (_operation: DiskOperation, _bytes: number, complete: () => void): void => {
+    const scheduleMicrotask = (_operation: DiskOperation, _bytes: number, complete: () => void): void => {
       void Promise.resolve().then(complete);
     };
     return new DiskSession({
       namespace: this.#namespace,
-      schedule: this.#options.schedule ?? microtask,
+      schedule: this.#options.schedule ?? scheduleMicrotask,
       observe: this.#options.observe ?? (() => undefined),
       afterCrash: this.#options.afterCrash ?? 'reject',
       freeBytes: () => this.#freeBytes(),
@@ -241,7 +241,7 @@ export class SimDisk implements Disk {
 
   /** Counts an operation, calls `beforeOperation`, and returns the failure to inject, if any. */
   #admit(operation: DiskOperation, path: string): ReturnType<DiskFaults['take']> {
-    const index = this.#operations++;
+    const index = this.#operationCount++;
     try {
       this.beforeOperation?.(operation, path, index);
     } catch (error) {

@@ -29,21 +29,21 @@ export interface FileSession {
   performSync<Result>(step: DiskStep<Result>): Result;
   /** The result of any call after the crash: a promise that rejects or never settles. */
   failAfterCrash(path: string): Promise<never>;
-  fileClosed(file: SimFile): void;
+  onFileClosed(file: SimFile): void;
 }
 
 export class SimFile implements DiskFile {
   readonly path: string;
   readonly #session: FileSession;
   readonly inode: SimInode;
-  readonly #writable: boolean;
-  #open = true;
+  readonly #isWritable: boolean;
+  #isOpen = true;
 
-  constructor(session: FileSession, path: string, inode: SimInode, writable: boolean) {
+  constructor(session: FileSession, path: string, inode: SimInode, isWritable: boolean) {
     this.#session = session;
     this.path = path;
     this.inode = inode;
-    this.#writable = writable;
+    this.#isWritable = isWritable;
   }
 
   size(): Promise<number> {
@@ -60,7 +60,7 @@ export class SimFile implements DiskFile {
   }
 
   readSync(target: Uint8Array, position: number): number {
-    if (!this.#open) throw this.#closedError('read');
+    if (!this.#isOpen) throw this.#closedError('read');
     const effect = (): number => this.inode.written.read(target, position);
     return this.#session.performSync({
       operation: 'read',
@@ -76,18 +76,18 @@ export class SimFile implements DiskFile {
     if (!this.#session.isAlive) return await this.#session.failAfterCrash(this.path);
     const write = { chunks, position };
     const length = byteCount(chunks);
-    this.inode.begin(write);
+    this.inode.beginWrite(write);
     await this.#run({
       operation: 'write',
       position,
       bytes: length,
       effect: () => {
-        const growth = Math.max(0, position + length - this.inode.written.length);
-        const missing = growth - Math.min(growth, this.#session.freeBytes);
-        this.inode.complete(write, length - missing);
-        if (missing > 0) throw this.#fullError(position);
+        const growthBytes = Math.max(0, position + length - this.inode.written.length);
+        const shortfallBytes = growthBytes - Math.min(growthBytes, this.#session.freeBytes);
+        this.inode.completeWrite(write, length - shortfallBytes);
+        if (shortfallBytes > 0) throw this.#fullError(position);
       },
-      onFailure: (failure) => this.inode.complete(write, failure.bytesWritten),
+      onFailure: (failure) => this.inode.completeWrite(write, failure.bytesWritten),
     });
   }
 
@@ -108,23 +108,23 @@ export class SimFile implements DiskFile {
   }
 
   async close(): Promise<void> {
-    if (!this.#open) return;
-    this.#open = false;
-    this.#session.fileClosed(this);
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.#session.onFileClosed(this);
     await this.#session.perform({ operation: 'close', path: this.path, effect: () => undefined });
   }
 
   #run<Result>(step: Omit<DiskStep<Result>, 'path'>): Promise<Result> {
-    if (!this.#open) return Promise.reject(this.#closedError(step.operation));
+    if (!this.#isOpen) return Promise.reject(this.#closedError(step.operation));
     return this.#session.perform({ ...step, path: this.path });
   }
 
   #checkWritable(): void {
-    if (!this.#open || !this.#writable) throw this.#closedError('write');
+    if (!this.#isOpen || !this.#isWritable) throw this.#closedError('write');
   }
 
   #closedError(operation: DiskOperation): StoreError {
-    const state = this.#open ? 'open for reading only' : 'closed';
+    const state = this.#isOpen ? 'open for reading only' : 'closed';
     return new StoreError(
       defaultErrorCode(operation),
       `${this.path}: ${operation} failed because the file is ${state}`,

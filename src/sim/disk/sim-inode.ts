@@ -13,12 +13,12 @@ import type { Random } from '../../ports/random.ts';
 import { PagedBytes } from './paged-bytes.ts';
 
 /**
- * What happens to unsynced data in a crash. `lose` discards all of it, and `tear` preserves a random part. `keep` models a process crash:
+ * What happens to unsynced data in a crash. `lose` discards all of it, and `applyTornWrites` preserves a random part. `keep` models a process crash:
  * the data stays in the page cache, but a later power loss may still destroy it.
  */
 export type UnsyncedPolicy = 'lose' | 'tear' | 'keep';
 
-type Change = { readonly atMicros: number } & (
+type FileChange = { readonly atMicros: number } & (
   | { readonly kind: 'write'; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: 'truncate'; readonly length: number }
 );
@@ -33,12 +33,12 @@ export class SimInode {
   readonly kind = 'file';
   readonly written = new PagedBytes();
   readonly durable = new PagedBytes();
-  #unsynced: Change[] = [];
+  #unsyncedChanges: FileChange[] = [];
   /**
-   * The number of changes removed from the front of `#unsynced`. Counting them keeps the positions returned by `syncMark` valid while other
+   * The number of changes removed from the front of `#unsyncedChanges`. Counting them keeps the positions returned by `syncMark` valid while other
    * fsyncs finish.
    */
-  #settled = 0;
+  #flushedCount = 0;
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
   /** Time of the first write that will never become durable because its fsync failed. */
@@ -50,37 +50,37 @@ export class SimInode {
 
   /** Time of the oldest write that is not durable; undefined if all writes are durable. */
   get unsyncedSinceMicros(): number | undefined {
-    return this.#abandonedSinceMicros ?? this.#unsynced[0]?.atMicros;
+    return this.#abandonedSinceMicros ?? this.#unsyncedChanges[0]?.atMicros;
   }
 
   /** Registers a write as in flight. A crash may apply only a prefix of it. */
-  begin(write: WriteInFlight): void {
+  beginWrite(write: WriteInFlight): void {
     this.#inFlight.add(write);
   }
 
   /** Completes an in-flight write, applying at most its first `bytesMax` bytes. */
-  complete(write: WriteInFlight, bytesMax = Number.POSITIVE_INFINITY): void {
+  completeWrite(write: WriteInFlight, bytesMax = Number.POSITIVE_INFINITY): void {
     if (this.#inFlight.delete(write)) this.#apply(write, bytesMax);
   }
 
   truncate(length: number): void {
     this.written.truncate(length);
-    this.#unsynced.push({ kind: 'truncate', length, atMicros: this.#nowMicros() });
+    this.#unsyncedChanges.push({ kind: 'truncate', length, atMicros: this.#nowMicros() });
   }
 
   /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
-    return this.#settled + this.#unsynced.length;
+    return this.#flushedCount + this.#unsyncedChanges.length;
   }
 
   /** Makes the changes up to position `mark` (from `syncMark`) durable. */
   syncTo(mark: number): void {
-    for (const change of this.#take(mark)) applyTo(this.durable, change);
+    for (const change of this.#takeUnsynced(mark)) applyChange(this.durable, change);
   }
 
   /** Handles a failed fsync: the changes up to position `mark` stay readable but never become durable. */
   abandonTo(mark: number): void {
-    const first = this.#take(mark)[0];
+    const first = this.#takeUnsynced(mark)[0];
     this.#abandonedSinceMicros ??= first?.atMicros;
   }
 
@@ -91,8 +91,8 @@ export class SimInode {
     }
     this.#inFlight.clear();
     if (policy === 'keep') return;
-    if (policy === 'tear') tear(this.durable, this.#unsynced, random);
-    this.#unsynced = [];
+    if (policy === 'tear') applyTornWrites(this.durable, this.#unsyncedChanges, random);
+    this.#unsyncedChanges = [];
     this.#abandonedSinceMicros = undefined;
     this.written.copyFrom(this.durable);
   }
@@ -100,12 +100,12 @@ export class SimInode {
   /** Copies the durable content into a new file. */
   durableCopy(): SimInode {
     const copy = new SimInode();
-    copy.editBoth((content) => content.copyFrom(this.durable));
+    copy.editDurably((content) => content.copyFrom(this.durable));
     return copy;
   }
 
   /** Runs `edit` on both the written and the durable content, to inject corruption or set up a test without an fsync. */
-  editBoth(edit: (content: PagedBytes) => void): void {
+  editDurably(edit: (content: PagedBytes) => void): void {
     edit(this.written);
     edit(this.durable);
   }
@@ -114,36 +114,41 @@ export class SimInode {
     const bytes = concatenate(write.chunks, bytesMax);
     if (bytes.length === 0) return;
     this.written.write(bytes, write.position);
-    this.#unsynced.push({ kind: 'write', position: write.position, bytes, atMicros: this.#nowMicros() });
+    this.#unsyncedChanges.push({
+      kind: 'write',
+      position: write.position,
+      bytes,
+      atMicros: this.#nowMicros(),
+    });
   }
 
-  #take(mark: number): Change[] {
-    const count = Math.max(0, mark - this.#settled);
-    this.#settled += count;
-    return this.#unsynced.splice(0, count);
+  #takeUnsynced(mark: number): FileChange[] {
+    const count = Math.max(0, mark - this.#flushedCount);
+    this.#flushedCount += count;
+    return this.#unsyncedChanges.splice(0, count);
   }
 }
 
 /** Simulates a power loss by applying a random part of the unsynced changes: none, a prefix, or any subset. Writes may be torn. */
-function tear(content: PagedBytes, changes: readonly Change[], random: Random): void {
+function applyTornWrites(content: PagedBytes, changes: readonly FileChange[], random: Random): void {
   const mode = random.below(3);
   if (mode === 0) return;
   if (mode === 1) {
     const intactCount = random.below(changes.length + 1);
-    for (const change of changes.slice(0, intactCount)) applyTo(content, change);
+    for (const change of changes.slice(0, intactCount)) applyChange(content, change);
     const last = changes[intactCount];
     if (last?.kind === 'write') {
       content.write(last.bytes.subarray(0, random.below(last.bytes.length + 1)), last.position);
     }
     return;
   }
-  for (const change of changes) tearOne(content, change, random);
+  for (const change of changes) applyTornChange(content, change, random);
 }
 
-function tearOne(content: PagedBytes, change: Change, random: Random): void {
+function applyTornChange(content: PagedBytes, change: FileChange, random: Random): void {
   const mode = random.below(4);
   if (mode === 0) return;
-  if (mode === 1 || change.kind === 'truncate') return applyTo(content, change);
+  if (mode === 1 || change.kind === 'truncate') return applyChange(content, change);
   const { bytes, position } = change;
   const end = position + bytes.length;
   // The file system may have persisted the new file length but not the data. The missing bytes then read as zeros.
@@ -153,7 +158,7 @@ function tearOne(content: PagedBytes, change: Change, random: Random): void {
   if (to > from) content.write(bytes.subarray(from, to), position + from);
 }
 
-function applyTo(content: PagedBytes, change: Change): void {
+function applyChange(content: PagedBytes, change: FileChange): void {
   if (change.kind === 'write') content.write(change.bytes, change.position);
   else content.truncate(change.length);
 }
@@ -161,11 +166,11 @@ function applyTo(content: PagedBytes, change: Change): void {
 /** The first `bytesMax` bytes of the chunks, as a copy. */
 function concatenate(chunks: readonly Uint8Array[], bytesMax: number): Uint8Array {
   const bytes = new Uint8Array(Math.min(bytesMax, byteCount(chunks)));
-  let at = 0;
+  let offset = 0;
   for (const chunk of chunks) {
-    const part = chunk.subarray(0, bytes.length - at);
-    bytes.set(part, at);
-    at += part.length;
+    const part = chunk.subarray(0, bytes.length - offset);
+    bytes.set(part, offset);
+    offset += part.length;
   }
   return bytes;
 }

@@ -23,7 +23,7 @@ export class SimNamespace {
 
   /** Resolves a path to its parent directory and base name. Throws `DISK_NOT_FOUND` if the parent does not exist. */
   locate(path: string): SimLocation {
-    const names = split(path);
+    const names = splitPath(path);
     const name = names.pop();
     if (name === undefined) throw new StoreError('DISK_WRITE_FAILED', `${path}: the path has no file name`);
     let parent = this.root;
@@ -39,7 +39,7 @@ export class SimNamespace {
 
   entry(path: string): SimEntry | undefined {
     let entry: SimEntry = this.root;
-    for (const part of split(path)) {
+    for (const part of splitPath(path)) {
       const next: SimEntry | undefined = entry.kind === 'directory' ? entry.get(part) : undefined;
       if (next === undefined) return undefined;
       entry = next;
@@ -56,7 +56,7 @@ export class SimNamespace {
    * Returns the file at `path`. A missing file is created along with its parent directories, and the new entries are durable immediately.
    */
   ensureFile(path: string): SimInode {
-    const names = split(path);
+    const names = splitPath(path);
     const name = names.pop() ?? '';
     const parent = this.makeDirectory(names.join('/'), (folder) => folder.syncTo(folder.syncMark()));
     const existing = parent.get(name);
@@ -70,7 +70,7 @@ export class SimNamespace {
   /** Creates a directory and any missing parents. Calls `onCreated` with the parent of each new directory. */
   makeDirectory(path: string, onCreated: (parent: SimDirectory) => void): SimDirectory {
     let folder = this.root;
-    for (const part of split(path)) {
+    for (const part of splitPath(path)) {
       const entry = folder.get(part);
       if (entry?.kind === 'file')
         throw new StoreError('DISK_WRITE_FAILED', `${path}: ${part} is a file, not a directory`);
@@ -86,18 +86,18 @@ export class SimNamespace {
 
   /** Time of the oldest non-durable write to the files under `folder` whose names end in `suffix`; undefined if there is no such write. */
   unsyncedSinceMicros(folder: string, suffix: string): number | undefined {
-    let since: number | undefined;
+    let oldestMicros: number | undefined;
     walk(this.root, '', (path, inode) => {
       const micros = path.startsWith(folder) && path.endsWith(suffix) ? inode.unsyncedSinceMicros : undefined;
-      if (micros !== undefined && micros < (since ?? Infinity)) since = micros;
+      if (micros !== undefined && micros < (oldestMicros ?? Infinity)) oldestMicros = micros;
     });
-    return since;
+    return oldestMicros;
   }
 
   paths(): string[] {
-    const found: string[] = [];
-    walk(this.root, '', (path) => found.push(path));
-    return found.sort();
+    const paths: string[] = [];
+    walk(this.root, '', (path) => paths.push(path));
+    return paths.sort();
   }
 
   linkCount(inode: SimInode): number {
@@ -109,8 +109,8 @@ export class SimNamespace {
   }
 
   /** Total size of all files, including deleted files that are still open. */
-  usedBytes(open: Iterable<{ readonly inode: SimInode }>): number {
-    const inodes = new Set(Array.from(open, ({ inode }) => inode));
+  usedBytes(openFiles: Iterable<{ readonly inode: SimInode }>): number {
+    const inodes = new Set(Array.from(openFiles, ({ inode }) => inode));
     walk(this.root, '', (_path, inode) => void inodes.add(inode));
     return [...inodes].reduce((bytes, { written }) => bytes + written.length, 0);
   }
@@ -123,6 +123,6 @@ function walk(folder: SimDirectory, prefix: string, visit: (path: string, inode:
   }
 }
 
-function split(path: string): string[] {
+function splitPath(path: string): string[] {
   return path.split('/').filter((part) => part !== '' && part !== '.');
 }

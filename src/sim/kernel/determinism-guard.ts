@@ -22,14 +22,14 @@ export function withDeterminismGuard<Result>(body: () => Result): Result {
 
 /** Disables real clocks, randomness, timers and `fetch` until the returned function is called. */
 export function installDeterminismGuard(): Restore {
-  const restores = [
-    ...globalNames.map((name) => replace(globalThis, name, forbidden(name))),
-    replace(globalThis, 'Date', guardedDate(Date)),
-    ...guardedMethods().map(([path, target, name]) => replace(target, name, forbidden(path))),
-    ...Object.keys(operationClock).map((name) => replace(operationClock, name, () => 0)),
+  const restoreFunctions = [
+    ...globalNames.map((name) => replaceProperty(globalThis, name, throwingStub(name))),
+    replaceProperty(globalThis, 'Date', guardedDate(Date)),
+    ...guardedMethods().map(([path, target, name]) => replaceProperty(target, name, throwingStub(path))),
+    ...Object.keys(operationClock).map((name) => replaceProperty(operationClock, name, () => 0)),
   ];
   return () => {
-    for (const restore of restores.reverse()) restore();
+    for (const restore of restoreFunctions.reverse()) restore();
   };
 }
 
@@ -48,7 +48,7 @@ function guardedMethods(): [path: string, holder: object, name: string][] {
   return entries;
 }
 
-function forbidden(name: string): () => never {
+function throwingStub(name: string): () => never {
   return () => {
     const advice = "use the injected Clock or Random, or the simulated cluster's sleep, nowMs and random";
     throw new StoreError('INTERNAL', `${name} was called inside a simulation: ${advice}`);
@@ -56,21 +56,21 @@ function forbidden(name: string): () => never {
 }
 
 /** Wraps `Date` so that reading the current time throws. Conversions of explicit times still work. */
-function guardedDate(real: DateConstructor): DateConstructor {
-  return new Proxy(real, {
+function guardedDate(realDate: DateConstructor): DateConstructor {
+  return new Proxy(realDate, {
     construct(target, parameters: unknown[], newTarget) {
-      if (parameters.length === 0) forbidden('new Date()')();
+      if (parameters.length === 0) throwingStub('new Date()')();
       const date: unknown = Reflect.construct(target, parameters, newTarget);
-      return date instanceof real ? date : forbidden('new Date()')();
+      return date instanceof realDate ? date : throwingStub('new Date()')();
     },
-    apply: forbidden('Date()'),
+    apply: throwingStub('Date()'),
     get(target, name, receiver): unknown {
-      return name === 'now' ? forbidden('Date.now') : Reflect.get(target, name, receiver);
+      return name === 'now' ? throwingStub('Date.now') : Reflect.get(target, name, receiver);
     },
   });
 }
 
-function replace(target: object, name: string, value: unknown): Restore {
+function replaceProperty(target: object, name: string, value: unknown): Restore {
   const descriptor = Object.getOwnPropertyDescriptor(target, name);
   Object.defineProperty(target, name, { value, configurable: true, writable: true });
   return () => {

@@ -49,14 +49,14 @@ export function withRejectionHandler<Result>(
   onRejection: (reason: unknown) => void,
   body: () => Result,
 ): Result {
-  const others = process.listeners('unhandledRejection');
+  const savedListeners = process.listeners('unhandledRejection');
   process.removeAllListeners('unhandledRejection');
   process.on('unhandledRejection', onRejection);
   try {
     return body();
   } finally {
     process.off('unhandledRejection', onRejection);
-    for (const listener of others) process.on('unhandledRejection', listener);
+    for (const listener of savedListeners) process.on('unhandledRejection', listener);
   }
 }
 

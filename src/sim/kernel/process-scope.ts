@@ -12,7 +12,7 @@ export class ProcessScope {
   readonly #scheduler: Scheduler;
   #isAlive = true;
   #isPaused = false;
-  #waiting: (() => void)[] = [];
+  #queue: (() => void)[] = [];
   readonly #killListeners = new Set<() => void>();
 
   constructor(name: string, scheduler: Scheduler) {
@@ -25,8 +25,8 @@ export class ProcessScope {
   }
 
   /** The number of callbacks queued because of a pause. */
-  get waiting(): number {
-    return this.#waiting.length;
+  get queueLength(): number {
+    return this.#queue.length;
   }
 
   get isPaused(): boolean {
@@ -36,7 +36,7 @@ export class ProcessScope {
   /** Runs `callback` in this process. The callback is queued if the process is paused, and dropped if the process is dead. */
   enter(callback: () => void): void {
     if (!this.#isAlive) return;
-    if (this.#isPaused || this.#waiting.length > 0) this.#waiting.push(callback);
+    if (this.#isPaused || this.#queue.length > 0) this.#queue.push(callback);
     else callback();
   }
 
@@ -52,8 +52,8 @@ export class ProcessScope {
 
   #runNextQueued(): void {
     if (this.#isPaused) return;
-    this.#waiting.shift()?.();
-    if (this.#waiting.length > 0) this.#scheduler.after(1, () => this.#runNextQueued());
+    this.#queue.shift()?.();
+    if (this.#queue.length > 0) this.#scheduler.after(1, () => this.#runNextQueued());
   }
 
   /** Registers a callback to run when this process is killed. Returns a function that unregisters it. */
@@ -64,7 +64,7 @@ export class ProcessScope {
 
   kill(): void {
     this.#isAlive = false;
-    this.#waiting = [];
+    this.#queue = [];
     const listeners = [...this.#killListeners];
     this.#killListeners.clear();
     for (const callback of listeners) callback();

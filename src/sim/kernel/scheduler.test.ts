@@ -78,7 +78,7 @@ describe('Scheduler', () => {
         });
       }
       scheduler.run();
-      return { count, events: scheduler.events };
+      return { count, events: scheduler.eventCount };
     });
     assert.deepEqual(ran, { count: 10_000, events: 10_000 });
   });

@@ -32,10 +32,10 @@ export class Scheduler {
   readonly #tieBreakers: SimRandom;
   readonly #drain: Drain;
   #heap: SimEvent[] = [];
-  #cancelled = 0;
+  #cancelledCount = 0;
   #sequence = 0;
   #nowMicros = 0;
-  #events = 0;
+  #eventCount = 0;
   #stopped = false;
 
   constructor(options: {
@@ -54,13 +54,13 @@ export class Scheduler {
   }
 
   /** The number of events run so far. */
-  get events(): number {
-    return this.#events;
+  get eventCount(): number {
+    return this.#eventCount;
   }
 
   /** The number of scheduled events, excluding cancelled events. */
-  get pending(): number {
-    return this.#heap.length - this.#cancelled;
+  get pendingCount(): number {
+    return this.#heap.length - this.#cancelledCount;
   }
 
   /** Runs `callback` after a delay; fractions of a microsecond are rounded up. */
@@ -80,8 +80,9 @@ export class Scheduler {
     return () => {
       if (event.callback === undefined) return;
       event.callback = undefined;
-      this.#cancelled += 1;
-      if (this.#cancelled > sweepThreshold && this.#cancelled * 2 > this.#heap.length) this.#sweep();
+      this.#cancelledCount += 1;
+      if (this.#cancelledCount > sweepThreshold && this.#cancelledCount * 2 > this.#heap.length)
+        this.#sweep();
     };
   }
 
@@ -100,7 +101,7 @@ export class Scheduler {
     const deadline = options.deadlineMicros ?? Number.POSITIVE_INFINITY;
     this.#stopped = false;
     this.#drain();
-    let sameTime = 0;
+    let eventsAtSameTime = 0;
     for (;;) {
       if (options.until?.() === true) return 'done';
       const event = this.#heap[0];
@@ -112,18 +113,18 @@ export class Scheduler {
       this.#popFirst();
       const { callback } = event;
       if (callback === undefined) {
-        this.#cancelled -= 1;
+        this.#cancelledCount -= 1;
         continue;
       }
-      sameTime = event.atMicros === this.#nowMicros ? sameTime + 1 : 0;
-      if (sameTime > eventsPerMicrosecondMax) {
+      eventsAtSameTime = event.atMicros === this.#nowMicros ? eventsAtSameTime + 1 : 0;
+      if (eventsAtSameTime > eventsPerMicrosecondMax) {
         throw new StoreError(
           'INTERNAL',
           `livelock at ${this.#nowMicros} µs: events keep running without advancing virtual time`,
         );
       }
       this.#nowMicros = event.atMicros;
-      this.#events += 1;
+      this.#eventCount += 1;
       this.trace.add(event.atMicros);
       event.callback = undefined;
       callback();
@@ -133,10 +134,10 @@ export class Scheduler {
   }
 
   #sweep(): void {
-    const live = this.#heap.filter((event) => event.callback !== undefined);
+    const liveEvents = this.#heap.filter((event) => event.callback !== undefined);
     // A sorted array is a valid heap, and sorting is simpler than sifting each event.
-    this.#heap = live.sort((left, right) => (isBefore(left, right) ? -1 : 1));
-    this.#cancelled = 0;
+    this.#heap = liveEvents.sort((left, right) => (isBefore(left, right) ? -1 : 1));
+    this.#cancelledCount = 0;
   }
 
   #push(event: SimEvent): void {

@@ -40,9 +40,9 @@ export class SimClockHardware {
     this.#driftPerMillion = options.driftPerMillion ?? 0;
   }
 
-  /** Moves the wall clock forwards, or backwards if `byMs` is negative. */
-  jump(byMs: number): void {
-    this.#offsetMs += byMs;
+  /** Moves the wall clock forwards, or backwards if `deltaMs` is negative. */
+  jump(deltaMs: number): void {
+    this.#offsetMs += deltaMs;
   }
 
   /** Sets how far the wall clock is ahead of this machine's monotonic clock. */
@@ -96,7 +96,7 @@ export class SimClock implements Clock {
   }
 
   /** The number of timers that have neither fired nor been cancelled. */
-  get timers(): number {
+  get timerCount(): number {
     return this.#timers.size;
   }
 

@@ -36,42 +36,42 @@ export function runWorld<Result>(
 ): SimulationResult<Result> {
   const world = new SimulatedWorld({ ...options, drain: findWorkingDrain() });
   const { scheduler } = world;
-  const unhandled: unknown[] = [];
+  const unhandledRejections: unknown[] = [];
   // Holds the outcome of the flow; empty until the flow has settled.
-  const settled: (
+  const outcomes: (
     | { readonly ok: true; readonly result: Result }
     | { readonly ok: false; readonly error: unknown }
   )[] = [];
   withDeterminismGuard(() =>
     withRejectionHandler(
-      (reason) => unhandled.push(reason),
+      (reason) => unhandledRejections.push(reason),
       () => {
         body(world).then(
-          (result) => settled.push({ ok: true, result }),
-          (error: unknown) => settled.push({ ok: false, error }),
+          (result) => outcomes.push({ ok: true, result }),
+          (error: unknown) => outcomes.push({ ok: false, error }),
         );
-        const isDone = (): boolean => settled.length > 0 || unhandled.length > 0;
+        const isDone = (): boolean => outcomes.length > 0 || unhandledRejections.length > 0;
         const until = (): boolean => isDone() || world.hasWaiters;
         for (;;) {
-          const end = scheduler.run({ until, deadlineMicros: virtualMicrosMax });
-          if (end !== 'done') {
+          const stopReason = scheduler.run({ until, deadlineMicros: virtualMicrosMax });
+          if (stopReason !== 'done') {
             const rule =
               'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +
               'that never settles';
-            const summary = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${end})`;
+            const summary = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${stopReason})`;
             throw new StoreError('INTERNAL', `${summary}. ${rule}`);
           }
           if (isDone()) break;
-          world.endEvent();
+          world.resumeNextWaiter();
         }
       },
     ),
   );
-  if (unhandled.length > 0) {
-    const message = `unhandled promise rejection: ${errorMessageOf(unhandled[0])}`;
-    throw new StoreError('INTERNAL', message, { cause: unhandled[0] });
+  if (unhandledRejections.length > 0) {
+    const message = `unhandled promise rejection: ${errorMessageOf(unhandledRejections[0])}`;
+    throw new StoreError('INTERNAL', message, { cause: unhandledRejections[0] });
   }
-  const outcome = settled[0];
+  const outcome = outcomes[0];
   if (outcome === undefined)
     throw new StoreError('INTERNAL', 'the simulation ended before its scenario returned a result');
   if (!outcome.ok) throw outcome.error;
@@ -79,6 +79,6 @@ export function runWorld<Result>(
     result: outcome.result,
     traceHash: scheduler.trace.toString(),
     virtualMicros: scheduler.nowMicros,
-    events: scheduler.events,
+    events: scheduler.eventCount,
   };
 }

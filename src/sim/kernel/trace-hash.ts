@@ -31,10 +31,10 @@ export class TraceHash {
 
   /** 16 hexadecimal digits. */
   toString(): string {
-    return hex(this.#high) + hex(this.#low);
+    return toHex(this.#high) + toHex(this.#low);
   }
 }
 
-function hex(word: number): string {
+function toHex(word: number): string {
   return (word >>> 0).toString(16).padStart(8, '0');
 }

@@ -66,11 +66,11 @@ export class TraceLog {
   }
 
   /** Writes a line for a frame. Its `node` is the receiver if the frame arrived, and otherwise the sender. */
-  addFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
-    const at = what === 'arrived' ? to : from;
+  addFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
+    const node = event === 'arrived' ? to : from;
     // A trace shows no tokens, so any partitioner will do.
     const fields = traceFields(decodeMessage(frame, murmur3));
-    this.add('frame', at, { what, from, to, bytes: frame.length, ...fields });
+    this.add('frame', node, { what: event, from, to, bytes: frame.length, ...fields });
   }
 }
 
@@ -88,8 +88,8 @@ function traceFields(message: Message): TraceFields {
   const id = `${message.header.incarnation}/${message.header.sequence}`;
   if (message.type === 'reply') {
     const { reply } = message;
-    const refused = ('refusals' in reply && reply.refusals.length) || undefined;
-    return { id, reply: reply.kind, refused };
+    const refusalCount = ('refusals' in reply && reply.refusals.length) || undefined;
+    return { id, reply: reply.kind, refused: refusalCount };
   }
   const { request } = message;
   switch (request.kind) {

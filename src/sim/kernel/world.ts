@@ -1,7 +1,7 @@
 /**
  * The shared environment of one simulation run: virtual time, randomness and observers.
  *
- * Two drivers can run it. `runWorld` (simulation.ts) is one synchronous call and requires Node.js. `PacedRun` (paced-run.ts) yields to the
+ * Two drivers can run it. `runWorld` (simulation.ts) is one synchronous call and requires Node.js. `InteractiveRun` (interactive-run.ts) yields to the
  * real event loop after each event, so it also works in a browser. A seed gives the same history with both.
  */
 
@@ -48,7 +48,7 @@ export class SimulatedWorld implements World {
   readonly narrator: Narrator | undefined;
   readonly traceLog: TraceLog | undefined;
   readonly otherRelease: OtherRelease | undefined;
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
 
   constructor(options: {
     readonly seed: number;
@@ -83,17 +83,17 @@ export class SimulatedWorld implements World {
 
   afterEvent(): Promise<void> {
     return new Promise((resolve) => {
-      this.#waiting.push(resolve);
+      this.#waiters.push(resolve);
     });
   }
 
   /** Whether any caller is waiting in `afterEvent`. */
   get hasWaiters(): boolean {
-    return this.#waiting.length > 0;
+    return this.#waiters.length > 0;
   }
 
   /** Resumes the first caller waiting in `afterEvent`. The driver calls this between events. */
-  endEvent(): void {
-    this.#waiting.shift()?.();
+  resumeNextWaiter(): void {
+    this.#waiters.shift()?.();
   }
 }

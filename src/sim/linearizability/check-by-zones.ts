@@ -40,15 +40,18 @@ export function checkByZones(operations: readonly RegisterOperation[]): Register
     if (write !== undefined && endOf(read) < write.startMicros) {
       return violation([read, write], `#${read.id} read the value of #${write.id} before that write started`);
     }
-    extend(cluster, read);
+    extendZone(cluster, read);
   }
   return checkClusters([...clusters.values()]);
 }
 
 function buildClusters(operations: readonly RegisterOperation[]): Map<string | undefined, Cluster> {
-  const before = { micros: Number.NEGATIVE_INFINITY, operation: undefined };
+  const beginningOfTime = { micros: Number.NEGATIVE_INFINITY, operation: undefined };
   const clusters = new Map<string | undefined, Cluster>([
-    [undefined, { value: undefined, write: undefined, earliestEnd: before, latestStart: before }],
+    [
+      undefined,
+      { value: undefined, write: undefined, earliestEnd: beginningOfTime, latestStart: beginningOfTime },
+    ],
   ]);
   for (const write of operations) {
     if (write.kind !== 'write') continue;
@@ -64,7 +67,7 @@ function buildClusters(operations: readonly RegisterOperation[]): Map<string | u
   return clusters;
 }
 
-function extend(cluster: Cluster, read: RegisterOperation): void {
+function extendZone(cluster: Cluster, read: RegisterOperation): void {
   const end = endOf(read);
   if (end < cluster.earliestEnd.micros) cluster.earliestEnd = { micros: end, operation: read };
   if (read.startMicros > cluster.latestStart.micros) {
@@ -79,9 +82,9 @@ function extend(cluster: Cluster, read: RegisterOperation): void {
  */
 function checkClusters(clusters: Cluster[]): RegisterVerdict {
   clusters.sort((left, right) => left.earliestEnd.micros - right.earliestEnd.micros);
-  const latest = computePrefixLatest(clusters);
+  const latestByPrefix = computePrefixLatest(clusters);
   for (const cluster of clusters) {
-    const other = latest[countEndingBefore(clusters, cluster.latestStart.micros) - 1];
+    const other = latestByPrefix[countEndingBefore(clusters, cluster.latestStart.micros) - 1];
     if (other === undefined || other === cluster) continue;
     if (cluster.earliestEnd.micros < other.latestStart.micros) return describeConflict(other, cluster);
   }
@@ -111,15 +114,16 @@ function countEndingBefore(clusters: readonly Cluster[], micros: number): number
   return low;
 }
 
-function describeConflict(one: Cluster, other: Cluster): RegisterVerdict {
-  const [earlier, later] = one.earliestEnd.micros <= other.earliestEnd.micros ? [one, other] : [other, one];
-  const ended = later.earliestEnd.operation;
-  const started = earlier.latestStart.operation;
+function describeConflict(first: Cluster, second: Cluster): RegisterVerdict {
+  const [earlier, later] =
+    first.earliestEnd.micros <= second.earliestEnd.micros ? [first, second] : [second, first];
+  const endedOperation = later.earliestEnd.operation;
+  const startedOperation = earlier.latestStart.operation;
   const message =
     `${describeZoneEdge(later, 'end')} had ended before ${describeZoneEdge(earlier, 'start')} started, but ` +
     `${describeZoneEdge(earlier, 'end')} had ended before ${describeZoneEdge(later, 'start')} started, ` +
     'so neither value can be ordered before the other';
-  return violation([ended ?? started, started ?? ended], message);
+  return violation([endedOperation ?? startedOperation, startedOperation ?? endedOperation], message);
 }
 
 function describeZoneEdge(cluster: Cluster, edge: 'end' | 'start'): string {

@@ -40,12 +40,12 @@ export function formatHistoryJson(operations: readonly Operation[]): string {
 
 /** Assigns client numbers: each operation goes to the first client that is idle when the operation starts. */
 function assignClients(operations: readonly Operation[]): Map<number, number> {
-  const freeFromMicros: number[] = [];
+  const idleSinceMicros: number[] = [];
   const clients = new Map<number, number>();
   for (const operation of operations) {
-    const free = freeFromMicros.findIndex((micros) => micros < operation.startMicros);
-    const client = free < 0 ? freeFromMicros.length : free;
-    freeFromMicros[client] = mayStillTakeEffect(operation)
+    const idleIndex = idleSinceMicros.findIndex((micros) => micros < operation.startMicros);
+    const client = idleIndex < 0 ? idleSinceMicros.length : idleIndex;
+    idleSinceMicros[client] = mayStillTakeEffect(operation)
       ? Number.POSITIVE_INFINITY
       : (operation.end?.micros ?? Number.POSITIVE_INFINITY);
     clients.set(operation.id, client);
@@ -74,8 +74,8 @@ function formatOutput(operation: Operation): Readonly<Record<string, string | nu
       return { kind: outcome.kind, dot: formatDot(outcome.dot) };
     case 'found': {
       const { value, dot } = outcome.version;
-      const writer = parseWriterId(value);
-      return { kind: 'found', value: writer === undefined ? null : String(writer), dot: formatDot(dot) };
+      const writerId = parseWriterId(value);
+      return { kind: 'found', value: writerId === undefined ? null : String(writerId), dot: formatDot(dot) };
     }
     case 'missing':
       return {

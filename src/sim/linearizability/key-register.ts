@@ -35,7 +35,7 @@ interface TimestampedWrite {
 export interface OvertakenWrite {
   readonly id: number;
   readonly dot: Dot;
-  readonly by: { readonly operation: Operation; readonly dot: Dot };
+  readonly newerVersion: { readonly operation: Operation; readonly dot: Dot };
 }
 
 /** The history of one key as a register. Construct it from all operations on the key, sorted by start time. */
@@ -45,9 +45,9 @@ export class KeyRegister {
   readonly #timeline: VersionTimeline;
 
   constructor(operations: readonly Operation[]) {
-    const answered = operations.filter(isAnsweredRead);
-    this.#writes = collectTimestampedWrites(operations, answered);
-    this.#reads = answered.map((read) => ({
+    const answeredReads = operations.filter(isAnsweredRead);
+    this.#writes = collectTimestampedWrites(operations, answeredReads);
+    this.#reads = answeredReads.map((read) => ({
       id: read.id,
       kind: 'read',
       value: formatOptionalDot(returnedDot(read)),
@@ -67,18 +67,22 @@ export class KeyRegister {
 
   /** Like `operations`, but overtaken writes have no lower bound on their start time, so they can be ordered before earlier operations. */
   operationsInTimestampOrder(): RegisterOperation[] {
-    const overtaken = new Set(this.overtakenWrites().map((write) => write.dot));
+    const overtakenDots = new Set(this.overtakenWrites().map((write) => write.dot));
     const writes = this.#writes.map((write) => {
       const operation = toRegisterWrite(write);
-      return overtaken.has(write.dot) ? { ...operation, startMicros: Number.NEGATIVE_INFINITY } : operation;
+      return overtakenDots.has(write.dot)
+        ? { ...operation, startMicros: Number.NEGATIVE_INFINITY }
+        : operation;
     });
     return [...writes, ...this.#reads];
   }
 
   overtakenWrites(): OvertakenWrite[] {
     return this.#writes.flatMap(({ id, dot, startMicros }) => {
-      const known = this.#timeline.newestBefore(startMicros);
-      return known !== undefined && compareDots(dot, known.dot) < 0 ? [{ id, dot, by: known }] : [];
+      const newest = this.#timeline.newestBefore(startMicros);
+      return newest !== undefined && compareDots(dot, newest.dot) < 0
+        ? [{ id, dot, newerVersion: newest }]
+        : [];
     });
   }
 }

@@ -36,15 +36,17 @@ export function canEarlierReleaseRead(frame: Uint8Array, level: number): boolean
   if (!isRequest && frame[1] !== clusterRecordKinds.reply) return true;
   const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutBytes : 0)));
   const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: WireRecord };
-  const records = [record, accepted].map((sent) => sent?.later ?? sent ?? {});
-  const isRejected = (sent: WireRecord | undefined): boolean =>
-    level === firstLevel ? sent?.later !== undefined : (sent?.later?.level ?? firstLevel) > level;
+  const records = [record, accepted].map((wireRecord) => wireRecord?.later ?? wireRecord ?? {});
+  const isRejected = (wireRecord: WireRecord | undefined): boolean =>
+    level === firstLevel ? wireRecord?.later !== undefined : (wireRecord?.later?.level ?? firstLevel) > level;
   if (isRejected(record) || isRejected(accepted)) return false;
-  const known = fieldsByLevel.slice(0, level).flat();
-  const unknown = records.flatMap((each) => Object.keys(each)).find((field) => !known.includes(field));
-  if (unknown === undefined) return true;
+  const knownFields = fieldsByLevel.slice(0, level).flat();
+  const unknownField = records
+    .flatMap((fields) => Object.keys(fields))
+    .find((field) => !knownFields.includes(field));
+  if (unknownField === undefined) return true;
   throw new StoreError(
     'INTERNAL',
-    `an earlier release would silently drop the cluster record field "${unknown}"`,
+    `an earlier release would silently drop the cluster record field "${unknownField}"`,
   );
 }

@@ -22,11 +22,11 @@ export interface ConnectionNetwork {
   readonly random: SimRandom;
   framesSent: number;
   framesDelivered: number;
-  link(from: NodeId, to: NodeId): LinkConditions;
-  blockedBetween(from: NodeId, to: NodeId): BlockMode | undefined;
+  getLinkConditions(from: NodeId, to: NodeId): LinkConditions;
+  getBlockMode(from: NodeId, to: NodeId): BlockMode | undefined;
   isPairBlocked(connection: SimConnection): boolean;
   /** Returns a random one-way delay for a frame. */
-  delayMicros(from: NodeId, to: NodeId): number;
+  drawDelayMicros(from: NodeId, to: NodeId): number;
   /** Reports what happened to a frame to the run's readable log (the narrator) and its JSON trace. */
   traceFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void;
   onFrameCut(connection: SimConnection): void;
@@ -43,9 +43,9 @@ export interface Endpoint {
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
   isMember(id: NodeId): boolean;
-  nonMemberPolicyFor(nonMember: Endpoint): UnknownPeerInfo;
+  classifyNonMember(nonMember: Endpoint): UnknownPeerInfo;
   isCompatibleWith(peer: Endpoint): boolean;
-  offerTo(peer: Endpoint): ClusterOffer | undefined;
+  createOffer(peer: Endpoint): ClusterOffer | undefined;
   considerOffer(peer: Endpoint, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;
   isSameCluster(peer: Endpoint): boolean;
   checkIncarnation(peer: PeerInfo): IncarnationRefusal | undefined;
@@ -70,7 +70,7 @@ export interface ConnectionEnd {
 }
 
 /** A reordered frame is late by up to this multiple of its normal delay. */
-const reorderDelaysMax = 10;
+const reorderDelayFactorMax = 10;
 
 export class SimConnection {
   readonly ends: readonly [dialer: ConnectionEnd, acceptor: ConnectionEnd];
@@ -82,7 +82,7 @@ export class SimConnection {
 
   constructor(network: ConnectionNetwork, dialer: Endpoint, acceptor: Endpoint) {
     this.#network = network;
-    this.ends = [newEnd(dialer), newEnd(acceptor)];
+    this.ends = [createEnd(dialer), createEnd(acceptor)];
   }
 
   /** Whether the process at one end has died without closing the connection. */
@@ -105,8 +105,8 @@ export class SimConnection {
     return this.ends[0].transport.id === id || this.ends[1].transport.id === id;
   }
 
-  connects(one: NodeId, other: NodeId): boolean {
-    return this.hasNode(one) && this.hasNode(other) && one !== other;
+  connects(left: NodeId, right: NodeId): boolean {
+    return this.hasNode(left) && this.hasNode(right) && left !== right;
   }
 
   /**
@@ -115,8 +115,10 @@ export class SimConnection {
    */
   establish(): void {
     const [dialer, acceptor] = this.ends;
-    const forwardDelay = (): number => this.#network.delayMicros(dialer.transport.id, acceptor.transport.id);
-    const returnDelay = (): number => this.#network.delayMicros(acceptor.transport.id, dialer.transport.id);
+    const forwardDelay = (): number =>
+      this.#network.drawDelayMicros(dialer.transport.id, acceptor.transport.id);
+    const returnDelay = (): number =>
+      this.#network.drawDelayMicros(acceptor.transport.id, dialer.transport.id);
     const { scheduler } = this.#network;
     scheduler.after(limits.handshakeTimeoutMs * 1_000, () => this.#fail());
     this.#sendHello(dialer, acceptor, forwardDelay(), () => {
@@ -135,20 +137,20 @@ export class SimConnection {
     scheduler.after(delayMicros, () => {
       const { transport } = to;
       if (!this.#canConnect(to)) return this.#fail();
-      const delay = this.#network.delayMicros(transport.id, from.transport.id);
+      const delay = this.#network.drawDelayMicros(transport.id, from.transport.id);
       if (to === this.ends[1])
-        transport.considerOffer(from.transport, from.transport.offerTo(transport), 'inbound');
+        transport.considerOffer(from.transport, from.transport.createOffer(transport), 'inbound');
       if (!transport.isSameCluster(from.transport)) {
-        const offer = transport.offerTo(from.transport);
+        const offer = transport.createOffer(from.transport);
         if (to === this.ends[1])
           scheduler.after(delay, () => from.transport.considerOffer(transport, offer, 'outbound'));
         return this.#fail();
       }
       const isMember = transport.isMember(from.transport.id);
-      const { region, since } = isMember ? {} : transport.nonMemberPolicyFor(from.transport);
+      const { region, since: recordVersion } = isMember ? {} : transport.classifyNonMember(from.transport);
       if (!isMember && region === undefined) {
-        if (since !== undefined)
-          scheduler.after(delay, () => from.transport.onUnknownToPeer(transport.id, since));
+        if (recordVersion !== undefined)
+          scheduler.after(delay, () => from.transport.onUnknownToPeer(transport.id, recordVersion));
         return this.#fail();
       }
       if (!transport.isCompatibleWith(from.transport)) return this.#fail();
@@ -163,17 +165,17 @@ export class SimConnection {
     });
   }
 
-  #open(backMicros: number): void {
+  #open(returnDelayMicros: number): void {
     const [dialer, acceptor] = this.ends;
     const { scheduler } = this.#network;
     // Set this before notifying the acceptor, which may send immediately. Its frames must not arrive before the dialer's end is open.
-    dialer.opensAtMicros = scheduler.nowMicros + backMicros;
+    dialer.opensAtMicros = scheduler.nowMicros + returnDelayMicros;
     const isOpen = this.#canConnect(dialer) && acceptor.transport.accept(this, acceptor, dialer.transport);
     if (!isOpen) return this.#fail();
     this.#isEstablished = true;
     scheduler.at(dialer.opensAtMicros, () => {
       if (acceptor.isOpen && dialer.transport.accept(this, dialer, acceptor.transport)) return;
-      this.#close();
+      this.#abortHalfOpen();
     });
   }
 
@@ -182,15 +184,15 @@ export class SimConnection {
   }
 
   /** If set, the connection is reset halfway through the next frame. The sender's `send` still succeeds. */
-  set cutsNextFrame(cuts: boolean) {
-    this.#cutsNextFrame = cuts;
+  set cutsNextFrame(shouldCut: boolean) {
+    this.#cutsNextFrame = shouldCut;
   }
 
   /** Sends a frame to the other end, subject to the link's delays and faults. Returns false if the link refuses the frame. */
   send(from: ConnectionEnd, frame: Uint8Array): boolean {
     const network = this.#network;
     const to = this.#otherEnd(from);
-    const link = network.link(from.transport.id, to.transport.id);
+    const link = network.getLinkConditions(from.transport.id, to.transport.id);
     if (link.refusePerMillion > 0 && network.random.chance(link.refusePerMillion)) return false;
     network.framesSent += 1;
     if (this.#cutsNextFrame) {
@@ -203,10 +205,10 @@ export class SimConnection {
       network.traceFrame('lost', from.transport.id, to.transport.id, frame);
       return true;
     }
-    const blocked = network.blockedBetween(from.transport.id, to.transport.id);
-    network.traceFrame(blocked ?? 'sent', from.transport.id, to.transport.id, frame);
-    if (blocked === 'hold') to.heldFrames.push(frame);
-    if (blocked !== undefined) return true;
+    const blockMode = network.getBlockMode(from.transport.id, to.transport.id);
+    network.traceFrame(blockMode ?? 'sent', from.transport.id, to.transport.id, frame);
+    if (blockMode === 'hold') to.heldFrames.push(frame);
+    if (blockMode !== undefined) return true;
     this.#deliver(from, to, frame);
     if (link.duplicatePerMillion > 0 && network.random.chance(link.duplicatePerMillion)) {
       this.#deliver(from, to, frame);
@@ -215,7 +217,7 @@ export class SimConnection {
   }
 
   /** Delivers the held frames that `from` sent during a network partition. Called when the partition heals. */
-  releaseHeld(from: NodeId): void {
+  releaseHeldFrames(from: NodeId): void {
     for (const end of this.ends) {
       if (end.transport.id === from) continue;
       for (const frame of end.heldFrames.splice(0)) this.#deliver(this.#otherEnd(end), end, frame);
@@ -243,10 +245,10 @@ export class SimConnection {
 
   /** Closes the connection from one end. The other end is notified after the network delay. */
   closeFrom(end: ConnectionEnd, reason: string): void {
-    const other = this.#otherEnd(end);
+    const otherEnd = this.#otherEnd(end);
     end.isOpen = false;
-    const delay = this.#network.delayMicros(end.transport.id, other.transport.id);
-    this.#network.scheduler.after(delay, () => this.close(other, reason));
+    const delay = this.#network.drawDelayMicros(end.transport.id, otherEnd.transport.id);
+    this.#network.scheduler.after(delay, () => this.close(otherEnd, reason));
   }
 
   #otherEnd(end: ConnectionEnd): ConnectionEnd {
@@ -256,16 +258,16 @@ export class SimConnection {
   #deliver(from: ConnectionEnd, to: ConnectionEnd, frame: Uint8Array): void {
     const network = this.#network;
     const { scheduler, random } = network;
-    const link = network.link(from.transport.id, to.transport.id);
-    const delay = network.delayMicros(from.transport.id, to.transport.id);
-    let arrival = Math.max(scheduler.nowMicros + delay, to.opensAtMicros + 1);
+    const link = network.getLinkConditions(from.transport.id, to.transport.id);
+    const delay = network.drawDelayMicros(from.transport.id, to.transport.id);
+    let arrivalMicros = Math.max(scheduler.nowMicros + delay, to.opensAtMicros + 1);
     if (link.reorderPerMillion > 0 && random.chance(link.reorderPerMillion)) {
-      arrival += random.below(reorderDelaysMax * delay + 1);
+      arrivalMicros += random.below(reorderDelayFactorMax * delay + 1);
     } else {
-      arrival = Math.max(arrival, to.lastArrivalMicros + 1);
-      to.lastArrivalMicros = arrival;
+      arrivalMicros = Math.max(arrivalMicros, to.lastArrivalMicros + 1);
+      to.lastArrivalMicros = arrivalMicros;
     }
-    scheduler.at(arrival, () => {
+    scheduler.at(arrivalMicros, () => {
       to.transport.scope.enter(() => {
         if (!to.isOpen) return;
         network.framesDelivered += 1;
@@ -284,7 +286,7 @@ export class SimConnection {
   }
 
   /** Aborts a handshake that failed after the acceptor's end had opened, but before the dialer's end did. */
-  #close(): void {
+  #abortHalfOpen(): void {
     this.close(this.ends[1], 'the handshake failed');
     this.#abortDial();
   }
@@ -296,6 +298,6 @@ export class SimConnection {
   }
 }
 
-function newEnd(transport: Endpoint): ConnectionEnd {
+function createEnd(transport: Endpoint): ConnectionEnd {
   return { transport, isOpen: false, opensAtMicros: 0, lastArrivalMicros: 0, heldFrames: [] };
 }

@@ -42,7 +42,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   readonly #transports = new Map<NodeId, SimTransport>();
   readonly #connections = new Set<SimConnection>();
   readonly #linkConditions = new Map<string, LinkConditions>();
-  readonly #blocked = new Map<string, BlockMode>();
+  readonly #blockedLinks = new Map<string, BlockMode>();
 
   constructor(options: {
     readonly scheduler: Scheduler;
@@ -109,14 +109,14 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     else this.#linkConditions.set(linkName(from, to), conditions);
   }
 
-  link(from: NodeId, to: NodeId): LinkConditions {
+  getLinkConditions(from: NodeId, to: NodeId): LinkConditions {
     if (this.#linkConditions.size === 0) return this.conditions;
     return this.#linkConditions.get(linkName(from, to)) ?? this.conditions;
   }
 
   /** Blocks traffic in one direction. The affected connections time out unless the traffic is unblocked soon enough. */
   block(from: NodeId, to: NodeId, mode: BlockMode = 'drop'): void {
-    this.#blocked.set(linkName(from, to), mode);
+    this.#blockedLinks.set(linkName(from, to), mode);
     for (const connection of this.#connections) {
       if (connection.connects(from, to)) this.#closeOnTimeout(connection);
     }
@@ -124,28 +124,28 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
 
   /** Cuts all links between two groups, in both directions. */
   partition(left: readonly NodeId[], right: readonly NodeId[], mode: BlockMode = 'drop'): void {
-    for (const one of left) {
-      for (const other of right) {
-        this.block(one, other, mode);
-        this.block(other, one, mode);
+    for (const leftId of left) {
+      for (const rightId of right) {
+        this.block(leftId, rightId, mode);
+        this.block(rightId, leftId, mode);
       }
     }
   }
 
   /** Heals a partition between these two groups. */
   rejoin(left: readonly NodeId[], right: readonly NodeId[]): void {
-    for (const one of left) {
-      for (const other of right) {
-        this.unblock(one, other);
-        this.unblock(other, one);
+    for (const leftId of left) {
+      for (const rightId of right) {
+        this.unblock(leftId, rightId);
+        this.unblock(rightId, leftId);
       }
     }
   }
 
   unblock(from: NodeId, to: NodeId): void {
-    if (!this.#blocked.delete(linkName(from, to))) return;
+    if (!this.#blockedLinks.delete(linkName(from, to))) return;
     for (const connection of [...this.#connections]) {
-      if (connection.connects(from, to)) connection.releaseHeld(from);
+      if (connection.connects(from, to)) connection.releaseHeldFrames(from);
     }
   }
 
@@ -158,30 +158,30 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     for (const connection of this.#connections) connection.cutsNextFrame = false;
   }
 
-  blockedBetween(from: NodeId, to: NodeId): BlockMode | undefined {
-    return this.#blocked.size === 0 ? undefined : this.#blocked.get(linkName(from, to));
+  getBlockMode(from: NodeId, to: NodeId): BlockMode | undefined {
+    return this.#blockedLinks.size === 0 ? undefined : this.#blockedLinks.get(linkName(from, to));
   }
 
   isPairBlocked(connection: SimConnection): boolean {
-    const [one, other] = connection.ends;
+    const [left, right] = connection.ends;
     return (
-      this.blockedBetween(one.transport.id, other.transport.id) !== undefined ||
-      this.blockedBetween(other.transport.id, one.transport.id) !== undefined
+      this.getBlockMode(left.transport.id, right.transport.id) !== undefined ||
+      this.getBlockMode(right.transport.id, left.transport.id) !== undefined
     );
   }
 
   /** Resets the connection between two nodes. Frames in flight are lost. */
-  reset(one: NodeId, other: NodeId): void {
+  reset(left: NodeId, right: NodeId): void {
     for (const connection of this.#connections) {
-      if (connection.connects(one, other))
+      if (connection.connects(left, right))
         this.#closeSoon(connection, resetMicrosMax, 'reset by the network');
     }
   }
 
   /** Resets the connection between two nodes halfway through its next frame. */
-  cutNextFrame(one: NodeId, other: NodeId): void {
+  cutNextFrame(left: NodeId, right: NodeId): void {
     for (const connection of this.#connections) {
-      if (connection.connects(one, other)) connection.cutsNextFrame = true;
+      if (connection.connects(left, right)) connection.cutsNextFrame = true;
     }
   }
 
@@ -192,7 +192,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   }
 
   /** The number of connections that are being established, or that at least one end considers open. */
-  get connections(): number {
+  get connectionCount(): number {
     return this.#connections.size;
   }
 
@@ -208,7 +208,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     const target = this.#transports.get(to);
     // If two nodes dialled each other concurrently, they would get two connections. So the second attempt fails, and is retried later.
     if (target === undefined || !target.isListening || target.isDialling(from.id)) return false;
-    if (this.blockedBetween(from.id, to) !== undefined || this.blockedBetween(to, from.id) !== undefined) {
+    if (this.getBlockMode(from.id, to) !== undefined || this.getBlockMode(to, from.id) !== undefined) {
       return false;
     }
     const connection = new SimConnection(this, from, target);
@@ -237,14 +237,14 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   }
 
   /** Returns a random one-way delay for a frame. */
-  delayMicros(from: NodeId, to: NodeId): number {
-    const { delayMicrosMin, delayMicrosMax } = this.link(from, to);
+  drawDelayMicros(from: NodeId, to: NodeId): number {
+    const { delayMicrosMin, delayMicrosMax } = this.getLinkConditions(from, to);
     return this.random.skewed(delayMicrosMin, delayMicrosMax);
   }
 
-  #findConnections(id: NodeId, except: SimTransport): SimConnection[] {
+  #findConnections(id: NodeId, excludedTransport: SimTransport): SimConnection[] {
     return [...this.#connections].filter(
-      (connection) => connection.hasNode(id) && !connection.hasEndpoint(except),
+      (connection) => connection.hasNode(id) && !connection.hasEndpoint(excludedTransport),
     );
   }
 
@@ -256,10 +256,11 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
 
   #closeOnTimeout(connection: SimConnection): void {
     for (const end of connection.ends) {
-      const silence = this.random.between(silenceMicros.min, silenceMicros.max);
-      this.scheduler.after(silence, () => {
+      const silenceTimeoutMicros = this.random.between(silenceMicros.min, silenceMicros.max);
+      this.scheduler.after(silenceTimeoutMicros, () => {
         const isSilent = connection.isAbandoned || this.isPairBlocked(connection);
-        if (isSilent) connection.close(end, `timed out after ${Math.round(silence / 1000)} ms of silence`);
+        if (isSilent)
+          connection.close(end, `timed out after ${Math.round(silenceTimeoutMicros / 1000)} ms of silence`);
       });
     }
   }

@@ -62,9 +62,9 @@ export class SimTransport implements Transport, Endpoint {
   record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   /** The highest compatibility level that this node supports. */
   readonly maxLevel: number;
-  readonly #open = new Map<NodeId, OpenPeer>();
+  readonly #openPeers = new Map<NodeId, OpenPeer>();
   readonly #backoffMicros = new Map<NodeId, number>();
-  readonly #dialling = new Set<NodeId>();
+  readonly #diallingPeers = new Set<NodeId>();
   #handler: TransportHandler | undefined;
 
   constructor(options: {
@@ -96,7 +96,7 @@ export class SimTransport implements Transport, Endpoint {
   }
 
   isDialling(peer: NodeId): boolean {
-    return this.#dialling.has(peer);
+    return this.#diallingPeers.has(peer);
   }
 
   start(handler: TransportHandler): Promise<void> {
@@ -109,12 +109,12 @@ export class SimTransport implements Transport, Endpoint {
     const previousIds = this.#peerIds;
     this.record = record;
     this.#peerIds = peers.map(({ id }) => id);
-    for (const [id, { connection, end, identity, maxLevel }] of [...this.#open]) {
+    for (const [id, { connection, end, identity, maxLevel }] of [...this.#openPeers]) {
       if (this.isMember(id) && identity.founding === undefined && maxLevel >= record.level) continue;
       const reason = this.isMember(id)
         ? 'the peer runs an earlier release'
         : 'the peer is no longer a member';
-      this.#open.delete(id);
+      this.#openPeers.delete(id);
       connection.closeFrom(end, reason);
       this.#handler?.onDisconnected(identity, reason);
       if (this.isMember(id)) this.#dialLater(id, redialMicros.max);
@@ -129,7 +129,7 @@ export class SimTransport implements Transport, Endpoint {
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {
     if (this.isListening) this.#network.beforeSend?.(this.id, frame);
-    const peer = this.#open.get(to);
+    const peer = this.#openPeers.get(to);
     if (peer === undefined || !this.isListening) return false;
     return peer.connection.send(peer.end, tail === undefined ? frame : concatenate(frame, tail));
   }
@@ -140,18 +140,18 @@ export class SimTransport implements Transport, Endpoint {
   }
 
   isConnected(peer: NodeId): boolean {
-    return this.#open.has(peer);
+    return this.#openPeers.has(peer);
   }
 
   levelWith(peer: NodeId): number | undefined {
-    const open = this.#open.get(peer);
-    return open && Math.min(this.maxLevel, open.maxLevel);
+    const openPeer = this.#openPeers.get(peer);
+    return openPeer && Math.min(this.maxLevel, openPeer.maxLevel);
   }
 
   stop(): Promise<void> {
     this.#handler = undefined;
-    for (const peer of this.#open.values()) peer.end.isOpen = false;
-    this.#open.clear();
+    for (const peer of this.#openPeers.values()) peer.end.isOpen = false;
+    this.#openPeers.clear();
     this.#network.onTransportClosed(this);
     return Promise.resolve();
   }
@@ -162,7 +162,7 @@ export class SimTransport implements Transport, Endpoint {
   }
 
   /** The cluster id that this node announces to a peer in the handshake; undefined if this node has no cluster id yet. */
-  offerTo(peer: Endpoint): ClusterOffer | undefined {
+  createOffer(peer: Endpoint): ClusterOffer | undefined {
     const { cluster } = this.#admission;
     if (cluster?.id === undefined) return undefined;
     return { clusterId: cluster.id, disk: this.self.log.generation, knowsPeer: cluster.knowsPeer(peer.self) };
@@ -174,7 +174,7 @@ export class SimTransport implements Transport, Endpoint {
     if (offer === undefined || cluster === undefined || cluster.id !== undefined) return;
     if (!this.isListening || !this.isMember(peer.id) || this.#findRegion(peer) !== undefined) return;
     if (!cluster.offerClusterId(peer.id, offer, direction)) return;
-    for (const { connection, end } of [...this.#open.values()]) {
+    for (const { connection, end } of [...this.#openPeers.values()]) {
       connection.close(end, 'adopted a cluster id');
       connection.closeFrom(end, 'adopted a cluster id');
     }
@@ -187,7 +187,10 @@ export class SimTransport implements Transport, Endpoint {
   isSameCluster(peer: Endpoint): boolean {
     const region = this.#findRegion(peer);
     if (region === undefined && peer.record.founding !== this.record.founding) return true;
-    return isExpectedCluster(peer.offerTo(this)?.clusterId, { localId: this.#admission.cluster?.id, region });
+    return isExpectedCluster(peer.createOffer(this)?.clusterId, {
+      localId: this.#admission.cluster?.id,
+      region,
+    });
   }
 
   #findRegion({ record }: Endpoint): UnknownPeerInfo['region'] {
@@ -196,12 +199,13 @@ export class SimTransport implements Transport, Endpoint {
 
   /** The reason to refuse a peer's incarnation; undefined if it is accepted. */
   checkIncarnation(peer: PeerInfo): IncarnationRefusal | undefined {
-    return this.#admission.check(peer, (known) => {
-      const open = this.#open.get(peer.id);
-      if (open === undefined || !isSameIncarnation(open.identity, known)) return false;
-      const silentMs = (this.#network.scheduler.nowMicros - open.lastFrameMicros) / 1_000;
+    return this.#admission.check(peer, (knownIncarnation) => {
+      const openPeer = this.#openPeers.get(peer.id);
+      if (openPeer === undefined || !isSameIncarnation(openPeer.identity, knownIncarnation)) return false;
+      const silentMs = (this.#network.scheduler.nowMicros - openPeer.lastFrameMicros) / 1_000;
       return (
-        Math.min(silentMs, this.#handler?.unansweredMs?.(open.identity) ?? Infinity) < limits.peerSilenceMsMax
+        Math.min(silentMs, this.#handler?.unansweredMs?.(openPeer.identity) ?? Infinity) <
+        limits.peerSilenceMsMax
       );
     });
   }
@@ -219,10 +223,10 @@ export class SimTransport implements Transport, Endpoint {
   }
 
   /** Decides how the handshake treats a non-member, such as a removed node or a node from another region. */
-  nonMemberPolicyFor({ record: { founding } }: Endpoint): UnknownPeerInfo {
+  classifyNonMember({ record: { founding: clusterFingerprint } }: Endpoint): UnknownPeerInfo {
     // Test transports without a cluster record all belong to one cluster.
-    if (founding === this.record.founding) return { since: this.record.version };
-    return classifyUnknownPeer(knownRegions(this.record), founding ?? 0);
+    if (clusterFingerprint === this.record.founding) return { since: this.record.version };
+    return classifyUnknownPeer(knownRegions(this.record), clusterFingerprint ?? 0);
   }
 
   /** Called when a peer has refused the connection because this node is not in the peer's member list. */
@@ -237,24 +241,29 @@ export class SimTransport implements Transport, Endpoint {
    * is dead or paused, or has seen a later incarnation of the peer.
    */
   accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint): boolean {
-    this.#dialling.delete(from.id);
+    this.#diallingPeers.delete(from.id);
     if (!this.isListening || this.scope.isPaused) return false;
     if (this.#admission.check(from.self, () => false) !== undefined || !this.isCompatibleWith(from))
       return false;
-    const existing = this.#open.get(from.id);
+    const existing = this.#openPeers.get(from.id);
     if (existing !== undefined) {
       // A peer redials only after abandoning the old connection, so that connection is dead even if this end has not noticed.
-      this.#open.delete(from.id);
+      this.#openPeers.delete(from.id);
       existing.connection.closeFrom(existing.end, 'replaced by a new connection');
       this.#handler?.onDisconnected(existing.identity, 'replaced by a new connection');
     }
-    const { id, incarnation, life } = from.self;
-    const { founding } = from.record;
-    const isLocalRegion = this.isMember(from.id) || founding === undefined;
-    const identity: PeerIdentity = { id, incarnation, life, ...(isLocalRegion ? {} : { founding }) };
+    const { id, incarnation, life: nonce } = from.self;
+    const { founding: clusterFingerprint } = from.record;
+    const isLocalRegion = this.isMember(from.id) || clusterFingerprint === undefined;
+    const identity: PeerIdentity = {
+      id,
+      incarnation,
+      life: nonce,
+      ...(isLocalRegion ? {} : { founding: clusterFingerprint }),
+    };
     end.isOpen = true;
     const lastFrameMicros = this.#network.scheduler.nowMicros;
-    this.#open.set(from.id, { connection, end, identity, maxLevel: from.maxLevel, lastFrameMicros });
+    this.#openPeers.set(from.id, { connection, end, identity, maxLevel: from.maxLevel, lastFrameMicros });
     this.#backoffMicros.delete(from.id);
     this.#admission.onAcceptedBy(from.id);
     this.#handler?.onConnected(identity);
@@ -267,16 +276,16 @@ export class SimTransport implements Transport, Endpoint {
    */
   onConnectionLost(connection: SimConnection, peer: Endpoint, reason: string): void {
     this.scope.enter(() => {
-      const existing = this.#open.get(peer.id);
+      const existing = this.#openPeers.get(peer.id);
       if (existing?.connection !== connection) return;
-      this.#open.delete(peer.id);
+      this.#openPeers.delete(peer.id);
       this.#handler?.onDisconnected(existing.identity, reason);
       this.#dialLater(peer.id, redialMicros.min);
     });
   }
 
   onFrame(from: Endpoint, frame: Uint8Array): void {
-    const existing = this.#open.get(from.id);
+    const existing = this.#openPeers.get(from.id);
     if (existing === undefined || !this.isListening) return;
     if (this.maxLevel < latestLevel && !canEarlierReleaseRead(frame, this.maxLevel)) return;
     existing.lastFrameMicros = this.#network.scheduler.nowMicros;
@@ -284,8 +293,8 @@ export class SimTransport implements Transport, Endpoint {
   }
 
   onDialFailed(peer: NodeId): void {
-    this.#dialling.delete(peer);
-    if (!this.isListening || this.#open.has(peer)) return;
+    this.#diallingPeers.delete(peer);
+    if (!this.isListening || this.#openPeers.has(peer)) return;
     const backoff = this.#backoffMicros.get(peer) ?? redialMicros.min;
     this.#backoffMicros.set(peer, Math.min(2 * backoff, redialMicros.max));
     this.#dialLater(peer, backoff);
@@ -294,9 +303,14 @@ export class SimTransport implements Transport, Endpoint {
   #dialLater(peer: NodeId, meanDelayMicros: number): void {
     const { scheduler, random } = this.#network;
     scheduler.after(meanDelayMicros / 2 + random.below(meanDelayMicros), () => {
-      if (!this.isListening || this.#open.has(peer) || this.#dialling.has(peer) || !this.isMember(peer))
+      if (
+        !this.isListening ||
+        this.#openPeers.has(peer) ||
+        this.#diallingPeers.has(peer) ||
+        !this.isMember(peer)
+      )
         return;
-      this.#dialling.add(peer);
+      this.#diallingPeers.add(peer);
       if (!this.#network.dial(this, peer)) this.onDialFailed(peer);
     });
   }

@@ -5,7 +5,7 @@ import { typicalDisk } from '../disk/disk-latency.ts';
 import { healthyLink, type LinkConditions } from '../network/link-conditions.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { drawFaults } from './fault-kinds.ts';
-import { frailNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
+import { unreliableNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
 import { uniqueValueBytesMin } from '../clients/unique-value.ts';
 
 const dayMs = 86_400_000;
@@ -21,7 +21,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
   const { machines, workers, n } = { ...defaults, ...drawUnusualSize(random.fork('size')) };
   const nodes = machines * workers;
   const quorum = drawQuorum(random, Math.min(machines, n));
-  const frailNodes = random.below(4) === 0 ? frailNodesMax(quorum) : 0;
+  const frailNodes = random.below(4) === 0 ? unreliableNodesMax(quorum) : 0;
   const durability = drawDurability(random);
   const plan: SwarmPlan = {
     scenario: 'durable-writes',
@@ -52,7 +52,10 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     disk: random.below(4) === 0 ? { ...typicalDisk, syncMicrosMax: 30_000 } : typicalDisk,
     clockOffsetMsMax: random.pick([0, 20, 200]),
     clockDriftPerMillionMax: random.pick([0, 50, 1_000]),
-    faults: drawFaults(random, { isFrail: frailNodes > 0, canFail: durability.mode === 'always' }),
+    faults: drawFaults(random, {
+      hasUnreliableNodes: frailNodes > 0,
+      allowsDiskErrors: durability.mode === 'always',
+    }),
     frailNodes,
     faultPauseMicros: random.pick([500_000, 1_000_000, 3_000_000, 10_000_000]),
     restartMicrosMax: random.pick([20_000, 500_000, 3_000_000]),
@@ -101,9 +104,9 @@ function drawQuorum(random: SimRandom, n: number): QuorumSettings {
 }
 
 function drawDurability(random: SimRandom): Durability {
-  const kind = random.below(12);
-  if (kind === 0) return { mode: 'never' };
-  return kind < 3 ? { mode: 'interval', intervalMs: random.pick([20, 200, 1_000]) } : { mode: 'always' };
+  const roll = random.below(12);
+  if (roll === 0) return { mode: 'never' };
+  return roll < 3 ? { mode: 'interval', intervalMs: random.pick([20, 200, 1_000]) } : { mode: 'always' };
 }
 
 function drawWorkload(random: SimRandom): Workload {
@@ -129,13 +132,13 @@ function drawWorkload(random: SimRandom): Workload {
 }
 
 function drawConditions(random: SimRandom): LinkConditions {
-  const sometimes = (perMillion: number): number => (random.below(2) === 0 ? perMillion : 0);
+  const rateOrZero = (perMillion: number): number => (random.below(2) === 0 ? perMillion : 0);
   return {
     delayMicrosMin: healthyLink.delayMicrosMin,
     delayMicrosMax: random.pick([500, 5_000, 60_000]),
-    lossPerMillion: sometimes(random.pick([5_000, 50_000, 200_000])),
-    duplicatePerMillion: sometimes(50_000),
-    reorderPerMillion: sometimes(100_000),
-    refusePerMillion: sometimes(10_000),
+    lossPerMillion: rateOrZero(random.pick([5_000, 50_000, 200_000])),
+    duplicatePerMillion: rateOrZero(50_000),
+    reorderPerMillion: rateOrZero(100_000),
+    refusePerMillion: rateOrZero(10_000),
   };
 }

@@ -12,53 +12,56 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 interface DrawOptions {
   readonly random: SimRandom;
   /** A coin flip. */
-  readonly flip: () => boolean;
+  readonly coinFlip: () => boolean;
   /**
    * Like `on`, but always false in a quarter of the runs. Those runs have no crashes, so hinted handoff alone must make the replicas
    * converge.
    */
-  readonly flipCrash: () => boolean;
+  readonly crashCoinFlip: () => boolean;
   /**
    * Whether disk operations may fail. True only with durability `always`, because the other modes guarantee nothing after a failed fsync.
    */
-  readonly canFail: boolean;
+  readonly allowsDiskErrors: boolean;
   /** Whether the plan has frail nodes, whose disks may lose even fsynced data. */
-  readonly isFrail: boolean;
+  readonly hasUnreliableNodes: boolean;
 }
 
 /**
  * For each kind of fault, a function that decides whether to enable it. The functions are called in the order listed. A new kind must use
  * `random.fork`, so that existing seeds keep their plans.
  */
-const kinds = {
-  kills: ({ flipCrash }) => flipCrash(),
-  powerLosses: ({ flipCrash }) => flipCrash(),
-  powerLossesOfAll: ({ flipCrash }) => flipCrash(),
+const faultSelectors = {
+  kills: ({ crashCoinFlip }) => crashCoinFlip(),
+  powerLosses: ({ crashCoinFlip }) => crashCoinFlip(),
+  powerLossesOfAll: ({ crashCoinFlip }) => crashCoinFlip(),
   /** A node crashes in the middle of an event, just before a disk operation or a network send. */
-  armedCrashes: ({ flipCrash }) => flipCrash(),
-  gracefulRestarts: ({ flipCrash, flip }) => flipCrash() && flip(),
+  armedCrashes: ({ crashCoinFlip }) => crashCoinFlip(),
+  gracefulRestarts: ({ crashCoinFlip, coinFlip }) => crashCoinFlip() && coinFlip(),
   /** All nodes are restarted one after another, as in a rolling upgrade. */
-  rollingRestarts: ({ flipCrash, random }) => flipCrash() && random.below(4) === 0,
+  rollingRestarts: ({ crashCoinFlip, random }) => crashCoinFlip() && random.below(4) === 0,
   /** Power losses tear unsynced writes instead of dropping them all. */
-  tornWrites: ({ flip }) => flip(),
-  partitions: ({ flip }) => flip(),
+  tornWrites: ({ coinFlip }) => coinFlip(),
+  partitions: ({ coinFlip }) => coinFlip(),
   oneWayPartitions: ({ random }) => random.below(4) === 0,
   /** Individual links are much slower than the others for a while, so writes reach some replicas late. */
-  slowLinks: ({ flip }) => flip(),
+  slowLinks: ({ coinFlip }) => coinFlip(),
   /** All links of one node are slow for a while, like those of an overloaded machine. */
   slowOwners: ({ random }) => random.below(4) === 0,
   /** Connections are reset at any time, even halfway through a frame. */
-  resets: ({ flip }) => flip(),
+  resets: ({ coinFlip }) => coinFlip(),
   pauses: ({ random }) => random.below(4) === 0,
   slowDisks: ({ random }) => random.below(4) === 0,
   /** Writes and fsyncs fail occasionally. After a failed fsync the process exits. */
-  diskErrors: ({ flipCrash, flip, canFail }) => flipCrash() && flip() && canFail,
+  diskErrors: ({ crashCoinFlip, coinFlip, allowsDiskErrors }) =>
+    crashCoinFlip() && coinFlip() && allowsDiskErrors,
   /** Disk reads fail, once or for a while. */
-  readErrors: ({ flipCrash, flip, canFail }) => flipCrash() && flip() && canFail,
+  readErrors: ({ crashCoinFlip, coinFlip, allowsDiskErrors }) =>
+    crashCoinFlip() && coinFlip() && allowsDiskErrors,
   /** Disks are full for a while. */
-  fullDisks: ({ flipCrash, flip, canFail }) => flipCrash() && flip() && canFail,
+  fullDisks: ({ crashCoinFlip, coinFlip, allowsDiskErrors }) =>
+    crashCoinFlip() && coinFlip() && allowsDiskErrors,
   /** Wall clocks jump forwards and backwards, within the skew that nodes tolerate. */
-  clockJumps: ({ flip }) => flip(),
+  clockJumps: ({ coinFlip }) => coinFlip(),
   /**
    * Wall clocks jump forwards or backwards by hours, and are corrected after a while. Only a minority of the clocks is wrong at any time.
    */
@@ -70,30 +73,32 @@ const kinds = {
   /** A transaction or script of the mixed workload meets an error of the store when it accesses one of its keys. */
   storeErrors: ({ random }) => random.fork('store errors').below(2) === 0,
   /** Bits flip in the durable log and checkpoints of frail nodes. */
-  bitRot: ({ isFrail, flip }) => isFrail && flip(),
+  bitRot: ({ hasUnreliableNodes, coinFlip }) => hasUnreliableNodes && coinFlip(),
   /** Frail nodes restart with an older state of their disk, as if restored from a backup. */
-  oldDisks: ({ isFrail, flip }) => isFrail && flip(),
+  oldDisks: ({ hasUnreliableNodes, coinFlip }) => hasUnreliableNodes && coinFlip(),
   /** Frail nodes restart with an empty disk. */
-  emptyDisks: ({ isFrail, flip }) => isFrail && flip(),
+  emptyDisks: ({ hasUnreliableNodes, coinFlip }) => hasUnreliableNodes && coinFlip(),
   /** On frail nodes, fsync reports success but makes nothing durable. Randomly generated plans never enable this. */
   lyingSyncs: () => false,
 } satisfies Record<string, (draw: DrawOptions) => boolean>;
 
-export type FaultKind = keyof typeof kinds;
+export type FaultKind = keyof typeof faultSelectors;
 export type FaultKinds = Readonly<Record<FaultKind, boolean>>;
 
-export const faultKinds = Object.keys(kinds) as FaultKind[];
+export const faultKinds = Object.keys(faultSelectors) as FaultKind[];
 
 /** All kinds of faults disabled. */
 export const noFaults: FaultKinds = buildFaults(() => false);
 
 export function drawFaults(
   random: SimRandom,
-  { canFail, isFrail }: Pick<DrawOptions, 'canFail' | 'isFrail'>,
+  { allowsDiskErrors, hasUnreliableNodes }: Pick<DrawOptions, 'allowsDiskErrors' | 'hasUnreliableNodes'>,
 ): FaultKinds {
-  const flip = (): boolean => random.below(2) === 0;
-  const flipCrash = random.below(4) === 0 ? (): boolean => false : flip;
-  return buildFaults((kind) => kinds[kind]({ random, flip, flipCrash, canFail, isFrail }));
+  const coinFlip = (): boolean => random.below(2) === 0;
+  const crashCoinFlip = random.below(4) === 0 ? (): boolean => false : coinFlip;
+  return buildFaults((kind) =>
+    faultSelectors[kind]({ random, coinFlip, crashCoinFlip, allowsDiskErrors, hasUnreliableNodes }),
+  );
 }
 
 function buildFaults(isEnabled: (kind: FaultKind) => boolean): FaultKinds {

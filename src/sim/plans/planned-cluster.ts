@@ -4,7 +4,7 @@ import { isNodeId, type Member, type NodeConfig, type NodeId } from '../../core/
 import { StoreError } from '../../core/errors.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import type { PageLimits } from '../../core/btree/page-split.ts';
-import { siblingPrefix } from '../clients/sibling-writers.ts';
+import { siblingPrefix } from '../clients/sibling-workload.ts';
 import type { SimNetwork } from '../network/sim-network.ts';
 import { upgradeStartLevels, emulateRelease } from '../other-release.ts';
 import { SimCluster, type ClusterOptions } from '../sim-cluster.ts';
@@ -35,13 +35,13 @@ export function createPlannedCluster(
   const members = Array.from({ length: plan.nodes }, (_, index) =>
     createPlannedMember(plan, index + 1, namePrefix),
   );
-  const clocks = world.random.fork(network === undefined ? 'clocks' : `clocks ${namePrefix}`);
+  const clockRandom = world.random.fork(network === undefined ? 'clocks' : `clocks ${namePrefix}`);
   /** Draws a value around 0 for each machine. Members that join later are machines of their own. */
-  const perMachine = (max: number): ((id: NodeId) => number) => {
+  const drawPerMachine = (max: number): ((id: NodeId) => number) => {
     const values = new Map<NodeId, number>();
     return (id) => {
       const machine = members.find((member) => member.id === id)?.node ?? id;
-      const value = values.get(machine) ?? clocks.between(-max, max);
+      const value = values.get(machine) ?? clockRandom.between(-max, max);
       values.set(machine, value);
       return value;
     };
@@ -71,8 +71,8 @@ export function createPlannedCluster(
     ...(network === undefined ? {} : { network }),
     upgrade: planUpgrade(world, plan),
     startsNearWraparound: world.otherRelease === undefined && world.random.fork('aged').below(2) === 0,
-    clockOffsetMs: perMachine(plan.clockOffsetMsMax),
-    clockDriftPerMillion: perMachine(plan.clockDriftPerMillionMax),
+    clockOffsetMs: drawPerMachine(plan.clockOffsetMsMax),
+    clockDriftPerMillion: drawPerMachine(plan.clockDriftPerMillionMax),
   });
 }
 

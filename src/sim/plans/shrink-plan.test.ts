@@ -32,14 +32,14 @@ describe('shrinkPlan', () => {
     );
     const { nodes, workload } = shrunk.plan;
     assert.deepEqual([nodes, workload.keys, workload.clients, workload.operationsPerClient], [2, 2, 1, 1]);
-    assert.equal(shrunk.seed, 7 + shrunk.kept, 'the seed that failed last');
+    assert.equal(shrunk.seed, 7 + shrunk.acceptedCount, 'the seed that failed last');
   });
 
   test('every reduction of any plan is smaller, so shrinking terminates', async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const shrunk = await shrinkWhile(derivePlan(seed), () => true);
       assert.deepEqual(listReductions(shrunk.plan), []);
-      assert.ok(shrunk.tried < 200);
+      assert.ok(shrunk.attemptCount < 200);
     }
   });
 
@@ -58,6 +58,6 @@ describe('shrinkPlan', () => {
     assert.deepEqual([kept.plan, kept.seed], [plan, 7]);
     const findFailingSeed = (_: SwarmPlan, seed: number): Promise<number> => Promise.resolve(seed);
     const late = await shrinkPlan({ plan, seed: 7, findFailingSeed, shouldStop: () => true });
-    assert.deepEqual(late, { plan, seed: 7, tried: 0, kept: 0 });
+    assert.deepEqual(late, { plan, seed: 7, attemptCount: 0, acceptedCount: 0 });
   });
 });

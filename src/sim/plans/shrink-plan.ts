@@ -11,7 +11,7 @@ import { defaultTiming } from '../../core/config.ts';
 import { typicalDisk } from '../disk/disk-latency.ts';
 import { healthyLink } from '../network/link-conditions.ts';
 import { faultKinds, type FaultKind, type FaultKinds } from './fault-kinds.ts';
-import { frailNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
+import { unreliableNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
 
 /** A plan that is smaller in one respect. */
 export interface Reduction {
@@ -24,8 +24,8 @@ export interface ShrunkPlan {
   readonly plan: SwarmPlan;
   /** A seed with which the plan fails. */
   readonly seed: number;
-  readonly tried: number;
-  readonly kept: number;
+  readonly attemptCount: number;
+  readonly acceptedCount: number;
 }
 
 /**
@@ -37,32 +37,32 @@ export async function shrinkPlan(options: {
   readonly seed: number;
   readonly findFailingSeed: (plan: SwarmPlan, firstSeed: number) => Promise<number | undefined>;
   readonly shouldStop: () => boolean;
-  readonly onKept?: (description: string) => void;
+  readonly onReduced?: (description: string) => void;
 }): Promise<ShrunkPlan> {
   let { plan, seed } = options;
-  let tried = 0;
-  let kept = 0;
+  let attemptCount = 0;
+  let acceptedCount = 0;
   // Cycle through the reductions, so that an unsuccessful reduction is retried only after all the others.
   let position = 0;
-  let failuresInARow = 0;
+  let consecutiveRejections = 0;
   for (;;) {
     const reductions = listReductions(plan);
     const reduction = reductions[position % Math.max(1, reductions.length)];
-    if (reduction === undefined || failuresInARow >= reductions.length || options.shouldStop()) break;
-    tried += 1;
+    if (reduction === undefined || consecutiveRejections >= reductions.length || options.shouldStop()) break;
+    attemptCount += 1;
     const nextSeed = await options.findFailingSeed(reduction.plan, seed);
     if (nextSeed === undefined) {
       position += 1;
-      failuresInARow += 1;
+      consecutiveRejections += 1;
     } else {
-      kept += 1;
-      failuresInARow = 0;
+      acceptedCount += 1;
+      consecutiveRejections = 0;
       ({ plan } = reduction);
       seed = nextSeed;
-      options.onKept?.(reduction.description);
+      options.onReduced?.(reduction.description);
     }
   }
-  return { plan, seed, tried, kept };
+  return { plan, seed, attemptCount, acceptedCount };
 }
 
 /** Lists all single reductions of a plan, the most effective first. Each yields a strictly smaller plan. */
@@ -71,31 +71,32 @@ export function listReductions(plan: SwarmPlan): Reduction[] {
   const add = (description: string, change: Partial<SwarmPlan>): void => {
     reductions.push({ description, plan: { ...plan, ...change } });
   };
-  addFaults(plan, add);
-  addSizes(plan, add);
-  addConditions(plan, add);
+  addFaultReductions(plan, add);
+  addSizeReductions(plan, add);
+  addConditionReductions(plan, add);
   return reductions;
 }
 
 type AddReduction = (description: string, change: Partial<SwarmPlan>) => void;
 
 /** Adds the fault reductions: disabling all kinds of faults, keeping only one kind, or disabling one kind. */
-function addFaults(plan: SwarmPlan, add: AddReduction): void {
-  const enabled = faultKinds.filter((kind) => plan.faults[kind]);
+function addFaultReductions(plan: SwarmPlan, add: AddReduction): void {
+  const enabledKinds = faultKinds.filter((kind) => plan.faults[kind]);
   const keepOnly = (kinds: readonly FaultKind[]): FaultKinds => {
     const faults = { ...plan.faults };
-    for (const kind of enabled) faults[kind] = kinds.includes(kind);
+    for (const kind of enabledKinds) faults[kind] = kinds.includes(kind);
     return faults;
   };
-  if (enabled.length > 0) add('no faults', { faults: keepOnly([]) });
-  if (enabled.length > 2) for (const kind of enabled) add(`${kind} alone`, { faults: keepOnly([kind]) });
-  if (enabled.length > 1) {
-    for (const kind of enabled)
-      add(`no ${kind}`, { faults: keepOnly(enabled.filter((other) => other !== kind)) });
+  if (enabledKinds.length > 0) add('no faults', { faults: keepOnly([]) });
+  if (enabledKinds.length > 2)
+    for (const kind of enabledKinds) add(`${kind} alone`, { faults: keepOnly([kind]) });
+  if (enabledKinds.length > 1) {
+    for (const kind of enabledKinds)
+      add(`no ${kind}`, { faults: keepOnly(enabledKinds.filter((other) => other !== kind)) });
   }
 }
 
-function addSizes(plan: SwarmPlan, add: AddReduction): void {
+function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
   const { nodes, workers, quorum, workload } = plan;
   if (workers > 1) add('no workers', { nodes: nodes / workers, workers: 1 });
   for (let machines = workers > 1 ? 2 : 1; machines < nodes / workers; machines++) {
@@ -104,7 +105,7 @@ function addSizes(plan: SwarmPlan, add: AddReduction): void {
     const less = { n: clamp(n), r: clamp(r), w: clamp(w) };
     // Fewer replicas tolerate fewer frail nodes. Skip this cluster size if the plan has too many frail
     // nodes for it.
-    if (plan.frailNodes > frailNodesMax(less)) continue;
+    if (plan.frailNodes > unreliableNodesMax(less)) continue;
     add(`nodes ${machines * workers}`, { nodes: machines * workers, quorum: less });
   }
   for (const mixedKeys of [0, 6, 18])
@@ -113,8 +114,8 @@ function addSizes(plan: SwarmPlan, add: AddReduction): void {
   if (plan.hintBytesMax !== undefined) add('no small limit on hints', { hintBytesMax: undefined });
   if (plan.transactionBursts > 0) add('no marking transactions', { transactionBursts: 0 });
   if (plan.zones > 1) add('one zone', { zones: 1 });
-  const less = (field: keyof Workload, to: number): void => {
-    if (to < workload[field]) add(`${field} ${to}`, { workload: { ...workload, [field]: to } });
+  const less = (field: keyof Workload, value: number): void => {
+    if (value < workload[field]) add(`${field} ${value}`, { workload: { ...workload, [field]: value } });
   };
   for (const field of ['clients', 'operationsPerClient', 'keys'] as const) {
     for (const divisor of [8, 4, 2, 1.25]) less(field, Math.max(1, Math.floor(workload[field] / divisor)));
@@ -137,7 +138,7 @@ function addSizes(plan: SwarmPlan, add: AddReduction): void {
   if (plan.partitions > 1) add('one partition', { partitions: 1 });
 }
 
-function addConditions(plan: SwarmPlan, add: AddReduction): void {
+function addConditionReductions(plan: SwarmPlan, add: AddReduction): void {
   const { conditions, disk, timing } = plan;
   if (!isSame(conditions, healthyLink)) add('a healthy network', { conditions: healthyLink });
   for (const field of [

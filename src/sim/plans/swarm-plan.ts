@@ -51,12 +51,12 @@ export interface SwarmPlan {
   readonly hintedHandoff: boolean;
   /** The limit on a node's hints for one replica; the store's own limit if absent. */
   readonly hintBytesMax?: number | undefined;
-  /** Whether the Redis commands of the mixed workload often have to wait for memory (`scarce-memory.ts`). */
+  /** Whether the Redis commands of the mixed workload often have to wait for memory (`memory-pressure.ts`). */
   readonly isMemoryScarce?: boolean | undefined;
   readonly workload: Workload;
   /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
   readonly mixedKeys: number;
-  /** The number of bursts of marking transactions (`marking-transactions.ts`) that accompany the mixed workload. */
+  /** The number of bursts of marking transactions (`marker-workload.ts`) that accompany the mixed workload. */
   readonly transactionBursts: number;
   readonly conditions: LinkConditions;
   readonly disk: DiskLatency;
@@ -89,7 +89,7 @@ export interface SwarmPlan {
  * The maximum number of frail nodes that a cluster tolerates without losing any guarantee. There must
  * be fewer than W of them, they must be a minority of the N replicas, and at least R replicas must not be frail.
  */
-export function frailNodesMax({ n, r, w }: QuorumSettings): number {
+export function unreliableNodesMax({ n, r, w }: QuorumSettings): number {
   return Math.max(0, Math.min(w - 1, n - r, Math.floor((n - 1) / 2)));
 }
 
@@ -114,7 +114,7 @@ export function isSloppy({ quorumMode, nodes, workers, quorum }: SwarmPlan): boo
 }
 
 /** The members of a list, in node order, whose disks may lose durable data. */
-export function selectFrailNodes<Node>(
+export function selectUnreliableNodes<Node>(
   nodes: readonly Node[],
   { frailNodes, workers }: SwarmPlan,
 ): readonly Node[] {

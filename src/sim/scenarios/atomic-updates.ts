@@ -25,12 +25,12 @@ import {
 import { addKeyGroup } from '../clients/add-key-group.ts';
 import { keyName } from '../clients/workload.ts';
 import { createPlannedCluster, tinyPageLimits } from '../plans/planned-cluster.ts';
-import { frailNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { unreliableNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { toViolations, workUnderFaults, startTimeoutMicros } from './under-faults.ts';
+import { toViolations, runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
 const rarePaths = [
   'agreement.claims-abandoned',
@@ -42,8 +42,8 @@ const rarePaths = [
   'refused.CLAIMED',
 ];
 
-const keys = 2;
-const clients = 5;
+const keyCount = 2;
+const clientCount = 5;
 const operationsPerClient = 40;
 const groupDelayMicrosMax = 2_000_000;
 const upgradeTimeoutMicros = 120_000_000;
@@ -63,7 +63,7 @@ export const atomicUpdates: Scenario = {
  */
 function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const safePlan = withMajorityReads(plan);
-  const frailNodes = Math.min(plan.frailNodes, frailNodesMax(safePlan.quorum));
+  const frailNodes = Math.min(plan.frailNodes, unreliableNodesMax(safePlan.quorum));
   // Wiping a disk is safe, because a node with a wiped disk does not vote in Paxos. Disk rollbacks stay disabled, because a rolled-back
   // node keeps voting until it connects to a peer that detects the rollback.
   const { emptyDisks, bitRot } = plan.faults;
@@ -89,11 +89,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     coordinators: createCoordinatorMap(world),
     isSloppy: isSloppy(plan),
   };
-  const mixed = new MixedLoad(run);
+  const mixedLoad = new MixedLoad(run);
   // Update each key through Paxos first. Until a key has had a Paxos update, blind writes to it have weaker guarantees.
-  const first = new ListClient(run, random.fork('first changes'));
-  for (let key = 0; key < keys; key++) await first.performUntilDone(keyName(key), 'append');
-  const work = (_: unknown, index: number): Promise<void> =>
+  const setupClient = new ListClient(run, random.fork('first changes'));
+  for (let key = 0; key < keyCount; key++) await setupClient.performUntilDone(keyName(key), 'append');
+  const runClient = (_: unknown, index: number): Promise<void> =>
     new ListClient(run, random.fork(`client ${index}`)).runWorkload();
   let isDone = false;
   const groupRandom = world.random.fork('group');
@@ -108,25 +108,25 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     isDone: () => isDone,
   };
   const groupAdded = addsGroup ? addKeyGroup('', options) : undefined;
-  const faults = await workUnderFaults(run, () =>
-    mixed.runAlongside(() => Promise.all(Array.from({ length: clients }, work))),
+  const faultCount = await runWithFaults(run, () =>
+    mixedLoad.runAlongside(() => Promise.all(Array.from({ length: clientCount }, runClient))),
   );
   isDone = true;
   await groupAdded;
   const errors = [...(await cluster.waitForUpgrade(upgradeTimeoutMicros)), ...(await awaitQuiescence(run))];
-  const last = new ListClient(run, random.fork('last changes'));
-  for (let key = 0; key < keys; key++) {
+  const finalClient = new ListClient(run, random.fork('last changes'));
+  for (let key = 0; key < keyCount; key++) {
     for (const kind of ['read', 'append', 'read'] as const) {
-      const operation = await last.perform(keyName(key), kind);
+      const operation = await finalClient.perform(keyName(key), kind);
       if (operation.endMicros === undefined)
         errors.push(`the final ${kind} on ${keyName(key)} did not succeed`);
     }
   }
   errors.push(...(await awaitQuiescence(run)));
   return buildReport(operations, {
-    faults,
+    faults: faultCount,
     errors,
-    violations: [...checkUpdatesLinearizable(operations), ...(await mixed.check())],
+    violations: [...checkUpdatesLinearizable(operations), ...(await mixedLoad.check())],
   });
 }
 
@@ -148,13 +148,13 @@ export function buildReport(
   };
 }
 
-interface Run extends AtomicRun {
+interface ListRun extends AtomicRun {
   readonly plan: SwarmPlan;
   readonly operations: ListOperation[];
   /** Whether hints may count towards R and W. */
   readonly isSloppy: boolean;
   /** Sends an atomic update of a list to a node; `updateList` by default. */
-  readonly ask?: typeof updateList;
+  readonly sendUpdate?: typeof updateList;
 }
 
 /** A request to update a list. It is JSON-serialisable. */
@@ -165,14 +165,14 @@ export interface ListRequest extends Pick<ListOperation, 'id' | 'key' | 'kind'> 
 
 /** A client that updates lists atomically, and retries if an outcome is unknown. */
 export class ListClient {
-  readonly #run: Run;
+  readonly #run: ListRun;
   readonly #random: SimRandom;
-  readonly #atomic: AtomicClient;
+  readonly #atomicClient: AtomicClient;
 
-  constructor(run: Run, random: SimRandom) {
+  constructor(run: ListRun, random: SimRandom) {
     this.#run = run;
     this.#random = random;
-    this.#atomic = new AtomicClient(run, random);
+    this.#atomicClient = new AtomicClient(run, random);
   }
 
   async runWorkload(): Promise<void> {
@@ -189,10 +189,10 @@ export class ListClient {
       'read',
       'read',
     ] as const;
-    for (let done = 0; done < operationsPerClient; done++) {
+    for (let index = 0; index < operationsPerClient; index++) {
       if (this.#random.below(2) === 0)
         await world.sleep(this.#random.skewed(0, plan.workload.pauseMicrosMax));
-      await this.perform(keyName(this.#random.below(keys)), this.#random.pick(kinds));
+      await this.perform(keyName(this.#random.below(keyCount)), this.#random.pick(kinds));
     }
   }
 
@@ -236,12 +236,12 @@ export class ListClient {
   async #read({ key }: ListOperation, finish: (result: ListOperation['result']) => void): Promise<void> {
     const node = this.#random.pick(this.#run.cluster.nodes);
     let list: readonly number[] | undefined;
-    const outcome = await this.#atomic.client.call(node, async (api) => {
+    const outcome = await this.#atomicClient.client.call(node, async (api) => {
       const read = await api.get({ key: encoder.encode(key), quorumMode: 'strict' });
       if (read.kind !== 'found') return read;
       const pages = api.pagesOf(read);
-      const found = await withPages(pages, () => decodeList(read.version.value, pages?.trees));
-      list = found?.result;
+      const listRead = await withPages(pages, () => decodeList(read.version.value, pages?.trees));
+      list = listRead?.result;
       return read;
     });
     if (outcome.kind === 'found') {
@@ -256,7 +256,7 @@ export class ListClient {
   async #put(operation: ListOperation, finish: (result: ListOperation['result']) => void): Promise<void> {
     const { id, key } = operation;
     const request = { key: encoder.encode(key), value: encoder.encode(String(id)) };
-    const outcome = await this.#atomic.client.call(this.#atomic.pickCoordinator(key), (api) =>
+    const outcome = await this.#atomicClient.client.call(this.#atomicClient.pickCoordinator(key), (api) =>
       api.put(request),
     );
     if (outcome.kind === 'stored' && !this.#run.isSloppy) finish({ dot: outcome.dot, list: [id] });
@@ -264,10 +264,10 @@ export class ListClient {
   }
 
   async #update(operation: ListOperation, finish: (result: ListOperation['result']) => void): Promise<void> {
-    const { ask: sendUpdate = updateList } = this.#run;
+    const { sendUpdate = updateList } = this.#run;
     const { id, key, kind } = operation;
     const isTree = isStoredAsTree(key);
-    const outcome = await this.#atomic.update(operation, 'changes', (api, retry) =>
+    const outcome = await this.#atomicClient.update(operation, 'changes', (api, retry) =>
       sendUpdate(api, { id, key, kind, isTree, ...retry }),
     );
     if (outcome?.kind === 'repeated') finish(undefined);
@@ -289,15 +289,16 @@ function decideListUpdate(
   current: CurrentValue | undefined,
 ): Decision<readonly number[]> {
   const list = current === undefined ? [] : decodeList(current.value, current.trees);
-  const put = (next: readonly number[]): Decision<readonly number[]> => {
-    if (!isTree) return { mutation: { kind: 'put', value: encoder.encode(next.join(',')) }, result: next };
+  const put = (newList: readonly number[]): Decision<readonly number[]> => {
+    if (!isTree)
+      return { mutation: { kind: 'put', value: encoder.encode(newList.join(',')) }, result: newList };
     const [tree] = kind === 'append' ? (current?.trees ?? []) : [];
-    const added = tree === undefined ? next : next.slice(-1);
-    const entries = added.map(encodeEntry);
+    const newIds = tree === undefined ? newList : newList.slice(-1);
+    const entries = newIds.map(encodeEntry);
     const trees = [
       tree === undefined ? BTree.of(entries, noPages, tinyPageLimits) : tree.insertAt(tree.length, entries),
     ];
-    return { mutation: { kind: 'put-trees', trees, contentType: '' }, result: next };
+    return { mutation: { kind: 'put-trees', trees, contentType: '' }, result: newList };
   };
   if (kind === 'append') return put([...list, id]);
   if (kind === 'replace') return put([id]);

@@ -27,7 +27,7 @@ import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { toViolations, startTimeoutMicros, workUnderFaults } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, runWithFaults } from './fault-phase.ts';
 
 const rarePaths = ['caches.trimmed', 'caches.kept', 'caches.away', 'reads.past-versions'];
 
@@ -41,7 +41,7 @@ const valueBytes = 200;
  * The number of keys written after the last fault, enough to fill the cache several times. The writes are slow, so that the cache has time
  * to rewrite the hot keys, which protects them from eviction.
  */
-const laterKeys = 90;
+const finalKeyCount = 90;
 const writePauseMicros = second;
 const keysPerFill = 30;
 const readPauseMicros = second / 2;
@@ -66,16 +66,16 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const cluster = createPlannedCluster(world, plan, openStore, {
     caches: [{ prefix, bytes: bytesMax }, ...(mixedCacheConfig(plan).caches ?? [])],
   });
-  const mixed = new MixedLoad({ world, cluster, plan });
+  const mixedLoad = new MixedLoad({ world, cluster, plan });
   const random = world.random.fork('caches');
   await cluster.startAll(startTimeoutMicros);
   const tracker = new CutoffTracker(world, cluster, plan);
   const trackerDone = tracker.run();
   const reader = new HotKeyReader(world, cluster, history);
   let readerDone = reader.run();
-  const faults = await workUnderFaults({ world, cluster, plan }, async () => {
+  const faultCount = await runWithFaults({ world, cluster, plan }, async () => {
     const isolationDone = isolateOneNode(world, cluster, history);
-    await mixed.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
+    await mixedLoad.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
     await isolationDone;
   });
   reader.isStopped = true;
@@ -86,7 +86,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   reader.isStopped = false;
   readerDone = reader.run();
   const client = new SimClient({ world, history, random: random.fork('filling') });
-  for (let key = 0; key < laterKeys; key++) {
+  for (let key = 0; key < finalKeyCount; key++) {
     await client.put(random.pick(cluster.nodes), `${prefix}later-${key}`, valueBytes);
     await world.sleep(writePauseMicros);
   }
@@ -107,11 +107,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       ...checkCacheSize({ bytes, bytesMax }),
       ...checkHotKeysRetained({ missing: await reader.findMissing(), isFull: bytes > bytesMax / 2 }),
       ...checkReplicasConverge({ copies: [], hashes: collectPartitionHashes(cluster, plan.partitions) }),
-      ...(await mixed.check()),
+      ...(await mixedLoad.check()),
     ],
     operations: history.operations.length,
     acknowledged: history.operations.filter((operation) => operation.end?.outcome.kind === 'stored').length,
-    faults,
+    faults: faultCount,
   };
 }
 
@@ -123,18 +123,18 @@ async function isolateOneNode(world: World, cluster: SimCluster, history: Histor
   if (cluster.nodes.length === 1) return;
   const random = world.random.fork('away');
   const client = new SimClient({ world, history, random: random.fork('travel') });
-  const isolated = random.pick(cluster.nodes);
-  const others = cluster.nodes.filter((node) => node !== isolated);
+  const isolatedNode = random.pick(cluster.nodes);
+  const otherNodes = cluster.nodes.filter((node) => node !== isolatedNode);
   const fill = async (name: string): Promise<void> => {
     for (let key = 0; key < keysPerFill; key++) {
-      await client.put(random.pick(others), `${prefix}${name}-${key}`, valueBytes);
+      await client.put(random.pick(otherNodes), `${prefix}${name}-${key}`, valueBytes);
     }
   };
   await fill('before');
   await world.sleep(random.between(1, 2 * second));
-  const sides = [[isolated.id], others.map(({ id }) => id)] as const;
+  const sides = [[isolatedNode.id], otherNodes.map(({ id }) => id)] as const;
   cluster.network.partition(...sides);
-  isolated.crash({ kind: 'powerLost', unsynced: 'lose' });
+  isolatedNode.crash({ kind: 'powerLost', unsynced: 'lose' });
   await world.sleep(random.between(second, 5 * second));
   await fill('meanwhile');
   await world.sleep(10 * second);
@@ -201,12 +201,12 @@ class CutoffTracker {
   async run(): Promise<void> {
     const key = keyBytes(new TextEncoder().encode(prefix));
     while (!this.isStopped) {
-      for (const { id, caches: evictor } of this.#cluster.nodes) {
-        const cutoffMs = evictor?.cutoffFor(key) ?? 0;
+      for (const { id, caches: trimmer } of this.#cluster.nodes) {
+        const cutoffMs = trimmer?.cutoffFor(key) ?? 0;
         this.#cutoffByNode.set(id, Math.max(cutoffMs, this.#cutoffByNode.get(id) ?? 0));
       }
-      const sorted = [...this.#cutoffByNode.values()].toSorted((left, right) => right - left);
-      const cutoffMs = sorted[this.#requiredNodes - 1] ?? 0;
+      const sortedCutoffs = [...this.#cutoffByNode.values()].toSorted((left, right) => right - left);
+      const cutoffMs = sortedCutoffs[this.#requiredNodes - 1] ?? 0;
       const micros = this.#world.scheduler.nowMicros;
       if (cutoffMs > (this.cutoffs.at(-1)?.cutoffMs ?? 0)) this.cutoffs.push({ micros, cutoffMs });
       await this.#world.sleep(pollMicros);
@@ -218,8 +218,8 @@ class CutoffTracker {
 async function measureCacheBytes(cluster: SimCluster, { partitions }: SwarmPlan): Promise<number> {
   let bytes = 0;
   for (let partition = 0; partition < partitions; partition++) {
-    const [first] = cluster.placement.replicaIds(partition);
-    const store = cluster.nodes.find(({ id }) => id === first)?.store;
+    const [primaryId] = cluster.placement.replicaIds(partition);
+    const store = cluster.nodes.find(({ id }) => id === primaryId)?.store;
     const page = await store?.scan({ partition, limit: 1_000 });
     for (const { key, fingerprint } of page?.entries ?? []) {
       const record = fingerprint.tombstone

@@ -11,7 +11,7 @@
  */
 
 import type { Violation } from '../checkers/violation.ts';
-import { type NodeKeys, checkReplicaCount } from '../checkers/copies-are-exactly-n.ts';
+import { type NodeKeys, checkReplicaCount } from '../checkers/replica-count.ts';
 import { type NodeIndex, checkIndexSurvivesRestarts } from '../checkers/index-survives-restarts.ts';
 import { checkKeysAreRegisters } from '../checkers/keys-are-registers.ts';
 import { mayBeLostInPowerLoss, checkDurabilityBounds } from '../checkers/durability-bounds.ts';
@@ -22,7 +22,7 @@ import {
   type NetworkLoad,
   checkLoadBounds,
 } from '../checkers/resource-bounds.ts';
-import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 import {
   checkReplicasConverge,
   type KeyCopies,
@@ -48,7 +48,7 @@ import { SimClient } from '../clients/sim-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { World } from '../kernel/simulation.ts';
 import {
-  selectFrailNodes,
+  selectUnreliableNodes,
   isSloppy,
   canLoseDurableData,
   canPowerLossDropWrites,
@@ -64,10 +64,10 @@ import {
   inFlightRequestsMax,
   runWorkload,
 } from '../clients/workload.ts';
-import { skipPastClockSteps, settleMicros } from './under-faults.ts';
+import { skipPastClockSteps, settleMicros } from './fault-phase.ts';
 import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
-import { checkCausalOrder } from '../checkers/causally-later-wins.ts';
-import { checkClocksMonotonic } from '../checkers/clocks-never-run-back.ts';
+import { checkCausalOrder } from '../checkers/causal-order.ts';
+import { checkClocksMonotonic } from '../checkers/monotonic-clocks.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
 import { checkHintsDrained } from '../checkers/hints-drain.ts';
 import { checkNoInventedValues } from '../checkers/no-invented-values.ts';
@@ -118,7 +118,7 @@ const startTimeoutMicros = 5_000_000;
 /** Maximum time for all nodes to reconnect. A silent connection times out within six seconds, and is redialled within another second. */
 const readyTimeoutMicros = 10_000_000;
 /** Maximum read latency in a healthy cluster: a few round trips and an fsync. */
-const servedTimeoutMicros = 200_000;
+const readLatencyMicrosMax = 200_000;
 /**
  * Two writes that are more than this far apart must get timestamps in real-time order. Correct clocks differ by less than half a second,
  * but a node's readings of its peers' clocks may be several seconds old.
@@ -127,7 +127,7 @@ const timestampToleranceMicros = 3_000_000;
 /** Upper bound on how far a node's clock and timestamps are ahead of true time, in runs without large clock jumps. */
 const clockLeadMsMax = 600;
 /** The number of consecutive process pauses to allow for. Each pause delays the fsync timer by its full length. */
-const pausesInARow = 4;
+const consecutivePausesMax = 4;
 /** Time allowed for the read repairs that the final reads trigger. */
 const repairMicros = 5_000_000;
 
@@ -135,28 +135,28 @@ export const durableWrites: Scenario = {
   name: 'durable-writes',
   rarePaths,
   adaptPlan: (basePlan) => basePlan,
-  play: (run) => new DurableWrites(run).run(),
+  play: (run) => new DurableWritesScenario(run).run(),
 };
 
-class DurableWrites {
+class DurableWritesScenario {
   readonly #world: World;
   readonly #plan: SwarmPlan;
   readonly #cluster: SimCluster;
   readonly #history: History;
   readonly #client: SimClient;
-  readonly #mixed: MixedLoad;
+  readonly #mixedLoad: MixedLoad;
   readonly #errors: string[] = [];
   /** Nodes whose disks may have lost durable data. The durability and index checks do not rely on their copies. */
-  readonly #frail: ReadonlySet<string>;
+  readonly #unreliableIds: ReadonlySet<string>;
 
   constructor({ world, plan, openStore, history }: ScenarioRun) {
     this.#world = world;
     this.#plan = plan;
     this.#history = history;
     this.#cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
-    this.#mixed = new MixedLoad({ world, plan, cluster: this.#cluster });
-    const frail = canLoseDurableData(plan) ? selectFrailNodes(this.#cluster.nodes, plan) : [];
-    this.#frail = new Set(frail.map((node) => node.id));
+    this.#mixedLoad = new MixedLoad({ world, plan, cluster: this.#cluster });
+    const unreliableNodes = canLoseDurableData(plan) ? selectUnreliableNodes(this.#cluster.nodes, plan) : [];
+    this.#unreliableIds = new Set(unreliableNodes.map((node) => node.id));
     const random = world.random.fork('checking client');
     this.#client = new SimClient({ world, history: this.#history, random });
   }
@@ -179,16 +179,16 @@ class DurableWrites {
     const hints = this.#cluster.nodes.map((node) => ({ node: node.id, hints: node.store?.hints() ?? [] }));
     await this.#readAll({ r: this.#plan.quorum.n });
     await this.#world.sleep(repairMicros);
-    const repaired = await this.#captureState();
+    const afterReadRepair = await this.#captureState();
     const leaks = checkNoLeaks({ ...this.#sampleLoad(), bounds });
-    await this.#cutPowerAgain();
-    const afterPower = await this.#captureState();
+    await this.#powerCycleAll();
+    const afterPowerLoss = await this.#captureState();
     const lastReads = await this.#readAll({});
-    const fromLog = await this.#restartWithoutCheckpoints();
+    const rebuiltIndexes = await this.#restartWithoutCheckpoints();
     const finalReads = [...firstReads, ...lastReads];
     this.#countRarePaths();
     const mayBeLost = (write: WriteOperation): boolean =>
-      mayBeLostInPowerLoss(write, powerLosses, this.#frail);
+      mayBeLostInPowerLoss(write, powerLosses, this.#unreliableIds);
     return {
       violations: [
         ...checkAcknowledgedWritesSurvive({
@@ -207,29 +207,31 @@ class DurableWrites {
           plan: this.#plan,
           rejections: this.#world.coverage.read('log node.rolled-back'),
         }),
-        ...[afterAntiEntropy, repaired, afterPower].flatMap((state) => checkReplicasConverge(state)),
+        ...[afterAntiEntropy, afterReadRepair, afterPowerLoss].flatMap((state) =>
+          checkReplicasConverge(state),
+        ),
         ...checkReplicaCount({
           nodeKeys: afterAntiEntropy.nodeKeys,
           replicasOf: (key) => findReplicas(this.#cluster, key),
         }),
         ...checkIndexSurvivesRestarts({
-          before: repaired.indexes,
-          after: afterPower.indexes,
-          startedFrom: 'checkpoint and log',
+          before: afterReadRepair.indexes,
+          after: afterPowerLoss.indexes,
+          recoverySource: 'checkpoint and log',
         }),
         ...checkIndexSurvivesRestarts({
-          before: repaired.indexes,
-          after: fromLog,
-          startedFrom: 'the log alone',
+          before: afterReadRepair.indexes,
+          after: rebuiltIndexes,
+          recoverySource: 'the log alone',
         }),
         ...checkLoadBounds({ samples, bounds }),
         ...leaks,
         ...checkLiveness({
           startErrors: this.#errors,
           finalOperations: finalReads,
-          timeoutMicros: servedTimeoutMicros,
+          timeoutMicros: readLatencyMicrosMax,
         }),
-        ...(await this.#mixed.check()),
+        ...(await this.#mixedLoad.check()),
       ],
       operations: operations.length,
       acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
@@ -251,7 +253,7 @@ class DurableWrites {
     const injector = new FaultInjector({ world, cluster, plan: this.#plan });
     injector.start();
     const hasShortTimeouts = this.#plan.faults.pauses;
-    await this.#mixed.runAlongside(() =>
+    await this.#mixedLoad.runAlongside(() =>
       runWorkload({ world, cluster, workload, history: this.#history, hasShortTimeouts }),
     );
     injector.stop();
@@ -264,19 +266,19 @@ class DurableWrites {
       hasFrontends: this.#plan.mixedKeys > 0,
       ...retryBounds,
     };
-    return { bounds, samples: sampler.samples, faults: injector.injected };
+    return { bounds, samples: sampler.samples, faults: injector.faultCount };
   }
 
   /** Checks the guarantees that need only the history. */
   #checkHistory(history: readonly Operation[]): Violation[] {
     const { r, n } = this.#plan.quorum;
     const readQuorumsIntersect = 2 * r > n;
-    const isDurable = this.#frail.size === 0 && !canPowerLossDropWrites(this.#plan);
+    const isDurable = this.#unreliableIds.size === 0 && !canPowerLossDropWrites(this.#plan);
     const isRegister = !isSloppy(this.#plan) && isDurable;
     // A disk that fakes fsyncs or is rolled back also loses the persisted upper bound on its node's timestamps. The node notices the loss
     // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
-    const clockLosingNodes: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
+    const clockLosingNodes: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
     return [
       ...checkNoInventedValues({ history }),
       ...checkValuesExpireOnTime({ history }),
@@ -335,15 +337,15 @@ class DurableWrites {
       for (const { id, api } of cluster.nodes)
         this.#errors.push(`${id} is not ready: ${api?.readiness().message}`);
     }
-    await this.#readFrailDisks();
+    await this.#readUnreliableDisks();
     this.#errors.push(...(await awaitQuiescence({ world, cluster, plan: this.#plan })));
   }
 
   async #startAll(): Promise<boolean> {
     const { nodes, failedStarts } = this.#cluster;
     if (await this.#cluster.startAll(startTimeoutMicros)) return true;
-    const down = nodes.filter((node) => node.api === undefined).map((node) => node.id);
-    this.#errors.push(`these nodes did not start in time: ${down.join(', ')}`, ...failedStarts);
+    const downIds = nodes.filter((node) => node.api === undefined).map((node) => node.id);
+    this.#errors.push(`these nodes did not start in time: ${downIds.join(', ')}`, ...failedStarts);
     return false;
   }
 
@@ -352,17 +354,19 @@ class DurableWrites {
    * record is then repaired from the other replicas. Likewise, on any node, a record that had a read error is treated as corrupt until it
    * is read successfully.
    */
-  async #readFrailDisks(): Promise<void> {
+  async #readUnreliableDisks(): Promise<void> {
     const { faults, logTailBytes } = this.#plan;
-    const frail = this.#cluster.nodes.filter(({ id }) => faults.readErrors || this.#frail.has(id));
-    await readKeys(frail, keyNames(this.#plan.workload));
+    const unreliableNodes = this.#cluster.nodes.filter(
+      ({ id }) => faults.readErrors || this.#unreliableIds.has(id),
+    );
+    await readKeys(unreliableNodes, keyNames(this.#plan.workload));
     // The reads above skip the keys of the mixed workload, and do not touch the disk for records in the cached log tail. A scrub covers
     // both.
-    if (logTailBytes > 0 || this.#plan.mixedKeys > 0) await scrubAll(frail);
+    if (logTailBytes > 0 || this.#plan.mixedKeys > 0) await scrubAll(unreliableNodes);
   }
 
   /** Cuts the power of all nodes. Everything that was read and repaired must be durable by then. */
-  async #cutPowerAgain(): Promise<void> {
+  async #powerCycleAll(): Promise<void> {
     const { nodes } = this.#cluster;
     if (this.#plan.durability.mode !== 'always') {
       await Promise.all(nodes.map(async (node) => await node.store?.sync()));
@@ -382,12 +386,12 @@ class DurableWrites {
       }
     }
     await this.#startAll();
-    return await this.#indexes();
+    return await this.#dumpIndexes();
   }
 
   /** Returns the index of each node, except for nodes whose disks may have lost durable data. */
-  async #indexes(): Promise<NodeIndex[]> {
-    const nodes = this.#cluster.nodes.filter(({ id }) => !this.#frail.has(id));
+  async #dumpIndexes(): Promise<NodeIndex[]> {
+    const nodes = this.#cluster.nodes.filter(({ id }) => !this.#unreliableIds.has(id));
     return await Promise.all(nodes.map((node) => dumpIndex(node)));
   }
 
@@ -401,7 +405,7 @@ class DurableWrites {
       copies: await readCopies(this.#cluster, keyNames(this.#plan.workload)),
       hashes: collectPartitionHashes(this.#cluster, this.#plan.partitions),
       nodeKeys: await listStoredKeys(this.#cluster),
-      indexes: await this.#indexes(),
+      indexes: await this.#dumpIndexes(),
     };
   }
 
@@ -416,8 +420,8 @@ class DurableWrites {
 
   #sampleLoad(): { readonly samples: readonly LoadSample[]; readonly network: NetworkLoad } {
     const [world, cluster] = [this.#world, this.#cluster];
-    const { connections, heldBytes } = cluster.network;
-    const network = { connections, heldBytes, events: world.scheduler.pending };
+    const { connectionCount, heldBytes } = cluster.network;
+    const network = { connections: connectionCount, heldBytes, events: world.scheduler.pendingCount };
     return { samples: new LoadSampler({ world, cluster }).sample(), network };
   }
 
@@ -448,7 +452,7 @@ class DurableWrites {
 
 /** Maximum extra time that a scheduled fsync may need, allowing for slow disks and for process pauses. */
 function syncSlackMicros({ disk, faults }: SwarmPlan): number {
-  const slowest = faults.slowDisks ? slowDisk : disk;
-  const pauses = faults.pauses ? pausesInARow * pauseMicrosMax : 0;
-  return 50_000 + 4 * slowest.syncMicrosMax + 20 * slowest.operationMicrosMax + pauses;
+  const slowestDisk = faults.slowDisks ? slowDisk : disk;
+  const totalPauseMicros = faults.pauses ? consecutivePausesMax * pauseMicrosMax : 0;
+  return 50_000 + 4 * slowestDisk.syncMicrosMax + 20 * slowestDisk.operationMicrosMax + totalPauseMicros;
 }

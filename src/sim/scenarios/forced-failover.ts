@@ -10,10 +10,10 @@ import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { ScenarioRun } from './scenario.ts';
-import type { TwoRegions } from './two-regions.ts';
+import type { RegionPair } from './region-pair.ts';
 
 const prefix = 'list-';
-const pair = [`${prefix}pair-0`, `${prefix}pair-1`] as const;
+const keyPair = [`${prefix}pair-0`, `${prefix}pair-1`] as const;
 const transactionCount = 50;
 const replicationTimeoutMicros = 15_000_000;
 const attemptsMax = 60;
@@ -21,7 +21,7 @@ const retryMicros = 500_000;
 
 export class ForcedFailover {
   readonly #run: ScenarioRun;
-  readonly #regionPair: TwoRegions;
+  readonly #regionPair: RegionPair;
   readonly #random: SimRandom;
   readonly #client: SimClient;
   /**
@@ -32,7 +32,7 @@ export class ForcedFailover {
   #areTransactionsPaused = false;
   #hasFailedOver = false;
 
-  constructor(run: ScenarioRun, regionPair: TwoRegions) {
+  constructor(run: ScenarioRun, regionPair: RegionPair) {
     this.#run = run;
     this.#regionPair = regionPair;
     this.#random = regionPair.random.fork('taken home');
@@ -61,10 +61,10 @@ export class ForcedFailover {
     for (let id = 1; id <= transactionCount; id++) {
       await this.#run.world.sleep(random.skewed(0, 1_000_000));
       if (this.#hasFailedOver && random.below(4) === 0)
-        await this.#append(random.pick(us.nodes), -id, [pair[0]]);
+        await this.#append(random.pick(us.nodes), -id, [keyPair[0]]);
       if (this.#areTransactionsPaused) continue;
       this.#transactionIds.push(id);
-      await this.#append(random.pick(eu.nodes), id, pair);
+      await this.#append(random.pick(eu.nodes), id, keyPair);
     }
   }
 
@@ -77,14 +77,14 @@ export class ForcedFailover {
     id: number,
     keys: readonly string[],
   ): Promise<readonly (readonly number[])[] | undefined> {
-    const names = keys.map((key) => encoder.encode(key));
+    const encodedKeys = keys.map((key) => encoder.encode(key));
     const outcome = await this.#client.call(node, (api) =>
       api.updateKeys({
-        key: names[0] ?? new Uint8Array(0),
-        keys: names,
-        decide: (read) => {
-          const lists = names.map((key) => [...parseIds(read(key)?.value), id]);
-          const mutations = names.map((key, index) => {
+        key: encodedKeys[0] ?? new Uint8Array(0),
+        keys: encodedKeys,
+        decide: (readKey) => {
+          const lists = encodedKeys.map((key) => [...parseIds(readKey(key)?.value), id]);
+          const mutations = encodedKeys.map((key, index) => {
             const value = encoder.encode(lists[index]?.join(' '));
             return { key, mutation: { kind: 'put', value } as const };
           });
@@ -110,7 +110,7 @@ export class ForcedFailover {
     this.#regionPair.partition();
     this.#areTransactionsPaused = !areCaughtUp;
     if (!areCaughtUp) this.#transactionIds.length = 0;
-    for (let attempts = 0; attempts < attemptsMax && !this.#hasFailedOver; attempts++) {
+    for (let attempt = 0; attempt < attemptsMax && !this.#hasFailedOver; attempt++) {
       await world.sleep(retryMicros);
       const outcome = await this.#client.call(random.pick(us.nodes), (api) =>
         api.members.regions.moveKeys(new Map([[prefix, 'us']]), { acceptLoss: true }).then(
@@ -128,14 +128,16 @@ export class ForcedFailover {
   /** Checks the final version of each list. Call it once both regions are quiescent. */
   async check(operations: readonly ListOperation[], executedInUs: ReadonlySet<number>): Promise<Violation[]> {
     const lists = new Map(operations.flatMap(({ key, result }) => (result ? [[key, result.list]] : [])));
-    const lost = operations.filter(({ id, key }) => executedInUs.has(id) && !lists.get(key)?.includes(id));
+    const lostUpdates = operations.filter(
+      ({ id, key }) => executedInUs.has(id) && !lists.get(key)?.includes(id),
+    );
     return [
-      ...lost.map(({ id, key }) => {
+      ...lostUpdates.map(({ id, key }) => {
         const message = `region us applied update #${id}, but the final list is [${lists.get(key)?.join(' ')}]`;
         return { guarantee: 'taken-homes-lose-nothing', key, message };
       }),
       ...(await this.#findPartialTransactions()).map((message) => {
-        return { guarantee: 'taken-homes-get-no-halves', key: pair[0], message };
+        return { guarantee: 'taken-homes-get-no-halves', key: keyPair[0], message };
       }),
     ];
   }
@@ -145,11 +147,13 @@ export class ForcedFailover {
     const { eu, us } = this.#regionPair;
     // The failover to `us` may have failed because too few nodes were up.
     const { nodes } = this.#hasFailedOver ? us : eu;
-    for (let attempts = 0; attempts < attemptsMax; attempts++) {
-      const [one, other] = (await this.#append(this.#random.pick(nodes), 0, pair)) ?? [];
-      if (one !== undefined && other !== undefined) {
-        const partial = this.#transactionIds.filter((id) => one.includes(id) !== other.includes(id));
-        return partial.map((id) => `transaction ${id} was applied to only one key`);
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const [firstList, secondList] = (await this.#append(this.#random.pick(nodes), 0, keyPair)) ?? [];
+      if (firstList !== undefined && secondList !== undefined) {
+        const partialIds = this.#transactionIds.filter(
+          (id) => firstList.includes(id) !== secondList.includes(id),
+        );
+        return partialIds.map((id) => `transaction ${id} was applied to only one key`);
       }
       await this.#run.world.sleep(retryMicros);
     }

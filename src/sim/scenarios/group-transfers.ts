@@ -1,5 +1,5 @@
 /**
- * Scenario: transactions transfer amounts between keys (`clients/group-transfers.ts`), under the same faults as the `agreed-changes`
+ * Scenario: transactions transfer amounts between keys (`clients/transfer-workload.ts`), under the same faults as the `agreed-changes`
  * scenario. The keys of a transaction may be in one key group, in different groups, or in no group. The
  * `owners-move` scenario runs the same transfers during membership changes.
  *
@@ -7,14 +7,14 @@
  */
 
 import { createCoordinatorMap } from '../clients/atomic-client.ts';
-import { transferGroups, Transfers, type TransferClient } from '../clients/group-transfers.ts';
+import { banks, TransferWorkload, type TransferClient } from '../clients/transfer-workload.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import { atomicUpdates, buildReport } from './atomic-updates.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { workUnderFaults, startTimeoutMicros } from './under-faults.ts';
+import { runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
 const rarePaths = [
   'agreement.quick',
@@ -33,7 +33,7 @@ const rarePaths = [
 const finalAttemptsMax = 30;
 const retryMicros = 300_000;
 const lossPerMillionMax = 20_000;
-const clients = 5;
+const clientCount = 5;
 const stepsPerClient = 40;
 const groupsTimeoutMicros = 60_000_000;
 
@@ -49,50 +49,55 @@ export const groupTransfers: Scenario = {
 };
 
 /**
- * Whether the final requests for `group` are allowed to fail. A transaction that spans several records sends many RPCs, so it often fails
+ * Whether the final requests for `bank` are allowed to fail. A transaction that spans several records sends many RPCs, so it often fails
  * if the network is lossy and writes need all replicas.
  */
-function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, group: string): boolean {
-  return !group.startsWith('{') && w === n && conditions.lossPerMillion > lossPerMillionMax;
+function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, bank: string): boolean {
+  return !bank.startsWith('{') && w === n && conditions.lossPerMillion > lossPerMillionMax;
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCacheConfig(plan) });
   await cluster.startAll(startTimeoutMicros);
-  const transfers = new Transfers({ world, cluster, history, coordinators: createCoordinatorMap(world) });
+  const transfers = new TransferWorkload({
+    world,
+    cluster,
+    history,
+    coordinators: createCoordinatorMap(world),
+  });
   await transfers.open();
   // Wait until key groups are enabled. Existing keys then migrate into their groups, concurrently with the clients and the faults.
   const hasGroups = await transfers.waitForGroups(groupsTimeoutMicros);
   const random = world.random.fork('transfers');
-  const work = async (client: TransferClient): Promise<void> => {
-    for (let done = 0; done < stepsPerClient; done++) {
+  const runClient = async (client: TransferClient): Promise<void> => {
+    for (let index = 0; index < stepsPerClient; index++) {
       if (random.below(2) === 0) await world.sleep(random.skewed(0, plan.workload.pauseMicrosMax));
       await client.step();
     }
   };
   const context = { world, cluster, plan };
-  const mixed = new MixedLoad(context);
-  const transferClients = Array.from({ length: clients }, (_, index) =>
+  const mixedLoad = new MixedLoad(context);
+  const transferClients = Array.from({ length: clientCount }, (_, index) =>
     transfers.client(random.fork(`client ${index}`)),
   );
-  const faults = await workUnderFaults(context, () =>
-    mixed.runAlongside(() => Promise.all(transferClients.map(work))),
+  const faultCount = await runWithFaults(context, () =>
+    mixedLoad.runAlongside(() => Promise.all(transferClients.map(runClient))),
   );
   const errors = await awaitQuiescence(context);
   if (!hasGroups) errors.push('key groups were not enabled in time');
-  const last = transfers.client(random.fork('last'));
-  for (const group of transferGroups) {
+  const finalClient = transfers.client(random.fork('last'));
+  for (const bank of banks) {
     for (const request of ['read', 'transfer', 'read'] as const) {
-      let attemptsLeft = group.startsWith('{') ? 0 : finalAttemptsMax;
-      while (!(await last[request](group)) && attemptsLeft-- > 0) await world.sleep(retryMicros);
-      if (attemptsLeft < 0 && !mayFail(plan, group))
-        errors.push(`the final ${request} on ${group} did not succeed`);
+      let attemptsLeft = bank.startsWith('{') ? 0 : finalAttemptsMax;
+      while (!(await finalClient[request](bank)) && attemptsLeft-- > 0) await world.sleep(retryMicros);
+      if (attemptsLeft < 0 && !mayFail(plan, bank))
+        errors.push(`the final ${request} on ${bank} did not succeed`);
     }
   }
   errors.push(...(await awaitQuiescence(context)));
   return buildReport(transfers.operations, {
-    faults,
+    faults: faultCount,
     errors,
-    violations: [...transfers.check(), ...(await mixed.check())],
+    violations: [...transfers.check(), ...(await mixedLoad.check())],
   });
 }

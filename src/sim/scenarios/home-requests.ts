@@ -16,8 +16,8 @@ import type { SimCluster } from '../sim-cluster.ts';
 import { updateList, ListClient, type ListRequest } from './atomic-updates.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { ForcedFailover } from './forced-failover.ts';
-import { TwoRegions } from './two-regions.ts';
-import { toViolations } from './under-faults.ts';
+import { RegionPair } from './region-pair.ts';
+import { toViolations } from './fault-phase.ts';
 
 const rarePaths = [
   'home.answered',
@@ -54,17 +54,17 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
 }
 
 async function play(run: ScenarioRun): Promise<ScenarioReport> {
-  const regionPair = new TwoRegions(run);
+  const regionPair = new RegionPair(run);
   const lists = new CrossRegionLists(run, regionPair);
   const failover =
     regionPair.random.fork('force').below(3) === 0 ? new ForcedFailover(run, regionPair) : undefined;
   const errors = await regionPair.link();
   await failover?.waitForInitialReplication();
-  const faults = await regionPair.runUnderFaults(
+  const faultCount = await regionPair.runUnderFaults(
     () =>
       Promise.all([
-        lists.work(failover !== undefined),
-        failover === undefined ? lists.move() : failover.run(),
+        lists.runClients(failover !== undefined),
+        failover === undefined ? lists.moveHomeRepeatedly() : failover.run(),
       ]),
     { hasPartitions: failover === undefined },
   );
@@ -76,11 +76,11 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
         ? checkUpdatesLinearizable(operations)
         : await failover.check(operations, executedInUs)),
       ...toViolations('requests-reach-their-home', errors),
-      ...(await regionPair.mixed.check()),
+      ...(await regionPair.mixedLoad.check()),
     ],
     operations: operations.length,
     acknowledged: operations.filter(({ endMicros }) => endMicros !== undefined).length,
-    faults,
+    faults: faultCount,
   };
 }
 
@@ -90,49 +90,52 @@ class CrossRegionLists {
   /** The ids of the updates that were executed in the region `us`. */
   readonly executedInUs = new Set<number>();
   readonly #run: ScenarioRun;
-  readonly #regionPair: TwoRegions;
-  readonly #served = new WeakSet<NodeApi>();
+  readonly #regionPair: RegionPair;
+  readonly #nodesWithHandler = new WeakSet<NodeApi>();
 
-  constructor(run: ScenarioRun, regionPair: TwoRegions) {
+  constructor(run: ScenarioRun, regionPair: RegionPair) {
     this.#run = run;
     this.#regionPair = regionPair;
   }
 
-  async work(isAppendOnly: boolean): Promise<void> {
+  async runClients(isAppendOnly: boolean): Promise<void> {
     const { eu, us } = this.#regionPair;
     const kinds = isAppendOnly
       ? (['append'] as const)
       : (['append', 'append', 'append', 'begin', 'replace', 'delete'] as const);
-    const workIn = async (cluster: SimCluster, stream: string): Promise<void> => {
-      const random = this.#regionPair.random.fork(stream);
-      const client = this.#client(cluster.nodes, random);
-      for (let done = 0; done < updatesPerClient; done++) {
+    const runClient = async (cluster: SimCluster, randomLabel: string): Promise<void> => {
+      const random = this.#regionPair.random.fork(randomLabel);
+      const client = this.#createClient(cluster.nodes, random);
+      for (let index = 0; index < updatesPerClient; index++) {
         await this.#run.world.sleep(random.skewed(0, 400_000));
         await client.perform(random.pick(keys), random.pick(kinds));
       }
     };
-    const numbers = Array.from({ length: clientsPerRegion }, (_, index) => index);
+    const clientIndexes = Array.from({ length: clientsPerRegion }, (_, index) => index);
     await Promise.all(
-      numbers.flatMap((index) => [workIn(eu, `client here ${index}`), workIn(us, `client there ${index}`)]),
+      clientIndexes.flatMap((index) => [
+        runClient(eu, `client here ${index}`),
+        runClient(us, `client there ${index}`),
+      ]),
     );
   }
 
   /** Moves the second list to another home region from time to time. A move needs all nodes to be up. */
-  async move(): Promise<void> {
+  async moveHomeRepeatedly(): Promise<void> {
     const { world } = this.#run;
     const { eu, us } = this.#regionPair;
     const random = this.#regionPair.random.fork('moves');
     const client = new SimClient({ ...this.#run, random: random.fork('travel') });
     for (let attempts = 0; attempts < moveAttempts; attempts++) {
       await world.sleep(random.skewed(0, 3_000_000));
-      const [from, to] = random.below(2) === 0 ? [eu, 'us'] : [us, 'eu'];
-      const moved = await client.call(random.pick(from.nodes), (api) =>
-        api.members.regions.moveKeys(new Map([[keys[1], to]])).then(
+      const [sourceCluster, targetRegion] = random.below(2) === 0 ? [eu, 'us'] : [us, 'eu'];
+      const outcome = await client.call(random.pick(sourceCluster.nodes), (api) =>
+        api.members.regions.moveKeys(new Map([[keys[1], targetRegion]])).then(
           () => ({ kind: 'moved' }),
           () => ({ kind: 'refused' }),
         ),
       );
-      if (moved.kind === 'moved') world.coverage.count('home-requests.moved');
+      if (outcome.kind === 'moved') world.coverage.count('home-requests.moved');
     }
   }
 
@@ -141,7 +144,7 @@ class CrossRegionLists {
     const { eu, us, random } = this.#regionPair;
     const errors: string[] = [];
     for (const { nodes } of [us, eu, us]) {
-      const client = this.#client(nodes, random.fork('last changes'));
+      const client = this.#createClient(nodes, random.fork('last changes'));
       for (const key of keys) {
         let isDone = false;
         // Retry, because after a move the new home region may need a moment before it accepts updates.
@@ -155,7 +158,7 @@ class CrossRegionLists {
     return errors;
   }
 
-  #client(nodes: SimCluster['nodes'], random: SimRandom): ListClient {
+  #createClient(nodes: SimCluster['nodes'], random: SimRandom): ListClient {
     const waitUntil: SimCluster['waitUntil'] = (...args) => this.#regionPair.eu.waitUntil(...args);
     const { operations } = this;
     const sendUpdate: typeof updateList = (api, request) => this.#route(api, request, random);
@@ -165,7 +168,7 @@ class CrossRegionLists {
         cluster: { nodes, waitUntil },
         operations,
         coordinators: undefined,
-        ask: sendUpdate,
+        sendUpdate,
         isSloppy: isSloppy(this.#run.plan),
       },
       random,
@@ -181,17 +184,17 @@ class CrossRegionLists {
     request: ListRequest,
     random: SimRandom,
   ): Promise<UpdateOutcome<readonly number[]>> {
-    this.#serveAll();
+    this.#registerHandlers();
     const { home, regions } = api.members.regions;
     const key = encoder.encode(request.key);
     const presumedHome = home.remoteHomeOf(key);
     const isMisrouted = random.below(20) === 0;
     if (isMisrouted) this.#run.world.coverage.count('home-requests.sent-astray');
     const wrongRegion = presumedHome === undefined ? regions?.others[0]?.name : undefined;
-    const to = isMisrouted ? wrongRegion : presumedHome;
-    if (to === undefined) return await this.#execute(api, request);
+    const targetRegion = isMisrouted ? wrongRegion : presumedHome;
+    if (targetRegion === undefined) return await this.#execute(api, request);
     const content = encoder.encode(JSON.stringify(request));
-    const reply = await home.send(to, { service, key, content, timeoutMs: replyTimeoutMs });
+    const reply = await home.send(targetRegion, { service, key, content, timeoutMs: replyTimeoutMs });
     if (reply.kind === 'unknown') return { ...reply, code: 'REQUEST_TIMEOUT', attempts: [] };
     if (reply.kind === 'refused') return reply;
     return JSON.parse(decoder.decode(reply.content)) as UpdateOutcome<readonly number[]>;
@@ -205,10 +208,10 @@ class CrossRegionLists {
   }
 
   /** Registers the handler for forwarded updates on every serving node that lacks it, such as a node that has just restarted. */
-  #serveAll(): void {
+  #registerHandlers(): void {
     for (const { api } of [...this.#regionPair.eu.nodes, ...this.#regionPair.us.nodes]) {
-      if (api === undefined || this.#served.has(api)) continue;
-      this.#served.add(api);
+      if (api === undefined || this.#nodesWithHandler.has(api)) continue;
+      this.#nodesWithHandler.add(api);
       api.members.regions.home.serve(service, async (content) => {
         const request = JSON.parse(decoder.decode(content)) as ListRequest;
         return encoder.encode(JSON.stringify(await this.#execute(api, request)));

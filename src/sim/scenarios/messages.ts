@@ -16,12 +16,12 @@ import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { toViolations, startTimeoutMicros, workUnderFaults } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, runWithFaults } from './fault-phase.ts';
 
 const rarePaths = ['messages.missed', 'messages.heard'];
 
 const channel = new TextEncoder().encode('news');
-const publishers = 4;
+const publisherCount = 4;
 const batchesPerPublisher = 12;
 /**
  * Time for the cluster to settle. It is longer than a node waits for a lost message, and longer than a node needs to reconnect to its
@@ -35,9 +35,9 @@ interface Inbox {
   readonly texts: string[];
 }
 
-export const messages: Scenario = { name: 'messages', rarePaths, adaptPlan: withMessages, play };
+export const messages: Scenario = { name: 'messages', rarePaths, adaptPlan, play };
 
-function withMessages(plan: SwarmPlan): SwarmPlan {
+function adaptPlan(plan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'messages' };
 }
 
@@ -48,15 +48,15 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const inboxes: Inbox[] = [];
   let isDone = false;
   const subscriptions = cluster.nodes.map((node) => keepSubscribed(world, node, inboxes, () => isDone));
-  let published = 0;
-  const publish = async (name: number, publisherRandom: SimRandom): Promise<void> => {
+  let publishedCount = 0;
+  const publish = async (publisherId: number, publisherRandom: SimRandom): Promise<void> => {
     const client = new SimClient({ world, history, random: publisherRandom.fork('travel') });
     for (let batch = 0; batch < batchesPerPublisher; batch++) {
       await world.sleep(publisherRandom.skewed(0, plan.workload.pauseMicrosMax));
       const count = publisherRandom.between(1, 40);
-      published += count;
+      publishedCount += count;
       await client.call(publisherRandom.pick(cluster.nodes), async ({ messages }) => {
-        const texts = Array.from({ length: count }, (_, index) => `${name}.${batch} ${index + 1}`);
+        const texts = Array.from({ length: count }, (_, index) => `${publisherId}.${batch} ${index + 1}`);
         await Promise.all(
           texts.map((text) =>
             messages.publish({ channel, content: new TextEncoder().encode(text), isSharded: false }),
@@ -66,21 +66,25 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       });
     }
   };
-  const mixed = new MixedLoad({ world, cluster, plan });
+  const mixedLoad = new MixedLoad({ world, cluster, plan });
   const publishAll = (): Promise<unknown> =>
-    Promise.all(Array.from({ length: publishers }, (_, name) => publish(name, random.fork(`${name}`))));
-  const faults = await workUnderFaults({ world, cluster, plan }, () => mixed.runAlongside(publishAll));
+    Promise.all(
+      Array.from({ length: publisherCount }, (_, publisherId) =>
+        publish(publisherId, random.fork(`${publisherId}`)),
+      ),
+    );
+  const faultCount = await runWithFaults({ world, cluster, plan }, () => mixedLoad.runAlongside(publishAll));
   isDone = true;
   await Promise.all(subscriptions);
   const receivedCount = inboxes.reduce((sum, { texts }) => sum + texts.length, 0);
   world.coverage.count('messages.heard', receivedCount);
-  world.coverage.count('messages.missed', published * cluster.nodes.length - receivedCount);
+  world.coverage.count('messages.missed', publishedCount * cluster.nodes.length - receivedCount);
   const violations = [
     ...inboxes.flatMap(findOrderViolations),
     ...(await findMissedAfterRecovery(world, cluster)),
-    ...(await mixed.check()),
+    ...(await mixedLoad.check()),
   ];
-  return { violations, operations: published, acknowledged: published, faults };
+  return { violations, operations: publishedCount, acknowledged: publishedCount, faults: faultCount };
 }
 
 /** Keeps a subscriber on a node, resubscribing after each restart. */
@@ -109,13 +113,13 @@ function subscribe({ id, api }: SimNode): Inbox {
 
 /** Finds messages that were received twice, or after a later message of the same batch. */
 function findOrderViolations({ node, texts }: Inbox): Violation[] {
-  const latest = new Map<string, number>();
+  const lastSequenceByBatch = new Map<string, number>();
   return texts.flatMap((text) => {
-    const [batch = '', number] = text.split(' ');
-    const before = latest.get(batch) ?? 0;
-    latest.set(batch, Math.max(before, Number(number)));
-    if (Number(number) > before) return [];
-    const message = `${node} received message ${number} of batch ${batch} after message ${before}`;
+    const [batch = '', sequence] = text.split(' ');
+    const lastSequence = lastSequenceByBatch.get(batch) ?? 0;
+    lastSequenceByBatch.set(batch, Math.max(lastSequence, Number(sequence)));
+    if (Number(sequence) > lastSequence) return [];
+    const message = `${node} received message ${sequence} of batch ${batch} after message ${lastSequence}`;
     return [{ guarantee: 'messages-keep-their-order', key: undefined, message }];
   });
 }
@@ -133,9 +137,9 @@ async function findMissedAfterRecovery(world: World, cluster: SimCluster): Promi
     await node?.api?.messages.publish({ channel, content: new TextEncoder().encode(text), isSharded: false });
   }
   await world.sleep(settleMicros);
-  return inboxes.flatMap(({ node, texts: received }) =>
+  return inboxes.flatMap(({ node, texts: receivedTexts }) =>
     texts
-      .filter((text) => !received.includes(text))
+      .filter((text) => !receivedTexts.includes(text))
       .map((text) => ({
         guarantee: 'messages-arrive',
         key: undefined,

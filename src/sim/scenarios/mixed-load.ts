@@ -5,7 +5,7 @@
  *
  * This is the main workload of the `mixed-writes` scenario. If the plan's `mixedKeys` is above 0, other scenarios run it as an additional
  * workload, on separate keys. The checker (`only-later-writes-win.ts`) uses only the replies that clients received. Transactions
- * on further keys (`marking-transactions.ts`) check that no request takes effect in part, or after it was refused.
+ * on further keys (`marker-workload.ts`) check that no request takes effect in part, or after it was refused.
  */
 
 import type { NodeConfig } from '../../core/config.ts';
@@ -13,22 +13,22 @@ import { checkAllOrNothing } from '../checkers/all-or-nothing.ts';
 import type { Violation } from '../checkers/violation.ts';
 import { describeOperation, checkOnlyLaterWritesWin } from '../checkers/only-later-writes-win.ts';
 import { History } from '../clients/history.ts';
-import { MarkingTransactions } from '../clients/marking-transactions.ts';
+import { MarkerWorkload } from '../clients/marker-workload.ts';
 import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
-import { readSettled, sendMixedRequests } from '../clients/mixed-workload.ts';
+import { readFinalState, sendMixedRequests } from '../clients/mixed-workload.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import { runCommands, SimRedis } from '../clients/sim-redis.ts';
-import { limitMemory } from '../clients/scarce-memory.ts';
-import { StoreErrors } from '../clients/store-errors.ts';
+import { injectMemoryPressure } from '../clients/memory-pressure.ts';
+import { StoreErrorInjector } from '../clients/store-error-injector.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
 import { isSloppy, canLoseDurableData, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimNode } from '../sim-node.ts';
 import { awaitQuiescence } from './quiescence.ts';
-import { toViolations, type ScenarioContext } from './under-faults.ts';
+import { toViolations, type ScenarioContext } from './fault-phase.ts';
 
 const second = 1_000_000;
-const backgroundMicros = 12 * second;
+const backgroundDurationMicros = 12 * second;
 const levelTimeoutMicros = 60 * second;
 const cachePrefix = 'mixed-cache:';
 /**
@@ -36,7 +36,7 @@ const cachePrefix = 'mixed-cache:';
  * about half the workload's duration. A read renews a key if the key is older than a quarter of that duration.
  */
 const cacheBytes = 4_000;
-const fillers = 24;
+const fillerCount = 24;
 const fillerBytes = 300;
 
 const encoder = new TextEncoder();
@@ -50,21 +50,23 @@ export class MixedLoad {
   readonly client: MixedClient;
   readonly keys: readonly string[];
   readonly #context: ScenarioContext;
-  readonly #storeErrors: StoreErrors;
-  readonly #transactions: MarkingTransactions;
+  readonly #storeErrors: StoreErrorInjector;
+  readonly #transactions: MarkerWorkload;
   #rounds = 0;
   #endMicros = 0;
 
-  /** Set `membersChange` if the scenario adds nodes, or removes nodes along with their data. */
+  /** Set `changesMembership` if the scenario adds nodes, or removes nodes along with their data. */
   constructor(
     context: ScenarioContext,
-    { membersChange = false }: { readonly membersChange?: boolean } = {},
+    { changesMembership = false }: { readonly changesMembership?: boolean } = {},
   ) {
     const { plan } = context;
     this.#context = context;
-    this.#storeErrors = new StoreErrors(context.world);
-    this.client = new MixedClient(connectClients(context, { membersChange, storeErrors: this.#storeErrors }));
-    this.#transactions = new MarkingTransactions(this.client.cluster);
+    this.#storeErrors = new StoreErrorInjector(context.world);
+    this.client = new MixedClient(
+      connectClients(context, { changesMembership, storeErrors: this.#storeErrors }),
+    );
+    this.#transactions = new MarkerWorkload(this.client.cluster);
     this.keys = Array.from({ length: plan.mixedKeys }, (_, index) => keyName(index));
   }
 
@@ -74,14 +76,14 @@ export class MixedLoad {
    */
   async runAlongside(work: () => Promise<unknown>): Promise<void> {
     const { cluster } = this.#context;
-    const isLatest = (): boolean =>
+    const isAtLatestLevel = (): boolean =>
       cluster.nodes.every(({ api }) => api?.members.record.level === latestLevel);
-    const mix = async (): Promise<void> => {
+    const runMixedLoad = async (): Promise<void> => {
       if (this.keys.length === 0) return;
-      if (this.#rounds > 0 || (await cluster.waitUntil(isLatest, levelTimeoutMicros)))
-        await this.send(backgroundMicros);
+      if (this.#rounds > 0 || (await cluster.waitUntil(isAtLatestLevel, levelTimeoutMicros)))
+        await this.send(backgroundDurationMicros);
     };
-    await Promise.all([work(), mix()]);
+    await Promise.all([work(), runMixedLoad()]);
   }
 
   /** Sends requests on all workload keys for `durationMicros`, while writing filler values to the cache to force evictions. */
@@ -92,7 +94,7 @@ export class MixedLoad {
     const { world } = this.#context;
     const random = world.random.fork(`mixed writes ${++this.#rounds}`);
     const fill = async (_: unknown, index: number): Promise<void> => {
-      await world.sleep(Math.floor((index * durationMicros) / fillers));
+      await world.sleep(Math.floor((index * durationMicros) / fillerCount));
       await this.client.cluster.redis([['SET', `${cachePrefix}filler-${index}`, 'x'.repeat(fillerBytes)]]);
     };
     this.#storeErrors.isEnabled = this.#context.plan.faults.storeErrors;
@@ -103,7 +105,7 @@ export class MixedLoad {
         random.fork('transactions'),
       ),
       sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...extraBurst }),
-      ...Array.from({ length: fillers }, fill),
+      ...Array.from({ length: fillerCount }, fill),
     ]);
     this.#storeErrors.isEnabled = false;
     this.#endMicros = world.scheduler.nowMicros;
@@ -113,8 +115,8 @@ export class MixedLoad {
   async check(): Promise<Violation[]> {
     if (this.#rounds === 0) return [];
     const errors = await awaitQuiescence(this.#context);
-    const unreadable = errors.length === 0 ? await readSettled(this.client, this.keys) : [];
-    if (errors.length === 0) unreadable.push(...(await this.#transactions.readSettled()));
+    const unreadableKeys = errors.length === 0 ? await readFinalState(this.client, this.keys) : [];
+    if (errors.length === 0) unreadableKeys.push(...(await this.#transactions.readFinalState()));
     return [
       ...checkAllOrNothing(this.#transactions),
       ...checkOnlyLaterWritesWin({
@@ -124,7 +126,7 @@ export class MixedLoad {
       }),
       ...toViolations('changes-come-to-rest', [
         ...errors,
-        ...unreadable.map((key) => `${key} cannot be read`),
+        ...unreadableKeys.map((key) => `${key} cannot be read`),
       ]),
     ];
   }
@@ -154,25 +156,30 @@ function computeSkewMicros(plan: SwarmPlan, elapsedMicros: number): number {
 export function connectClients(
   { world, cluster, plan }: ScenarioContext,
   options: {
-    readonly membersChange?: boolean;
-    readonly storeErrors?: StoreErrors;
-    readonly stream?: string;
-    readonly avoidsDownNodes?: boolean;
+    readonly changesMembership?: boolean;
+    readonly storeErrors?: StoreErrorInjector;
+    readonly randomLabel?: string;
+    readonly skipsDownNodes?: boolean;
   },
 ): MixedCluster {
-  const { membersChange = false, storeErrors, stream = 'mixed clients', avoidsDownNodes = false } = options;
-  const random = world.random.fork(stream);
+  const {
+    changesMembership = false,
+    storeErrors,
+    randomLabel = 'mixed clients',
+    skipsDownNodes = false,
+  } = options;
+  const random = world.random.fork(randomLabel);
   const pickNode = (): SimNode => {
-    const serving = avoidsDownNodes ? cluster.nodes.filter(({ isServing }) => isServing) : [];
-    return random.pick(serving.length > 0 ? serving : cluster.nodes);
+    const servingNodes = skipsDownNodes ? cluster.nodes.filter(({ isServing }) => isServing) : [];
+    return random.pick(servingNodes.length > 0 ? servingNodes : cluster.nodes);
   };
   const client = new SimClient({ world, history: new History(), random: random.fork('travel') });
   const frontends = new SimRedis(world, storeErrors);
   const memoryRandom = random.fork('memory');
-  const mayLoseDisk = membersChange || canLoseDurableData(plan);
+  const mayLoseDisk = changesMembership || canLoseDurableData(plan);
   return {
     quorum: plan.quorum,
-    isSloppy: membersChange ? plan.quorumMode === 'sloppy' : isSloppy(plan),
+    isSloppy: changesMembership ? plan.quorumMode === 'sloppy' : isSloppy(plan),
     nowMicros: () => world.scheduler.nowMicros,
     sleep: (micros) => world.sleep(micros),
     redis: async (commands) => {
@@ -181,7 +188,7 @@ export function connectClients(
         if (node.scope === undefined) return { kind: 'not-sent' } as const;
         if (plan.workers > 1) frontends.startAll(cluster.nodes);
         const session = frontends.openSession(api, node.scope);
-        if (plan.isMemoryScarce === true) limitMemory(session, world, memoryRandom);
+        if (plan.isMemoryScarce === true) injectMemoryPressure(session, world, memoryRandom);
         const reply = await runCommands(session, commands);
         return { kind: 'reply', reply } as const;
       });

@@ -9,7 +9,7 @@
  */
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import { checkMutualExclusion } from '../checkers/locks-exclude.ts';
+import { checkMutualExclusion } from '../checkers/mutual-exclusion.ts';
 import type { RequestName } from '../clients/mixed-client.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
 import { addKeyGroup } from '../clients/add-key-group.ts';
@@ -19,7 +19,7 @@ import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { toViolations, startTimeoutMicros, workUnderFaults, type ScenarioContext } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, runWithFaults, type ScenarioContext } from './fault-phase.ts';
 
 const rarePaths = [
   'mixed.script',
@@ -40,7 +40,7 @@ const upgradeTimeoutMicros = 120 * second;
 /**
  * Candidate prefixes for the key group that is defined during the run. A prefix that ends in a digit is also the name of a workload key.
  */
-const lateGroups = ['mixed:', 'mixed:', 'mixed:1', 'mixed:3', 'mixed-cache:2'];
+const newGroupPrefixes = ['mixed:', 'mixed:', 'mixed:1', 'mixed:3', 'mixed-cache:2'];
 const lockKeys = ['lock', '{0}lock'];
 
 export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, adaptPlan, play };
@@ -73,21 +73,21 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('mixed writes');
   const context = { world, cluster, plan };
-  const mixed = new MixedLoad(context);
-  const { operations, lockAcquisitions } = mixed.client;
-  const errors = await upgrade(context, mixed);
+  const mixedLoad = new MixedLoad(context);
+  const { operations, lockAcquisitions } = mixedLoad.client;
+  const errors = await upgrade(context, mixedLoad);
   const fromMicros = random.below(durationMicros / 2);
   const toMicros = random.between(fromMicros + 2 * second, durationMicros);
   const takeLocks = async (): Promise<void> => {
     await world.sleep(random.below(durationMicros - lockMicros));
-    await contendForLocks(mixed.client, { keys: lockKeys, durationMicros: lockMicros, random });
+    await contendForLocks(mixedLoad.client, { keys: lockKeys, durationMicros: lockMicros, random });
   };
-  const faults = await workUnderFaults(context, () =>
+  const faultCount = await runWithFaults(context, () =>
     Promise.all([
-      mixed.send(durationMicros, { extraBurstAfterMicros: toMicros }),
+      mixedLoad.send(durationMicros, { extraBurstAfterMicros: toMicros }),
       isolateMinority(context, { fromMicros, toMicros, random }),
       takeLocks(),
-      defineLateGroup(context, { fromMicros, toMicros }),
+      addGroupDuringPartition(context, { fromMicros, toMicros }),
     ]),
   );
   world.coverage.count('mixed.locks', lockAcquisitions.length);
@@ -96,7 +96,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   const writes = operations.filter(({ kind }) => kind !== 'read' && kind !== 'check');
   return {
     violations: [
-      ...(await mixed.check()),
+      ...(await mixedLoad.check()),
       ...(mayJumpForward
         ? []
         : checkMutualExclusion({
@@ -107,7 +107,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
     ],
     operations: operations.length,
     acknowledged: writes.filter(({ outcome }) => outcome === 'acknowledged').length,
-    faults,
+    faults: faultCount,
   };
 }
 
@@ -116,10 +116,10 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
  * of the keys are written before the upgrade, so that they are stored in older formats.
  */
 async function upgrade({ world, cluster }: ScenarioContext, { client, keys }: MixedLoad): Promise<string[]> {
-  const tagged = new TextEncoder().encode('{0}');
+  const taggedKey = new TextEncoder().encode('{0}');
   const isUpgraded = (): boolean =>
     cluster.nodes.every(
-      ({ api }) => api?.members.record.level === latestLevel && api.groupOf(tagged) !== undefined,
+      ({ api }) => api?.members.record.level === latestLevel && api.groupOf(taggedKey) !== undefined,
     );
   const earlyKeys = isUpgraded() ? [] : keys.slice(0, keys.length / 2);
   // The simulator's Redis frontend cannot run on a node of another release. `set-w1` calls the node directly.
@@ -132,7 +132,7 @@ async function upgrade({ world, cluster }: ScenarioContext, { client, keys }: Mi
   return errors;
 }
 
-async function defineLateGroup(
+async function addGroupDuringPartition(
   { world, cluster }: ScenarioContext,
   { fromMicros, toMicros }: { readonly fromMicros: number; readonly toMicros: number },
 ): Promise<void> {
@@ -142,7 +142,7 @@ async function defineLateGroup(
   const isDone = (): boolean => world.scheduler.nowMicros > endMicros;
   await world.sleep(fromMicros);
   const delayMicrosMax = toMicros - fromMicros;
-  await addKeyGroup(random.pick(lateGroups), {
+  await addKeyGroup(random.pick(newGroupPrefixes), {
     world,
     cluster,
     random,
@@ -165,11 +165,11 @@ async function isolateMinority(
   }: { readonly fromMicros: number; readonly toMicros: number; readonly random: SimRandom },
 ): Promise<void> {
   const ids = cluster.nodes.map(({ id }) => id);
-  const isolated = ids.splice(random.below(ids.length), random.between(1, Math.max(1, ids.length >>> 1)));
+  const isolatedIds = ids.splice(random.below(ids.length), random.between(1, Math.max(1, ids.length >>> 1)));
   await world.sleep(fromMicros);
-  world.note(`a network partition isolates ${isolated.join(', ')}`);
-  cluster.network.partition(isolated, ids);
+  world.note(`a network partition isolates ${isolatedIds.join(', ')}`);
+  cluster.network.partition(isolatedIds, ids);
   await world.sleep(toMicros - fromMicros);
-  world.note(`the network partition that isolated ${isolated.join(', ')} heals`);
-  cluster.network.rejoin(isolated, ids);
+  world.note(`the network partition that isolated ${isolatedIds.join(', ')} heals`);
+  cluster.network.rejoin(isolatedIds, ids);
 }

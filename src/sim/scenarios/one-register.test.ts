@@ -9,7 +9,7 @@ import {
 } from '../../../test/support/sim/one-register.ts';
 import { groupByKey } from '../checkers/violation.ts';
 import { checkKeysAreRegisters } from '../checkers/keys-are-registers.ts';
-import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import type { Operation } from '../clients/history.ts';
 import { KeyRegister } from '../linearizability/key-register.ts';
@@ -64,8 +64,8 @@ describe('a key under strict quorums', () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const history = await historyOf(seed, withPerfectClocks(strictPlan(seed)), 'anywhere');
       for (const operations of groupByKey(history).values()) {
-        for (const { dot, by } of new KeyRegister(operations).overtakenWrites()) {
-          assert.ok(by.dot.wallMs - dot.wallMs <= 1, `seed ${seed}`);
+        for (const { dot, newerVersion } of new KeyRegister(operations).overtakenWrites()) {
+          assert.ok(newerVersion.dot.wallMs - dot.wallMs <= 1, `seed ${seed}`);
         }
       }
     }

@@ -1,7 +1,7 @@
 /**
  * Scenario: Redis clients in two regions, while faults strike in both. The link fails, and `us` takes over two key prefixes by force, one
  * after the other. Only clients of `eu` append to the lists under those prefixes, during the partition and after it. Clients of `us` run
- * updates that change nothing. Meanwhile clients of both regions keep active-active sessions (`sessions.ts`).
+ * updates that change nothing. Meanwhile clients of both regions keep active-active sessions (`session-workload.ts`).
  *
  * At the end each list must hold every acknowledged entry once, in order, and no deleted session may have returned.
  */
@@ -9,15 +9,15 @@
 import type { Violation } from '../checkers/violation.ts';
 import { History } from '../clients/history.ts';
 import { classifyReply, type MixedCluster } from '../clients/mixed-client.ts';
-import { Sessions } from '../clients/sessions.ts';
+import { SessionWorkload } from '../clients/session-workload.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { connectClients } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { TwoRegions } from './two-regions.ts';
-import { toViolations } from './under-faults.ts';
+import { RegionPair } from './region-pair.ts';
+import { toViolations } from './fault-phase.ts';
 
 const rarePaths = ['failover.second-prefix', 'failover.sessions'];
 
@@ -34,7 +34,7 @@ const sessionPrefix = 'session:';
 const sessionCount = 30;
 const attemptsMax = 40;
 const retryMicros = second / 2;
-const settledTimeoutMicros = 60 * second;
+const convergeTimeoutMicros = 60 * second;
 
 export const partialFailover: Scenario = { name: 'partial-failover', rarePaths, adaptPlan, play };
 
@@ -48,20 +48,20 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
 
 async function play(run: ScenarioRun): Promise<ScenarioReport> {
   const { world, plan } = run;
-  const regionPair = new TwoRegions(run);
+  const regionPair = new RegionPair(run);
   const { eu, us, random } = regionPair;
-  const euClients = connectClients({ world, plan, cluster: eu }, { stream: 'clients of eu' });
-  const usClients = connectClients({ world, plan, cluster: us }, { stream: 'clients of us' });
+  const euClients = connectClients({ world, plan, cluster: eu }, { randomLabel: 'clients of eu' });
+  const usClients = connectClients({ world, plan, cluster: us }, { randomLabel: 'clients of us' });
   const errors = await regionPair.link();
-  const sessions = new Sessions();
+  const sessionWorkload = new SessionWorkload();
   const isActiveActive = await makeActiveActive(run, regionPair);
   if (isActiveActive) world.coverage.count('failover.sessions');
   const runSession = async (): Promise<void> => {
     await world.sleep(random.below(durationMicros));
-    await sessions.runMultiRegionSession([euClients, usClients], sessionPrefix, random);
+    await sessionWorkload.runMultiRegionSession([euClients, usClients], sessionPrefix, random);
   };
   const writers = lists.map((list) => new ListWriter(list, random.fork(list.key)));
-  const faults = await regionPair.runUnderFaults(
+  const faultCount = await regionPair.runUnderFaults(
     () =>
       Promise.all([
         failOver(run, regionPair),
@@ -75,12 +75,12 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     violations: [
       ...toViolations('failovers-come-to-rest', errors),
       ...(await Promise.all(writers.map((writer) => writer.check(usClients)))).flat(),
-      ...(await sessions.check(euClients, () => false)),
-      ...(await regionPair.mixed.check()),
+      ...(await sessionWorkload.check(euClients, () => false)),
+      ...(await regionPair.mixedLoad.check()),
     ],
-    operations: sessions.all.length + writers.reduce((sum, { sent }) => sum + sent, 0),
-    acknowledged: writers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0),
-    faults,
+    operations: sessionWorkload.sessions.length + writers.reduce((sum, { sentCount }) => sum + sentCount, 0),
+    acknowledged: writers.reduce((sum, { acknowledgedIds }) => sum + acknowledgedIds.length, 0),
+    faults: faultCount,
   };
 }
 
@@ -92,7 +92,7 @@ async function changeHome(
 ): Promise<boolean> {
   const random = world.random.fork(`home of ${prefix}`);
   const client = new SimClient({ world, history: new History(), random });
-  for (let attempts = 0; attempts < attemptsMax; attempts++) {
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const { kind } = await client.call(random.pick(cluster.nodes), (api) =>
       api.members.regions.moveKeys(new Map([[prefix, home]]), { acceptLoss: home === 'us' }).then(
         () => ({ kind: 'changed' }),
@@ -105,17 +105,17 @@ async function changeHome(
   return false;
 }
 
-async function makeActiveActive(run: ScenarioRun, { eu, us }: TwoRegions): Promise<boolean> {
+async function makeActiveActive(run: ScenarioRun, { eu, us }: RegionPair): Promise<boolean> {
   const key = new TextEncoder().encode(sessionPrefix);
   const isActiveActive = (): boolean =>
     [...eu.nodes, ...us.nodes].every(({ api }) => api?.isActiveActive(key) === true && api.readiness().read);
   return (
     (await changeHome(run, eu, [sessionPrefix, 'any'])) &&
-    (await eu.waitUntil(isActiveActive, settledTimeoutMicros))
+    (await eu.waitUntil(isActiveActive, convergeTimeoutMicros))
   );
 }
 
-async function failOver(run: ScenarioRun, regionPair: TwoRegions): Promise<void> {
+async function failOver(run: ScenarioRun, regionPair: RegionPair): Promise<void> {
   const { world } = run;
   const random = regionPair.random.fork('failover');
   await world.sleep(random.between(second, 8 * second));
@@ -129,20 +129,20 @@ async function failOver(run: ScenarioRun, regionPair: TwoRegions): Promise<void>
 }
 
 /** Waits until the failovers are reconciled, and both regions hold the same versions. */
-async function waitForReconciliation(regionPair: TwoRegions): Promise<readonly string[]> {
+async function waitForReconciliation(regionPair: RegionPair): Promise<readonly string[]> {
   const nodes = [...regionPair.eu.nodes, ...regionPair.us.nodes];
   const isDone = (): boolean => {
     const homes = nodes.map(({ api }) => JSON.stringify(api?.members.record.regions?.homes));
     return new Set(homes).size === 1 && !/isReconciling|filling/.test(homes.join()) && regionPair.areInSync();
   };
-  return (await regionPair.eu.waitUntil(isDone, settledTimeoutMicros, retryMicros))
+  return (await regionPair.eu.waitUntil(isDone, convergeTimeoutMicros, retryMicros))
     ? []
     : ['the regions did not converge'];
 }
 
 class ListWriter {
-  sent = 0;
-  readonly acknowledged: number[] = [];
+  sentCount = 0;
+  readonly acknowledgedIds: number[] = [];
   readonly #list: (typeof lists)[number];
   readonly #random: SimRandom;
 
@@ -153,9 +153,9 @@ class ListWriter {
 
   append(cluster: MixedCluster): Promise<void> {
     return this.#repeat(cluster, this.#list.pauseMicrosMax, async () => {
-      const id = ++this.sent;
+      const id = ++this.sentCount;
       if (classifyReply(await cluster.redis([['RPUSH', this.#list.key, String(id)]])) === 'acknowledged')
-        this.acknowledged.push(id);
+        this.acknowledgedIds.push(id);
     });
   }
 
@@ -178,8 +178,9 @@ class ListWriter {
     const { key } = this.#list;
     const reply = await cluster.redis([['LRANGE', key, '0', '-1']]);
     const ids = Array.isArray(reply) ? reply.map(Number) : [];
-    if (ids.filter((id) => this.acknowledged.includes(id)).join() === this.acknowledged.join()) return [];
-    const message = `the acknowledged entries are [${this.acknowledged.join(' ')}], but the list is ${JSON.stringify(reply)}`;
+    if (ids.filter((id) => this.acknowledgedIds.includes(id)).join() === this.acknowledgedIds.join())
+      return [];
+    const message = `the acknowledged entries are [${this.acknowledgedIds.join(' ')}], but the list is ${JSON.stringify(reply)}`;
     return [{ guarantee: 'failovers-apply-unreplicated-writes', key, message }];
   }
 }

@@ -11,7 +11,7 @@ import { inspectBTrees } from '../checkers/btree-integrity.ts';
 import { collectPartitionHashes } from '../cluster-inspection.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
-import { startTimeoutMicros, type ScenarioContext } from './under-faults.ts';
+import { startTimeoutMicros, type ScenarioContext } from './fault-phase.ts';
 
 const quiescenceTimeoutMicros = 120_000_000;
 /** Polling interval. It is long because inspecting all Paxos promises and B+trees costs as much as simulating many events. */
@@ -47,7 +47,7 @@ async function findPendingWork(
   lastTimestampMs: number,
 ): Promise<string[]> {
   const hasFastFloors = plan.timing.floorLagMs * 1_000 < quiescenceTimeoutMicros;
-  const busy = cluster.nodes.flatMap((node) => {
+  const pendingWork = cluster.nodes.flatMap((node) => {
     const { id, api, store } = node;
     if (api === undefined || store === undefined) return [`${id} is down`];
     const reasons = new Set(api.floor().partitions.map(({ reason }) => reason));
@@ -62,12 +62,12 @@ async function findPendingWork(
         : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
     ];
   });
-  if (busy.length > 0) return busy;
-  const differing = checkReplicasConverge({
+  if (pendingWork.length > 0) return pendingWork;
+  const divergences = checkReplicasConverge({
     copies: [],
     hashes: collectPartitionHashes(cluster, plan.partitions),
   });
-  if (differing.length > 0) return differing.map(({ message }) => message);
+  if (divergences.length > 0) return divergences.map(({ message }) => message);
   const leftovers = await Promise.all(
     cluster.nodes.map(async ({ id, store }) => {
       if (store === undefined) return [];

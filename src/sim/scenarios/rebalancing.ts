@@ -28,9 +28,9 @@ import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { Violation } from '../checkers/violation.ts';
 import { createCoordinatorMap } from '../clients/atomic-client.ts';
 import { type ListOperation, checkUpdatesLinearizable } from '../checkers/updates-are-linearizable.ts';
-import { TransferClient, Transfers } from '../clients/group-transfers.ts';
+import { TransferClient, TransferWorkload } from '../clients/transfer-workload.ts';
 import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
-import { SiblingWrites, type SiblingWriter } from '../clients/sibling-writers.ts';
+import { SiblingWorkload, type SiblingWriter } from '../clients/sibling-workload.ts';
 import { addKeyGroup } from '../clients/add-key-group.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import { keyName, keyNames, runWorkload } from '../clients/workload.ts';
@@ -47,10 +47,10 @@ import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { toViolations, startTimeoutMicros, settleMicros } from './under-faults.ts';
+import { toViolations, startTimeoutMicros, settleMicros } from './fault-phase.ts';
 import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
-import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 
 const rarePaths = [
   'moves.applied',
@@ -66,15 +66,15 @@ const rarePaths = [
 /** Clusters grow up to this many nodes. A cluster that starts with this many or more may still grow by one node. */
 const nodesMax = 6;
 const listKeys = ['list', 'long list'] as const;
-const listClients = 2;
-const siblingClients = 2;
-const transferClients = 2;
+const listClientCount = 2;
+const siblingClientCount = 2;
+const transferClientCount = 2;
 const listPauseMicrosMax = 400_000;
 /** A membership change finishes, or can be cancelled, within this time after the last fault. */
 const finishTimeoutMicros = 60_000_000;
 const changePauseMicros = { min: 500_000, max: 5_000_000 };
 /** Minimum average duration of a client's workload. It is long enough for several membership changes. */
-const workMicrosMin = 20_000_000;
+const workloadMicrosMin = 20_000_000;
 /** Ratio of a client's longest pause to its average pause. */
 const longestPauseRatio = 5;
 /**
@@ -92,14 +92,17 @@ export const rebalancing: Scenario = { name: 'owners-move', rarePaths, adaptPlan
 function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const basePlan = withFastTombstoneGc(withoutWorkers(plan));
   const { operationsPerClient, burstMax, pauseMicrosMax } = basePlan.workload;
-  const pauses = Math.ceil((2 * operationsPerClient) / (1 + burstMax));
+  const pauseCount = Math.ceil((2 * operationsPerClient) / (1 + burstMax));
   return {
     ...basePlan,
     scenario: 'owners-move',
     hintedHandoff: true,
     workload: {
       ...basePlan.workload,
-      pauseMicrosMax: Math.max(pauseMicrosMax, Math.ceil((longestPauseRatio * workMicrosMin) / pauses)),
+      pauseMicrosMax: Math.max(
+        pauseMicrosMax,
+        Math.ceil((longestPauseRatio * workloadMicrosMin) / pauseCount),
+      ),
     },
     timing: { ...basePlan.timing, awaitRemovedMs },
   };
@@ -116,7 +119,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const listOperations: ListOperation[] = [];
   // A sloppy quorum matters even if the cluster starts with only N nodes, because the cluster may grow and then have fallback nodes.
   const isSloppy = plan.quorumMode === 'sloppy';
-  const lists = {
+  const listRun = {
     world,
     cluster,
     plan,
@@ -125,11 +128,16 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     coordinators: createCoordinatorMap(world),
     isSloppy,
   };
-  const mixed = new MixedLoad(lists, { membersChange: true });
+  const mixedLoad = new MixedLoad(listRun, { changesMembership: true });
   // Update each key through Paxos first, since blind writes have weaker guarantees on a key that Paxos has never updated.
   for (const key of listKeys)
-    await new ListClient(lists, world.random.fork('first change')).performUntilDone(key, 'append');
-  const transfers = new Transfers({ world, cluster, history, coordinators: createCoordinatorMap(world) });
+    await new ListClient(listRun, world.random.fork('first change')).performUntilDone(key, 'append');
+  const transfers = new TransferWorkload({
+    world,
+    cluster,
+    history,
+    coordinators: createCoordinatorMap(world),
+  });
   if (hasTransfers) await transfers.open();
   const injector = new FaultInjector({ world, cluster, plan });
   injector.start();
@@ -139,22 +147,22 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     world,
     cluster,
     random,
-    delayMicrosMax: 2 * workMicrosMin,
+    delayMicrosMax: 2 * workloadMicrosMin,
     hasDefaultGroups: hasTransfers,
     isDone: () => operator.isStopped,
   });
   const operatorDone = operator.run();
-  const listClientsDone = Array.from({ length: listClients }, (_, index) =>
-    runListClient(new ListClient(lists, world.random.fork(`list client ${index}`)), operator, world),
+  const listClientsDone = Array.from({ length: listClientCount }, (_, index) =>
+    runListClient(new ListClient(listRun, world.random.fork(`list client ${index}`)), operator, world),
   );
-  const siblings = new SiblingWrites({ world, cluster, plan, history });
-  const siblingClientsDone = Array.from({ length: siblingClients }, (_, index) =>
-    runUntilStopped(siblings.writer(world.random.fork(`sibling client ${index}`)), operator, world),
+  const siblings = new SiblingWorkload({ world, cluster, plan, history });
+  const siblingClientsDone = Array.from({ length: siblingClientCount }, (_, index) =>
+    runUntilStopped(siblings.createWriter(world.random.fork(`sibling client ${index}`)), operator, world),
   );
-  const transferClientsDone = Array.from({ length: hasTransfers ? transferClients : 0 }, (_, index) =>
+  const transferClientsDone = Array.from({ length: hasTransfers ? transferClientCount : 0 }, (_, index) =>
     runUntilStopped(transfers.client(world.random.fork(`transfer client ${index}`)), operator, world),
   );
-  await mixed.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
+  await mixedLoad.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
   operator.stop();
   await Promise.all([
     operatorDone,
@@ -205,11 +213,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
         finalReads: attributePurgedDeletes(finalReads, history.operations),
       }),
       ...checkLiveness({ startErrors: [], finalOperations: finalReads }),
-      ...(await mixed.check()),
+      ...(await mixedLoad.check()),
     ],
     operations: history.operations.length,
     acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
-    faults: injector.injected,
+    faults: injector.faultCount,
   };
 }
 
@@ -243,12 +251,12 @@ class MembershipOperator {
   readonly #plan: SwarmPlan;
   readonly #random: SimRandom;
   /** The text of each observed version of the cluster record, by version number. */
-  readonly #versions = new Map<number, string>();
+  readonly #recordTextByVersion = new Map<number, string>();
   /** Cluster records that were already compared with the records of other nodes. */
-  readonly #compared = new WeakSet<ClusterRecord>();
+  readonly #checkedRecords = new WeakSet<ClusterRecord>();
   /** Members that are permanently dead or currently isolated from the network. */
-  readonly #dead = new Set<NodeId>();
-  #latest: ClusterRecord | undefined;
+  readonly #deadIds = new Set<NodeId>();
+  #latestRecord: ClusterRecord | undefined;
   #lastNodeNumber: number;
   isStopped = false;
 
@@ -275,7 +283,7 @@ class MembershipOperator {
       await this.#world.sleep(this.#random.between(changePauseMicros.min, changePauseMicros.max));
       const coordinator = this.#pickServingNode();
       if (coordinator !== undefined && !this.isStopped)
-        await this.#attempt(() => this.#changeMembership(coordinator));
+        await this.#tryChange(() => this.#changeMembership(coordinator));
     }
     await watcherDone;
   }
@@ -290,7 +298,7 @@ class MembershipOperator {
       this.#pollRecords();
       const { nodes } = this.#cluster;
       const versions = new Set(nodes.map(({ api }) => api?.members.record.version));
-      const record = this.#latest;
+      const record = this.#latestRecord;
       return (
         record !== undefined &&
         versions.size === 1 &&
@@ -303,11 +311,11 @@ class MembershipOperator {
     for (const node of this.#cluster.nodes) this.#cluster.start(node);
     if (!(await this.#cluster.waitUntil(isSettled, finishTimeoutMicros))) {
       // The membership change is stuck, so cancel it, as an operator would.
-      await this.#attempt(async () => void (await this.#pickServingNode()?.api?.members.cancel()));
+      await this.#tryChange(async () => void (await this.#pickServingNode()?.api?.members.cancel()));
       if (!(await this.#cluster.waitUntil(isSettled, finishTimeoutMicros)))
         return [this.#describeStuckChange()];
     }
-    const errorText = await this.#removeMissing().catch((error: unknown) => errorMessageOf(error));
+    const errorText = await this.#removeMissingMembers().catch((error: unknown) => errorMessageOf(error));
     if (errorText !== undefined) return [`could not remove the dead members: ${errorText}`];
     if (!(await this.#cluster.waitUntil(isSettled, finishTimeoutMicros)))
       return [this.#describeStuckChange()];
@@ -323,11 +331,11 @@ class MembershipOperator {
   }
 
   /** Removes members that are dead or were never started, since they keep the tombstone GC watermark from advancing. */
-  async #removeMissing(): Promise<string | undefined> {
+  async #removeMissingMembers(): Promise<string | undefined> {
     const isMissing = ({ id }: ClusterMember): boolean => this.#cluster.nodes.every((node) => node.id !== id);
-    const missing = this.#latest?.members.filter(isMissing) ?? [];
-    if (missing.length === 0) return undefined;
-    for (let attempts = 0; ; attempts++) {
+    const missingMembers = this.#latestRecord?.members.filter(isMissing) ?? [];
+    if (missingMembers.length === 0) return undefined;
+    for (let attempt = 0; ; attempt++) {
       try {
         const coordinator = this.#pickServingNode();
         if (coordinator === undefined) throw new Error('no node is serving');
@@ -342,13 +350,13 @@ class MembershipOperator {
         // - A paused member may not know yet that it was removed.
         // - A change that was staged earlier (`wish`) may take effect late.
         // - A node that has restarted with another release does not reply to requests from before the restart.
-        if (attempts === 5) throw error;
+        if (attempt === 5) throw error;
         await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
       }
     }
     const areRemoved = (): boolean => {
       this.#pollRecords();
-      return this.#latest?.members.some(isMissing) === false;
+      return this.#latestRecord?.members.some(isMissing) === false;
     };
     return (await this.#cluster.waitUntil(areRemoved, finishTimeoutMicros))
       ? undefined
@@ -359,16 +367,19 @@ class MembershipOperator {
   async #stageRemovals(coordinator: SimNode, isMissing: (member: ClusterMember) => boolean): Promise<void> {
     const members = coordinator.api?.members;
     if (members === undefined) return;
-    if (members.record.members.some(({ wish }) => wish !== undefined)) {
+    if (members.record.members.some(({ wish: stagedChange }) => stagedChange !== undefined)) {
       // The cancellation may fail, because another node may already have cancelled the staged changes without this node's knowledge.
-      await this.#attempt(async () => void (await members.cancel()));
+      await this.#tryChange(async () => void (await members.cancel()));
     }
     const { r, w } = this.#plan.quorum;
     const countRemaining = (): number => members.record.members.filter((member) => !isMissing(member)).length;
     while (countRemaining() < Math.max(r, w)) await this.#join(coordinator);
     await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
-    const unstaged = members.record.members.filter((member) => isMissing(member) && !isLeaving(member));
-    if (unstaged.length > 0) await members.wish(new Map(unstaged.map(({ id }) => [id, { go: 'remove' }])));
+    const unstagedMembers = members.record.members.filter(
+      (member) => isMissing(member) && !isLeaving(member),
+    );
+    if (unstagedMembers.length > 0)
+      await members.wish(new Map(unstagedMembers.map(({ id }) => [id, { go: 'remove' }])));
   }
 
   /** Periodically inspects the cluster records of all nodes. */
@@ -383,10 +394,10 @@ class MembershipOperator {
     for (const { id, api } of this.#cluster.nodes) {
       const record = api?.members.record;
       if (record === undefined) continue;
-      if (!this.#compared.has(record)) this.#compare(id, record);
-      if (record.version >= (this.#latest?.version ?? 0)) this.#latest = record;
+      if (!this.#checkedRecords.has(record)) this.#checkRecordAgreement(id, record);
+      if (record.version >= (this.#latestRecord?.version ?? 0)) this.#latestRecord = record;
     }
-    const { members = [], removed = [] } = this.#latest ?? {};
+    const { members = [], removed = [] } = this.#latestRecord ?? {};
     for (const node of this.#cluster.nodes) {
       if (members.length === 0 || members.some(({ id }) => id === node.id)) continue;
       // A removed member may come back, and then exits on its own.
@@ -400,27 +411,27 @@ class MembershipOperator {
     }
   }
 
-  #compare(id: NodeId, record: ClusterRecord): void {
-    this.#compared.add(record);
+  #checkRecordAgreement(id: NodeId, record: ClusterRecord): void {
+    this.#checkedRecords.add(record);
     const text = serializeClusterRecord(record);
-    const known = this.#versions.get(record.version) ?? text;
-    this.#versions.set(record.version, known);
-    if (known === text) return;
-    const message = `nodes disagree on version ${record.version} of the cluster record: ${id} has ${text}, but another node has ${known}`;
+    const knownText = this.#recordTextByVersion.get(record.version) ?? text;
+    this.#recordTextByVersion.set(record.version, knownText);
+    if (knownText === text) return;
+    const message = `nodes disagree on version ${record.version} of the cluster record: ${id} has ${text}, but another node has ${knownText}`;
     this.violations.push({ guarantee: 'one-record-a-version', key: undefined, message });
   }
 
   /** Whether any observed version of the cluster record listed this member. */
   #wasEverMember(id: NodeId): boolean {
-    return [...this.#versions.values()].some((text) => text.includes(`"id":"${id}"`));
+    return [...this.#recordTextByVersion.values()].some((text) => text.includes(`"id":"${id}"`));
   }
 
   #pickServingNode(): SimNode | undefined {
-    const serving = this.#cluster.nodes.filter(({ isServing }) => isServing);
-    return serving.length === 0 ? undefined : this.#random.pick(serving);
+    const servingNodes = this.#cluster.nodes.filter(({ isServing }) => isServing);
+    return servingNodes.length === 0 ? undefined : this.#random.pick(servingNodes);
   }
 
-  async #attempt(change: () => Promise<void>): Promise<void> {
+  async #tryChange(change: () => Promise<void>): Promise<void> {
     await this.#withTimeout(change()).catch((error: unknown) =>
       this.#world.note(`the membership change failed: ${errorMessageOf(error)}`),
     );
@@ -442,11 +453,13 @@ class MembershipOperator {
     if (record.next !== undefined) {
       if (this.#random.below(10) !== 0) return;
       await members.cancel();
-      this.#count('moves.cancelled', `${coordinator.id} cancels the membership change`);
+      this.#recordEvent('moves.cancelled', `${coordinator.id} cancels the membership change`);
       return;
     }
-    const others = record.members.filter(({ id, wish }) => wish?.go === undefined && !this.#dead.has(id));
-    const memberId = this.#random.pick(others).id;
+    const candidates = record.members.filter(
+      ({ id, wish: stagedChange }) => stagedChange?.go === undefined && !this.#deadIds.has(id),
+    );
+    const memberId = this.#random.pick(candidates).id;
     switch (this.#random.below(6)) {
       case 0:
       case 1:
@@ -464,20 +477,20 @@ class MembershipOperator {
         await this.#stageChange(coordinator, memberId, { weight: this.#random.between(1, 3) });
     }
     await members.apply({ version: members.plan().version, acceptLoss: false });
-    this.#count('moves.applied', `${coordinator.id} applies the membership plan`);
+    this.#recordEvent('moves.applied', `${coordinator.id} applies the membership plan`);
   }
 
-  async #stageChange(coordinator: SimNode, id: NodeId, wish: StagedChange): Promise<void> {
-    this.#world.note(`${coordinator.id} stages a change for ${id}: ${JSON.stringify(wish)}`);
-    await coordinator.api?.members.wish(new Map([[id, wish]]));
+  async #stageChange(coordinator: SimNode, id: NodeId, stagedChange: StagedChange): Promise<void> {
+    this.#world.note(`${coordinator.id} stages a change for ${id}: ${JSON.stringify(stagedChange)}`);
+    await coordinator.api?.members.wish(new Map([[id, stagedChange]]));
   }
 
   async #join(coordinator: SimNode): Promise<NodeId | undefined> {
     const member = createPlannedMember(this.#plan, ++this.#lastNodeNumber);
-    const joining: ClusterMember = { ...member, address: '', clients: '', disk: '' };
-    const record = await coordinator.api?.members.join([joining]);
+    const newMember: ClusterMember = { ...member, address: '', clients: '', disk: '' };
+    const record = await coordinator.api?.members.join([newMember]);
     if (record === undefined) return undefined;
-    this.#count('moves.joined', `${member.id} joins through ${coordinator.id}`);
+    this.#recordEvent('moves.joined', `${member.id} joins through ${coordinator.id}`);
     this.#cluster.start(this.#cluster.addJoinedMember(member, record));
     return member.id;
   }
@@ -492,16 +505,20 @@ class MembershipOperator {
     // A removed member counts as a lost replica until it has handed over its records. The handover needs all owners of those records to be
     // up.
     const hasAllReplicas =
-      this.#dead.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
-    const mayLoseOne = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && hasAllReplicas;
+      this.#deadIds.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
+    const toleratesNodeLoss = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && hasAllReplicas;
     const replacedBy = this.#random.below(2) === 0 ? await this.#join(coordinator) : undefined;
-    const node = nodes.find((each) => each.id === id);
+    const node = nodes.find((candidate) => candidate.id === id);
     // The remaining voters must form a majority, so that they can commit the removal.
     const voters = coordinator.api === undefined ? [] : listVoters(coordinator.api.members.record);
     const isKilled =
-      mayLoseOne && voters.length > 2 && id !== coordinator.id && node !== undefined && nodes.length > n;
+      toleratesNodeLoss &&
+      voters.length > 2 &&
+      id !== coordinator.id &&
+      node !== undefined &&
+      nodes.length > n;
     if (isKilled) {
-      this.#dead.add(id);
+      this.#deadIds.add(id);
       if (this.#random.below(2) === 0) void this.#isolate(id);
       else {
         node.crash({ kind: 'powerLost', unsynced: 'lose' });
@@ -521,18 +538,18 @@ class MembershipOperator {
   /** Isolates a member from all other nodes for a random time. */
   async #isolate(id: NodeId): Promise<void> {
     const { network, nodes } = this.#cluster;
-    const others = nodes.map((node) => node.id).filter((other) => other !== id);
+    const otherIds = nodes.map((node) => node.id).filter((other) => other !== id);
     this.#world.note(`${id} is cut off from the other nodes`);
-    network.partition([id], others);
+    network.partition([id], otherIds);
     await this.#world.sleep(
       this.#random.between(2_000 * this.#plan.timing.peerDownAfterMs, isolationMicrosMax),
     );
     this.#world.note(`${id} is reachable again`);
-    network.rejoin([id], others);
-    this.#dead.delete(id);
+    network.rejoin([id], otherIds);
+    this.#deadIds.delete(id);
   }
 
-  #count(counter: string, text: string): void {
+  #recordEvent(counter: string, text: string): void {
     this.#world.coverage.count(counter);
     this.#world.note(text);
   }

@@ -1,5 +1,5 @@
 /**
- * Scenario: clients write in one of two regions and read in both, while nodes crash and the regions are partitioned (`two-regions.ts`). The
+ * Scenario: clients write in one of two regions and read in both, while nodes crash and the regions are partitioned (`region-pair.ts`). The
  * region that accepts writes is the home region, and the other is its follower. In half of the runs some keys become active-active during
  * the run, and clients write them in both regions.
  *
@@ -16,8 +16,8 @@ import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-
 import type { Violation } from '../checkers/violation.ts';
 import { checkNoResurrection } from '../checkers/no-resurrection.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
-import { checkFollowerMonotonicReads } from '../checkers/followers-never-go-back.ts';
-import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import { checkFollowerMonotonicReads } from '../checkers/follower-monotonic-reads.ts';
+import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
 import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
 import { returnedDot, History, type Operation, type ReadOperation } from '../clients/history.ts';
@@ -32,8 +32,8 @@ import { isSloppy, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { TwoRegions } from './two-regions.ts';
-import { startTimeoutMicros } from './under-faults.ts';
+import { RegionPair } from './region-pair.ts';
+import { startTimeoutMicros } from './fault-phase.ts';
 
 const rarePaths = [
   'regions.cut-for-long',
@@ -47,16 +47,16 @@ const rarePaths = [
 ];
 
 /** What is lost after the fault injection phase. Each run picks one entry at random. */
-const losses = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
+const lossKinds = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
 const convergeTimeoutMicros = 60_000_000;
 const exitTimeoutMicros = 60_000_000;
 
-export const regions: Scenario = { name: 'regions', rarePaths, adaptPlan: withTwoRegions, play };
+export const regions: Scenario = { name: 'regions', rarePaths, adaptPlan, play };
 
 /**
  * Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run the current release.
  */
-function withTwoRegions(basePlan: SwarmPlan): SwarmPlan {
+function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withFastTombstoneGc(basePlan);
   const { workload } = plan;
   const operationsPerClient = Math.ceil(workload.operationsPerClient / 2);
@@ -84,28 +84,28 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     }),
   ];
   const { workload } = plan;
-  const faults = await regionPair.runUnderFaults(() =>
+  const faultCount = await regionPair.runUnderFaults(() =>
     Promise.all([
       runWorkload({ world, cluster: eu, workload, history }),
       ...(activeActivePrefix === undefined
-        ? [regionPair.readIn(us, followerHistory)]
+        ? [regionPair.runReads(us, followerHistory)]
         : [
             regionPair.makeActiveActive(activeActivePrefix, activeActiveRandom),
             runWorkload({ world, cluster: us, workload, history: followerHistory }),
-            ...clients.map((each) => each.writeAndAwaitReplication(20)),
+            ...clients.map((client) => client.writeAndAwaitReplication(20)),
             clients[0]?.runUpdates(20),
           ]),
     ]),
   );
   let [home, follower, homeHistory] = [eu, us, history];
-  const loss = regionPair.random.pick(losses);
-  let lost: readonly Operation[] = [];
+  const loss = regionPair.random.pick(lossKinds);
+  let atRiskOperations: readonly Operation[] = [];
   if (loss === 'follower' || loss === 'some disks') {
-    lost = followerHistory.operations;
+    atRiskOperations = followerHistory.operations;
     errors.push(...(await regionPair.wipeFollowerDisks(loss === 'follower')));
   } else if (loss === 'home') {
-    lost = history.operations;
-    errors.push(...(await regionPair.loseHome()));
+    atRiskOperations = history.operations;
+    errors.push(...(await regionPair.failOverToFollower()));
     errors.push(...(await regionPair.checkRemovedHomeExits()));
     [home, follower, homeHistory] = [us, eu, new History()];
     await runWorkload({ world, cluster: us, workload, history: homeHistory });
@@ -113,9 +113,11 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
   }
   errors.push(...(await regionPair.awaitQuiescence()));
   const mayBeLost = new Set(
-    lost.filter((operation) => !clients.some(({ replicatedWrites }) => replicatedWrites.has(operation))),
+    atRiskOperations.filter(
+      (operation) => !clients.some(({ replicatedWrites }) => replicatedWrites.has(operation)),
+    ),
   );
-  const checked = {
+  const checkInput = {
     home,
     follower,
     homeHistory,
@@ -127,16 +129,16 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
   };
   return {
     violations: [
-      ...(await regionPair.check(checked)),
-      ...(home === eu ? await regionPair.mixed.check() : []),
+      ...(await regionPair.check(checkInput)),
+      ...(home === eu ? await regionPair.mixedLoad.check() : []),
     ],
     operations: history.operations.length,
     acknowledged: history.operations.filter(({ end }) => end?.outcome.kind === 'stored').length,
-    faults,
+    faults: faultCount,
   };
 }
 
-class RegionScenario extends TwoRegions {
+class RegionScenario extends RegionPair {
   readonly #world: World;
   readonly #plan: SwarmPlan;
 
@@ -154,7 +156,7 @@ class RegionScenario extends TwoRegions {
       history: new History(),
       random: random.fork('command'),
     });
-    for (let attempts = 0; attempts < 40; attempts++) {
+    for (let attempt = 0; attempt < 40; attempt++) {
       const outcome = await client.call(random.pick(this.eu.nodes), async (api) => {
         const request = api.members.regions.moveKeys(new Map([[prefix, 'any']]));
         return await request.then(
@@ -167,7 +169,7 @@ class RegionScenario extends TwoRegions {
     }
   }
 
-  async readIn(cluster: SimCluster, history: History): Promise<void> {
+  async runReads(cluster: SimCluster, history: History): Promise<void> {
     const random = this.random.fork('reads');
     const client = new SimClient({ world: this.#world, history, random: random.fork('travel') });
     const keys = keyNames(this.#plan.workload);
@@ -177,11 +179,11 @@ class RegionScenario extends TwoRegions {
     }
   }
 
-  /** Wipes the disks of the follower region: on all nodes if `isTotal` is set, and otherwise on all nodes except one. */
-  async wipeFollowerDisks(isTotal: boolean): Promise<string[]> {
-    this.#world.coverage.count(isTotal ? 'regions.follower-lost-all' : 'regions.follower-lost-disks');
+  /** Wipes the disks of the follower region: on all nodes if `wipesAll` is set, and otherwise on all nodes except one. */
+  async wipeFollowerDisks(wipesAll: boolean): Promise<string[]> {
+    this.#world.coverage.count(wipesAll ? 'regions.follower-lost-all' : 'regions.follower-lost-disks');
     await this.#world.sleep(this.random.skewed(0, 5_000_000));
-    if (isTotal) return await this.rebuildFollower(this.eu, this.us);
+    if (wipesAll) return await this.rebuildFollower(this.eu, this.us);
     for (const node of this.us.nodes.slice(1)) node.replaceDisk();
     return [];
   }
@@ -193,7 +195,7 @@ class RegionScenario extends TwoRegions {
   }
 
   /** Powers off the home region, and fails over to its follower. */
-  async loseHome(): Promise<string[]> {
+  async failOverToFollower(): Promise<string[]> {
     this.#world.coverage.count('regions.home-lost');
     // Let replication run for a random time. Writes that are still unreplicated after that are lost with the home region.
     await this.us.startAll(startTimeoutMicros);
@@ -242,19 +244,23 @@ class RegionScenario extends TwoRegions {
     readonly errors: readonly string[];
   }): Promise<Violation[]> {
     const { quorum } = this.#plan;
-    const all = [...new Set([originalHistory, followerHistory, homeHistory])].flatMap(
+    const allOperations = [...new Set([originalHistory, followerHistory, homeHistory])].flatMap(
       ({ operations }) => operations,
     );
-    const durableOperations = all.filter((operation) => !mayBeLost.has(operation));
-    const others = all.filter((operation) => !homeHistory.operations.includes(operation));
+    const durableOperations = allOperations.filter((operation) => !mayBeLost.has(operation));
+    const otherOperations = allOperations.filter((operation) => !homeHistory.operations.includes(operation));
     const readQuorumsIntersect = 2 * quorum.r > quorum.n;
     const homeReads = await this.#readAll(home, homeHistory);
     const followerReads = await this.#readAll(follower, new History());
-    const checked = attributePurgedDeletes(homeHistory.operations, homeHistory.operations, others);
+    const checkedHomeHistory = attributePurgedDeletes(
+      homeHistory.operations,
+      homeHistory.operations,
+      otherOperations,
+    );
     const isActiveActive = ({ key }: Operation): boolean =>
       activeActivePrefix !== undefined && key.startsWith(activeActivePrefix);
     const followerWrites = followerHistory.operations.filter(isActiveActive);
-    const checkedFollower = attributePurgedDeletes(
+    const checkedFollowerHistory = attributePurgedDeletes(
       followerWrites,
       followerWrites,
       originalHistory.operations,
@@ -269,10 +275,10 @@ class RegionScenario extends TwoRegions {
       ...(isSloppy(this.#plan)
         ? []
         : [
-            ...checkNoResurrection({ history: checked, readQuorumsIntersect }),
-            ...checkMonotonicReads({ history: checked, readQuorumsIntersect }),
-            ...checkMonotonicReads({ history: checkedFollower, readQuorumsIntersect }),
-            ...checkFollowerMonotonicReads({ reads: followerHistory.operations, writes: all }),
+            ...checkNoResurrection({ history: checkedHomeHistory, readQuorumsIntersect }),
+            ...checkMonotonicReads({ history: checkedHomeHistory, readQuorumsIntersect }),
+            ...checkMonotonicReads({ history: checkedFollowerHistory, readQuorumsIntersect }),
+            ...checkFollowerMonotonicReads({ reads: followerHistory.operations, writes: allOperations }),
           ]),
       ...checkReplicasConverge({ copies: [], hashes: this.hashes() }),
       ...checkRegionsAgree(homeReads, followerReads),
@@ -302,9 +308,9 @@ function checkRegionsAgree(
     return dot === undefined ? 'nothing' : formatDot(dot);
   };
   return homeReads.flatMap((read, index) => {
-    const [one, other] = [formatResult(read), formatResult(followerReads[index])];
-    if (one === other) return [];
-    const message = `the home region has ${one}, but its follower has ${other}`;
+    const [homeResult, followerResult] = [formatResult(read), formatResult(followerReads[index])];
+    if (homeResult === followerResult) return [];
+    const message = `the home region has ${homeResult}, but its follower has ${followerResult}`;
     return [{ guarantee: 'regions-show-the-same', key: read.key, message }];
   });
 }

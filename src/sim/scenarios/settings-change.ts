@@ -1,6 +1,6 @@
 /**
  * Scenario: a cluster-wide setting changes repeatedly while clients write. The setting determines whether a key keeps siblings
- * (`clients/sibling-toggle-key.ts`).
+ * (`clients/sibling-toggle-workload.ts`).
  *
  * At first the setting comes from each node's configuration (its nodes file). In half of the runs these files are changed once while all
  * nodes are stopped, possibly with the replicas out of sync. Then operators change the setting through any node. Meanwhile nodes crash,
@@ -8,7 +8,7 @@
  */
 
 import type { History } from '../clients/history.ts';
-import { SiblingToggleKey, siblingSettings } from '../clients/sibling-toggle-key.ts';
+import { SiblingToggleWorkload, siblingSettings } from '../clients/sibling-toggle-workload.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -25,11 +25,11 @@ import {
   settleMicros,
   skipPastClockSteps,
   injectFaultsDuring,
-} from './under-faults.ts';
+} from './fault-phase.ts';
 
 const rarePaths = ['settings.changed', 'settings.changed-in-files', 'settings.changed-with-moves'];
 
-const clients = 4;
+const clientCount = 4;
 const stepsPerClient = 40;
 const stepPauseMicrosMax = 3_000_000;
 const changePauseMicros = { min: 100_000, max: 2_000_000 };
@@ -47,26 +47,26 @@ export const settingsChange: Scenario = {
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('settings');
-  const key = new SiblingToggleKey({ world, cluster, plan, history });
+  const workload = new SiblingToggleWorkload({ world, cluster, plan, history });
   const members = Array.from({ length: plan.nodes }, (_, index) => createPlannedMember(plan, index + 1));
-  const stepAll = async (client: SimRandom): Promise<void> => {
+  const runClient = async (clientRandom: SimRandom): Promise<void> => {
     for (let step = 0; step < stepsPerClient / 2; step++) {
-      await world.sleep(client.skewed(0, stepPauseMicrosMax));
-      await key.step(client);
+      await world.sleep(clientRandom.skewed(0, stepPauseMicrosMax));
+      await workload.step(clientRandom);
     }
   };
-  const mixed = new MixedLoad({ world, cluster, plan }, { membersChange: true });
-  const work = (phase: string): Promise<number> => {
-    const clientRandoms = Array.from({ length: clients }, (_, index) =>
+  const mixedLoad = new MixedLoad({ world, cluster, plan }, { changesMembership: true });
+  const runPhase = (phase: string): Promise<number> => {
+    const clientRandoms = Array.from({ length: clientCount }, (_, index) =>
       random.fork(`${phase} of client ${index}`),
     );
     return injectFaultsDuring({ world, cluster, plan }, () =>
-      mixed.runAlongside(() => Promise.all(clientRandoms.map(stepAll))),
+      mixedLoad.runAlongside(() => Promise.all(clientRandoms.map(runClient))),
     );
   };
   cluster.changeMembers(members, siblingSettings.plain);
   await cluster.startAll(startTimeoutMicros);
-  let faults = await work('first half');
+  let faultCount = await runPhase('first half');
   await world.sleep(settleMicros);
   cluster.failedStarts.length = 0;
   if (random.below(2) === 0) {
@@ -78,26 +78,26 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   }
   const operator = new Operator(world, cluster, plan, history);
   const operatorDone = operator.run();
-  faults += await work('second half');
+  faultCount += await runPhase('second half');
   operator.isStopped = true;
   await operatorDone;
   await world.sleep(settleMicros);
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) skipPastClockSteps(world, cluster);
   cluster.failedStarts.length = 0;
   const errors = [
-    ...(await cluster.waitForUpgrade(settledTimeoutMicros, () => operator.startJoined())),
+    ...(await cluster.waitForUpgrade(settledTimeoutMicros, () => operator.startJoinedNodes())),
     ...(await operator.finish()),
     ...(await awaitQuiescence({ world, cluster, plan })),
   ];
   return {
     violations: [
       ...toViolations('settings-come-to-rest', errors),
-      ...(await key.check(random.fork('last readers'))),
-      ...(await mixed.check()),
+      ...(await workload.check(random.fork('last readers'))),
+      ...(await mixedLoad.check()),
     ],
-    operations: key.count,
-    acknowledged: key.acknowledged,
-    faults,
+    operations: workload.writeCount,
+    acknowledged: workload.acknowledgedCount,
+    faults: faultCount,
   };
 }
 
@@ -123,20 +123,20 @@ class Operator {
     while (!this.isStopped) {
       await this.#world.sleep(this.#random.between(changePauseMicros.min, changePauseMicros.max));
       // Move partitions only if no node may lose its disk (`frailNodes` is 0). A node that has lost its disk cannot hand over its records.
-      if (this.#plan.frailNodes === 0 && this.#random.below(5) === 0) await this.#move();
-      else await this.#set(this.#random.below(2) === 0 ? 'plain' : 'siblings');
+      if (this.#plan.frailNodes === 0 && this.#random.below(5) === 0) await this.#movePartitions();
+      else await this.#changeSetting(this.#random.below(2) === 0 ? 'plain' : 'siblings');
     }
   }
 
   /** Moves partitions by changing a member's weight, and sometimes by adding a member. */
-  async #move(): Promise<void> {
+  async #movePartitions(): Promise<void> {
     const { nodes } = this.#cluster;
     await this.#client.call(this.#random.pick(nodes), async ({ members }) => {
       try {
         if (nodes.length < Math.max(nodesMax, this.#plan.nodes + 1) && this.#random.below(2) === 0) {
-          const joining = createPlannedMember(this.#plan, members.record.members.length + 1);
-          await members.join([{ ...joining, address: '', clients: '', disk: '' }]);
-          this.startJoined();
+          const newMember = createPlannedMember(this.#plan, members.record.members.length + 1);
+          await members.join([{ ...newMember, address: '', clients: '', disk: '' }]);
+          this.startJoinedNodes();
         }
         const { id } = this.#random.pick(members.record.members);
         await members.wish(new Map([[id, { weight: this.#random.between(1, 3) }]]));
@@ -151,7 +151,7 @@ class Operator {
   }
 
   /** Creates and starts a simulated node for each member that has joined but has no node yet. */
-  startJoined(): void {
+  startJoinedNodes(): void {
     for (const { api } of this.#cluster.nodes) {
       for (const { id, weight, zone } of api?.members.record.members ?? []) {
         if (api === undefined || this.#cluster.nodes.some((node) => node.id === id)) continue;
@@ -163,7 +163,7 @@ class Operator {
   /** Enables siblings for the final check, and waits until all nodes have the new setting. Resolves to a message for each problem. */
   async finish(): Promise<readonly string[]> {
     const isIdle = (): boolean => {
-      this.startJoined();
+      this.startJoinedNodes();
       for (const node of this.#cluster.nodes) this.#cluster.start(node);
       return this.#cluster.nodes.every(
         ({ api }) => api !== undefined && api.members.record.next === undefined,
@@ -173,15 +173,15 @@ class Operator {
       return ['a membership change did not finish'];
     const isSettled = (): boolean =>
       this.#cluster.nodes.every(({ api }) => api?.siblings.keys.prefixes.length === 1);
-    for (let attempts = 0; attempts < 5; attempts++) {
-      const isSet = await this.#set('siblings');
+    for (let attempt = 0; attempt < 5; attempt++) {
+      const isSet = await this.#changeSetting('siblings');
       if (isSet && (await this.#cluster.waitUntil(isSettled, settledTimeoutMicros))) return [];
       await this.#world.sleep(settleMicros);
     }
     return ['the setting did not reach all members'];
   }
 
-  async #set(setting: keyof typeof siblingSettings): Promise<boolean> {
+  async #changeSetting(setting: keyof typeof siblingSettings): Promise<boolean> {
     const node = this.#random.pick(this.#cluster.nodes);
     this.#world.narrator?.log(`an operator at ${node.id} requests that the setting be changed to ${setting}`);
     const outcome = await this.#client.call(node, async ({ members }) => {

@@ -1,38 +1,38 @@
 /**
- * Scenario: clients write concurrently to one key that keeps siblings (`clients/sibling-writers.ts`). Meanwhile nodes crash, lose their
+ * Scenario: clients write concurrently to one key that keeps siblings (`clients/sibling-workload.ts`). Meanwhile nodes crash, lose their
  * disks or are isolated, clocks jump by hours, and the tombstone GC watermark advances. For comparison, the clients also add to a set that
  * is stored under a last-write-wins key, and the lost additions are counted.
  */
 
-import { SiblingWrites, type SiblingRun } from '../clients/sibling-writers.ts';
+import { SiblingWorkload, type SiblingRun } from '../clients/sibling-workload.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
-import { frailNodesMax, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { unreliableNodesMax, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { toViolations, workUnderFaults, startTimeoutMicros } from './under-faults.ts';
+import { toViolations, runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
 const rarePaths = ['siblings.several', 'plain-set.lost'];
 
 const plainKey = new TextEncoder().encode('plain/cart');
-const clients = 4;
+const clientCount = 4;
 const stepsPerClient = 25;
 
-export const siblings: Scenario = { name: 'siblings', rarePaths, adaptPlan: withSiblings, play };
+export const siblings: Scenario = { name: 'siblings', rarePaths, adaptPlan, play };
 
 /**
  * Adjusts the seed's plan: the tombstone GC watermark advances fast, and clocks may jump by hours. Disks may lose data, but only on as many
  * nodes as the quorums tolerate.
  */
-function withSiblings(plan: SwarmPlan): SwarmPlan {
+function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const basePlan = withFastTombstoneGc(plan);
-  const frailNodes = Math.min(plan.frailNodes, frailNodesMax(basePlan.quorum));
+  const frailNodes = Math.min(plan.frailNodes, unreliableNodesMax(basePlan.quorum));
   const { clockSteps, clockStepsOfAll, emptyDisks, bitRot, oldDisks } = plan.faults;
-  const frail = frailNodes > 0 ? { emptyDisks, bitRot, oldDisks } : {};
-  const faults = { ...basePlan.faults, clockSteps, clockStepsOfAll, ...frail };
+  const diskFaults = frailNodes > 0 ? { emptyDisks, bitRot, oldDisks } : {};
+  const faults = { ...basePlan.faults, clockSteps, clockStepsOfAll, ...diskFaults };
   return { ...basePlan, scenario: 'siblings', frailNodes, faults };
 }
 
@@ -41,43 +41,44 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('writers of siblings');
   const run = { world, cluster, plan, history };
-  const writes = new SiblingWrites(run);
+  const workload = new SiblingWorkload(run);
   const plainSet = new PlainSet(run, random.fork('plain set'));
-  const work = async (client: SimRandom): Promise<void> => {
-    const writer = writes.writer(client);
+  const runClient = async (clientRandom: SimRandom): Promise<void> => {
+    const writer = workload.createWriter(clientRandom);
     for (let step = 0; step < stepsPerClient; step++) {
-      if (client.below(2) === 0) await world.sleep(client.skewed(0, plan.workload.pauseMicrosMax));
-      await (client.below(5) === 0 ? plainSet.add() : writer.step());
+      if (clientRandom.below(2) === 0)
+        await world.sleep(clientRandom.skewed(0, plan.workload.pauseMicrosMax));
+      await (clientRandom.below(5) === 0 ? plainSet.add() : writer.step());
     }
   };
-  const mixed = new MixedLoad(run);
-  const clientRandoms = Array.from({ length: clients }, (_, index) => random.fork(`client ${index}`));
-  const faults = await workUnderFaults(run, () =>
-    mixed.runAlongside(() => Promise.all(clientRandoms.map(work))),
+  const mixedLoad = new MixedLoad(run);
+  const clientRandoms = Array.from({ length: clientCount }, (_, index) => random.fork(`client ${index}`));
+  const faultCount = await runWithFaults(run, () =>
+    mixedLoad.runAlongside(() => Promise.all(clientRandoms.map(runClient))),
   );
   const errors = await awaitQuiescence({ world, cluster, plan });
-  world.coverage.count('plain-set.added', plainSet.added.size);
+  world.coverage.count('plain-set.added', plainSet.acknowledgedIds.size);
   world.coverage.count('plain-set.lost', await plainSet.countLost());
   return {
     violations: [
       ...toViolations('siblings-come-to-rest', errors),
-      ...(await writes.check()),
-      ...(await mixed.check()),
+      ...(await workload.check()),
+      ...(await mixedLoad.check()),
     ],
-    operations: writes.count,
-    acknowledged: writes.acknowledged,
-    faults,
+    operations: workload.writeCount,
+    acknowledged: workload.acknowledgedCount,
+    faults: faultCount,
   };
 }
 
 /** A set stored under a last-write-wins key. Clients update it by read-modify-write, without any concurrency control. */
 class PlainSet {
   /** Additions that were acknowledged. */
-  readonly added = new Set<number>();
+  readonly acknowledgedIds = new Set<number>();
   readonly #run: SiblingRun;
   readonly #random: SimRandom;
   readonly #client: SimClient;
-  #additions = 0;
+  #lastId = 0;
 
   constructor(run: SiblingRun, random: SimRandom) {
     this.#run = run;
@@ -87,7 +88,7 @@ class PlainSet {
 
   async add(): Promise<void> {
     const { world, plan, cluster } = this.#run;
-    const id = ++this.#additions;
+    const id = ++this.#lastId;
     const node = this.#random.pick(cluster.nodes);
     const read = await this.#client.call(node, (api) => api.get({ key: plainKey }));
     if (read.kind !== 'found' && read.kind !== 'missing') return;
@@ -95,14 +96,14 @@ class PlainSet {
     await world.sleep(this.#random.skewed(0, plan.workload.pauseMicrosMax));
     const value = new TextEncoder().encode([...members, id].join(','));
     const outcome = await this.#client.call(node, (api) => api.put({ key: plainKey, value }));
-    if (outcome.kind === 'stored') this.added.add(id);
+    if (outcome.kind === 'stored') this.acknowledgedIds.add(id);
   }
 
   async countLost(): Promise<number> {
     const node = this.#random.pick(this.#run.cluster.nodes);
     const read = await this.#client.call(node, (api) => api.get({ key: plainKey }));
     const members = new Set(read.kind === 'found' ? parseMembers(read.version.value) : []);
-    return [...this.added].filter((id) => !members.has(id)).length;
+    return [...this.acknowledgedIds].filter((id) => !members.has(id)).length;
   }
 }
 

@@ -18,9 +18,9 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import {
   toViolations,
   startTimeoutMicros,
-  workUnderFaults,
+  runWithFaults,
   type ClientScenarioContext,
-} from './under-faults.ts';
+} from './fault-phase.ts';
 
 const rarePaths = ['log log.full', 'log log.writable', 'store.compacted'];
 
@@ -28,7 +28,7 @@ const segmentBytesMax = 8_192;
 /** Free space on each disk once its node has started. */
 const freeBytes = 8 * segmentBytesMax;
 const valueBytes = 1_000;
-const keysKept = 5;
+const retainedKeyCount = 5;
 /** The disks count as full after this many consecutive refused writes, provided that some node also reports a full disk. */
 const refusalsMax = 6;
 const valuesMax = 300;
@@ -38,9 +38,9 @@ const attemptsMax = 200;
 const attemptPauseMicros = 250_000;
 const recoveryTimeoutMicros = 120_000_000;
 
-export const smallDisks: Scenario = { name: 'small-disks', rarePaths, adaptPlan: withSmallDisks, play };
+export const smallDisks: Scenario = { name: 'small-disks', rarePaths, adaptPlan, play };
 
-function withSmallDisks(plan: SwarmPlan): SwarmPlan {
+function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const { faults } = plan;
   return {
     ...withMajorityReads(plan),
@@ -73,13 +73,15 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   for (const { disk } of cluster.nodes) disk.capacityBytes = disk.usedBytes + freeBytes;
   const writer = new Writer({ world, cluster, plan, history, random });
   let count = 0;
-  const mixed = new MixedLoad({ world, cluster, plan });
+  const mixedLoad = new MixedLoad({ world, cluster, plan });
   const fillAndDelete = async (): Promise<void> => {
     count = await writer.fill('value');
-    for (let number = keysKept; number < count; number++)
-      await writer.writeWithRetries('delete', `value-${number}`);
+    for (let index = retainedKeyCount; index < count; index++)
+      await writer.writeWithRetries('delete', `value-${index}`);
   };
-  const faults = await workUnderFaults({ world, cluster, plan }, () => mixed.runAlongside(fillAndDelete));
+  const faultCount = await runWithFaults({ world, cluster, plan }, () =>
+    mixedLoad.runAlongside(fillAndDelete),
+  );
   const faultPhaseHistory = [...history.operations];
   const errors: string[] = [];
   if (!(await cluster.startAll(startTimeoutMicros)))
@@ -111,7 +113,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await Promise.all(
-    Array.from({ length: count }, (_, number) => client.get(random.pick(cluster.nodes), `value-${number}`)),
+    Array.from({ length: count }, (_, index) => client.get(random.pick(cluster.nodes), `value-${index}`)),
   );
   return {
     violations: [
@@ -120,11 +122,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
         history: faultPhaseHistory,
         finalReads: attributePurgedDeletes(finalReads, history.operations),
       }),
-      ...(await mixed.check()),
+      ...(await mixedLoad.check()),
     ],
     operations: history.operations.length,
     acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
-    faults,
+    faults: faultCount,
   };
 }
 
@@ -145,14 +147,14 @@ class Writer {
   /** Writes values to new keys until the disks are full, or `countMax` keys have been tried. Returns the number of keys tried. */
   async fill(name: string, countMax = valuesMax): Promise<number> {
     const isFull = (): boolean => this.#cluster.nodes.some(({ store }) => store?.status().state === 'full');
-    let refused = 0;
-    let number = 0;
-    for (; number < countMax && (refused < refusalsMax || !isFull()); number++) {
-      const isStored = await this.#write('put', `${name}-${number}`);
-      refused = isStored ? 0 : refused + 1;
+    let consecutiveRefusals = 0;
+    let index = 0;
+    for (; index < countMax && (consecutiveRefusals < refusalsMax || !isFull()); index++) {
+      const isStored = await this.#write('put', `${name}-${index}`);
+      consecutiveRefusals = isStored ? 0 : consecutiveRefusals + 1;
       if (!isStored) await this.#world.sleep(attemptPauseMicros);
     }
-    return number;
+    return index;
   }
 
   async writeWithRetries(kind: WriteOperation['kind'], key: string): Promise<void> {

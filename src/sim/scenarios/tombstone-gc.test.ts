@@ -6,7 +6,7 @@ import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
-import { membersChange } from './members-change.ts';
+import { membershipChange } from './membership-change.ts';
 
 test('tombstones are purged, and the keys stay deleted when old disks come back', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
@@ -18,6 +18,6 @@ test('tombstones are purged, and the keys stay deleted when old disks come back'
 
 test('hints for former owners reach the new owners after the nodes file changes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true };
-  const plan = membersChange.adaptPlan({ ...benchmarkPlan, nodes: 4, faults });
-  await coverRarePaths(plan, { paths: membersChange.rarePaths, firstSeed: 4 });
+  const plan = membershipChange.adaptPlan({ ...benchmarkPlan, nodes: 4, faults });
+  await coverRarePaths(plan, { paths: membershipChange.rarePaths, firstSeed: 4 });
 });

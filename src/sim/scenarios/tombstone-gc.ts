@@ -8,7 +8,7 @@
  */
 
 import { clientLimits } from '../../frontends/client-limits.ts';
-import { checkMonotonicReads } from '../checkers/reads-never-go-back.ts';
+import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 import { type NodeTombstones, checkTombstonesPurged } from '../checkers/tombstones-are-purged.ts';
 import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
 import { collectPartitionHashes } from '../cluster-inspection.ts';
@@ -20,12 +20,12 @@ import type { DiskSnapshot } from '../disk/sim-disk.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { frailNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { unreliableNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
 import { hasFloorPassed, latestWallMs, awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { workUnderFaults, startTimeoutMicros, type ClientScenarioContext } from './under-faults.ts';
+import { runWithFaults, startTimeoutMicros, type ClientScenarioContext } from './fault-phase.ts';
 import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
 import { checkNoResurrection } from '../checkers/no-resurrection.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
@@ -48,7 +48,7 @@ const purgedKeys = Array.from({ length: 5 }, (_, index) => `once-${index}`);
 
 const floorMs = 300;
 /** How long the isolated node stays unreachable, in multiples of `floorMs`. */
-const isolatedPeriods = 100;
+const isolationFloorPeriods = 100;
 const purgeTimeoutMicros = 60_000_000;
 
 export const tombstoneGc: Scenario = {
@@ -98,10 +98,10 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const random = world.random.fork('deletes stay');
   await cluster.startAll(startTimeoutMicros);
   const isolation = new NodeIsolation({ world, cluster, plan, random, history });
-  const mixed = new MixedLoad({ world, cluster, plan });
-  const faults = await workUnderFaults({ world, cluster, plan }, async () => {
+  const mixedLoad = new MixedLoad({ world, cluster, plan });
+  const faultCount = await runWithFaults({ world, cluster, plan }, async () => {
     const isolationDone = isolation.run();
-    await mixed.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
+    await mixedLoad.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
     await isolationDone;
     await runWorkload({ world, cluster, workload: { ...plan.workload, operationsPerClient: 10 }, history });
   });
@@ -128,11 +128,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       ...checkReplicasConverge({ copies: [], hashes }),
       ...checkTombstonesPurged({ nodes }),
       ...checkLiveness({ startErrors: errors, finalOperations: finalReads, timeoutMicros: 10_000_000 }),
-      ...(await mixed.check()),
+      ...(await mixedLoad.check()),
     ],
     operations: history.operations.length,
     acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
-    faults,
+    faults: faultCount,
   };
 }
 
@@ -155,7 +155,7 @@ class NodeIsolation {
     this.#valueBytes = options.plan.workload.valueBytesMin;
     const { quorum, mixedKeys } = options.plan;
     // Never roll back a disk under the mixed workload: the node would lose Paxos promises that atomic updates depend on.
-    this.#mayRollBackDisk = frailNodesMax(quorum) > 0 && mixedKeys === 0 && this.#random.below(2) === 0;
+    this.#mayRollBackDisk = unreliableNodesMax(quorum) > 0 && mixedKeys === 0 && this.#random.below(2) === 0;
   }
 
   async run(): Promise<void> {
@@ -170,7 +170,7 @@ class NodeIsolation {
     const sides = [[node.id], nodes.map(({ id }) => id)] as const;
     network.partition(...sides);
     node.crash({ kind: 'powerLost', unsynced: 'lose' });
-    await this.#world.sleep(isolatedPeriods * floorMs * 1_000);
+    await this.#world.sleep(isolationFloorPeriods * floorMs * 1_000);
     if (snapshot !== undefined) {
       node.rollBackDisk(snapshot);
       this.hasRolledBackDisk = true;
@@ -215,10 +215,10 @@ class NodeIsolation {
    */
   async #deleteAndAwaitPurge(node: SimNode): Promise<void> {
     await this.#writeAll('delete');
-    const others = this.#cluster.nodes.filter((other) => other !== node);
+    const otherNodes = this.#cluster.nodes.filter((other) => other !== node);
     const timestampMs = latestWallMs(this.#cluster);
     await this.#cluster.waitUntil(
-      () => others.every((other) => hasFloorPassed(other, timestampMs)),
+      () => otherNodes.every((other) => hasFloorPassed(other, timestampMs)),
       purgeTimeoutMicros,
     );
   }
@@ -240,26 +240,26 @@ async function findTombstones(
   { faults }: SwarmPlan,
 ): Promise<NodeTombstones[]> {
   const decoder = new TextDecoder('latin1');
-  const deleted = finalReads.filter(({ end }) => end?.outcome.kind === 'missing').map(({ key }) => key);
+  const deletedKeys = finalReads.filter(({ end }) => end?.outcome.kind === 'missing').map(({ key }) => key);
   return await Promise.all(
     cluster.nodes.map(async ({ id, api, store, disk }) => {
       const page = await api?.local.keys({ limit: clientLimits.keysPageMax });
       const entries = page?.entries ?? [];
       const tombstones = entries.filter(({ fingerprint }) => fingerprint.tombstone);
       // If a value's expiry time is later than the GC watermark, the value reads as missing but is legitimately still stored.
-      const held = new Set(entries.map(({ key }) => decoder.decode(key)));
+      const storedKeys = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
       // Skip the search if a segment may be corrupt, because compaction may be unable to rewrite it.
       const mayBeCorrupt = faults.diskErrors || faults.fullDisks;
       const isCorrupt = mayBeCorrupt || (store?.status().quarantined.length ?? 0) > 0;
       const paths = isCorrupt ? [] : disk.paths();
       const files = paths.filter((path) => path.startsWith('log/') && path.endsWith('.seg'));
-      const onDisk = files.flatMap((file) => {
+      const logEntries = files.flatMap((file) => {
         const text = decoder.decode(disk.readNow(file));
-        const leftovers = deleted.filter((key) => !held.has(key) && mentionsKey(text, key));
+        const leftovers = deletedKeys.filter((key) => !storedKeys.has(key) && mentionsKey(text, key));
         return leftovers.map((key) => ({ file, key }));
       });
-      return { node: id, inIndex: tombstones.map(({ key }) => decoder.decode(key)), onDisk };
+      return { node: id, indexedKeys: tombstones.map(({ key }) => decoder.decode(key)), logEntries };
     }),
   );
 }
@@ -269,8 +269,8 @@ async function findTombstones(
  * length precedes it at the expected offset.
  */
 function mentionsKey(text: string, key: string): boolean {
-  for (let at = text.indexOf(key); at >= 0; at = text.indexOf(key, at + 1)) {
-    if (text.charCodeAt(at - 5) === key.length || text.charCodeAt(at - 1) === key.length) return true;
+  for (let index = text.indexOf(key); index >= 0; index = text.indexOf(key, index + 1)) {
+    if (text.charCodeAt(index - 5) === key.length || text.charCodeAt(index - 1) === key.length) return true;
   }
   return false;
 }

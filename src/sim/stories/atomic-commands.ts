@@ -15,18 +15,18 @@ export type AtomicCommand = (
 ) => { readonly mutation: Mutation; readonly result: string };
 
 /** The time to live of a lock. Locks expire because their holder may die. */
-const lockMs = 10_000;
+const lockTtlMs = 10_000;
 
-const keep: Mutation = { kind: 'keep' };
+const noChange: Mutation = { kind: 'keep' };
 
 /** Adds to a number, unless the result would be below `minimum`. */
-export function addCommand(by: number, minimum: number | undefined): AtomicCommand {
+export function addCommand(increment: number, minimum: number | undefined): AtomicCommand {
   return (current = '0') => {
-    const sum = Number(current) + by;
+    const sum = Number(current) + increment;
     if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${current} is not an integer`);
     if (minimum !== undefined && sum < minimum)
-      return { mutation: keep, result: `refused: the result would be ${sum}` };
-    return { mutation: put(String(sum)), result: String(sum) };
+      return { mutation: noChange, result: `refused: the result would be ${sum}` };
+    return { mutation: putMutation(String(sum)), result: String(sum) };
   };
 }
 
@@ -34,16 +34,16 @@ export function addCommand(by: number, minimum: number | undefined): AtomicComma
 export function casCommand(expected: string, value: string): AtomicCommand {
   return (current) =>
     current === expected
-      ? { mutation: put(value), result: 'stored' }
-      : { mutation: keep, result: `refused: the key holds ${current ?? 'nothing'}` };
+      ? { mutation: putMutation(value), result: 'stored' }
+      : { mutation: noChange, result: `refused: the key holds ${current ?? 'nothing'}` };
 }
 
 /** Acquires a lock, unless another client holds it. */
 export function lockCommand(holder: string): AtomicCommand {
   return (current, time) =>
     current === undefined || current === holder
-      ? { mutation: put(holder, ttlStartMs(time) + lockMs), result: `${holder} holds the lock` }
-      : { mutation: keep, result: `refused: ${current} holds the lock` };
+      ? { mutation: putMutation(holder, ttlStartMs(time) + lockTtlMs), result: `${holder} holds the lock` }
+      : { mutation: noChange, result: `refused: ${current} holds the lock` };
 }
 
 /** Runs a command as an atomic update. Resolves to the reply for its client. */
@@ -68,7 +68,7 @@ export async function runAtomicCommand(
   }
 }
 
-function put(text: string, expiresAtMs = 0): Mutation {
+function putMutation(text: string, expiresAtMs = 0): Mutation {
   return { kind: 'put', value: new TextEncoder().encode(text), expiresAtMs };
 }
 

@@ -10,14 +10,14 @@ import { StoryCluster } from './story-cluster.ts';
 import { executeCommand } from './story-commands.ts';
 import { parseStory, renderStory, storySeed } from './story-script.ts';
 
-export interface PlayedStory {
+export interface StoryResult {
   /** The story's text, with the output that this run produced. */
   readonly text: string;
   readonly traceHash: string;
 }
 
 /** Runs a story. Throws for an unknown or invalid command. */
-export function playStory(text: string, seed = storySeed): PlayedStory {
+export function playStory(text: string, seed = storySeed): StoryResult {
   const lines = parseStory(text);
   const commands = lines.filter((line) => line.kind === 'command').map((line) => line.text);
   const { result, traceHash } = runWorld({ seed }, async (world) => {

@@ -26,7 +26,7 @@ const replicationTimeoutMicros = 30 * second;
 /** The name of the first region, in stories with two regions. */
 export const firstRegion = 'eu';
 
-export interface StoryClusterShape {
+export interface StoryClusterOptions {
   readonly nodes: number;
   readonly n: number;
   readonly r: number;
@@ -49,9 +49,9 @@ export class StoryCluster {
   }
 
   /** Creates the nodes n1, n2, … and starts them. */
-  async create(shape: StoryClusterShape): Promise<void> {
+  async create(options: StoryClusterOptions): Promise<void> {
     if (this.isCreated) throw new StoreError('BAD_REQUEST', 'there is a cluster already');
-    const { nodes, quorumMode, ...quorum } = shape;
+    const { nodes, quorumMode, ...quorum } = options;
     const partitions = choosePartitionCount(nodes, partitionsPerNodeMin);
     this.#config = { clusterName: 'story', partitions, quorum, quorumMode };
     this.#cluster = createDefaultCluster(this.world, { nodes, config: this.#config });
@@ -68,8 +68,8 @@ export class StoryCluster {
     const follower = createDefaultCluster(this.world, { names, network, config: this.#config });
     const [homeIds, followerIds] = [home, follower].map((cluster) => cluster.nodes.map(({ id }) => id));
     addWanLatency(network, homeIds ?? [], followerIds ?? [], {
-      fromMs: regionLatencyMs,
-      toMs: regionLatencyMs,
+      minMs: regionLatencyMs,
+      maxMs: regionLatencyMs,
     });
     this.#follower = follower;
     this.#followerName = name;

@@ -47,8 +47,8 @@ async function executeArgs(cluster: StoryCluster, argv: Lines): Promise<Lines> {
   const run = storyCommands.get(name);
   const problem = validateArgs(argv);
   if (run === undefined) {
-    const known = [...storyCommands.keys()].join(', ');
-    throw new StoreError('BAD_REQUEST', `there is no such command; available commands: ${known}`);
+    const knownCommands = [...storyCommands.keys()].join(', ');
+    throw new StoreError('BAD_REQUEST', `there is no such command; available commands: ${knownCommands}`);
   }
   if (problem !== undefined) throw new StoreError('BAD_REQUEST', problem);
   return (await run(cluster, args)) ?? [];
@@ -84,10 +84,10 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   },
   /** `owners cart/1` */
   owners: (cluster, [key = '']) => {
-    const up = cluster.nodes.find((node) => node.isServing)?.id;
-    if (up === undefined) throw new StoreError('BAD_REQUEST', 'no node is running');
-    const { owners, fallbacks } = cluster.api(up).placementOf(encodeText(key));
-    return [owners.join(' ') + (fallbacks.length > 0 ? `, then ${fallbacks.join(' ')}` : '')];
+    const servingId = cluster.nodes.find((node) => node.isServing)?.id;
+    if (servingId === undefined) throw new StoreError('BAD_REQUEST', 'no node is running');
+    const { owners: replicaIds, fallbacks } = cluster.api(servingId).placementOf(encodeText(key));
+    return [replicaIds.join(' ') + (fallbacks.length > 0 ? `, then ${fallbacks.join(' ')}` : '')];
   },
   /** `put n1 cart/1 apples [w=1]` */
   put: (cluster, [id, key = '', value = '', ...rest]) => {
@@ -112,10 +112,11 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     return sendRequest(cluster, id, (api) => api.get(request).then(describeRead));
   },
   /** `add n1 stock/apples -1 [least=0]` */
-  add: (cluster, [id, key = '', by = '', ...rest]) => {
-    const { least } = parseNumberOptions(rest);
-    if (!/^[+-]?\d{1,15}$/.test(by)) throw new StoreError('BAD_REQUEST', `${by} is not an integer`);
-    return sendAtomicCommand(cluster, [id, key], addCommand(Number(by), least));
+  add: (cluster, [id, key = '', increment = '', ...rest]) => {
+    const { least: minimum } = parseNumberOptions(rest);
+    if (!/^[+-]?\d{1,15}$/.test(increment))
+      throw new StoreError('BAD_REQUEST', `${increment} is not an integer`);
+    return sendAtomicCommand(cluster, [id, key], addCommand(Number(increment), minimum));
   },
   /** `cas n1 stock/apples 1 0`: compare and set. */
   cas: (cluster, [id, key = '', expected = '', value = '']) =>
@@ -124,12 +125,12 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   lock: (cluster, [id, key = '', holder = '']) => sendAtomicCommand(cluster, [id, key], lockCommand(holder)),
   /** `both get n1 cart/1 | get n2 cart/1`: runs two commands concurrently. */
   both: async (cluster, args) => {
-    const bar = args.indexOf('|');
-    const steps = [args.slice(0, bar), args.slice(bar + 1)];
+    const separatorIndex = args.indexOf('|');
+    const steps = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)];
     if (steps.some(([name]) => name === 'both'))
       throw new StoreError('BAD_REQUEST', '"both" takes exactly two commands and cannot be nested');
     const outputs = await Promise.all(steps.map((step) => executeArgs(cluster, step)));
-    return outputs.flatMap((lines, at) => lines.map((line) => `${steps[at]?.[1] ?? ''}: ${line}`));
+    return outputs.flatMap((lines, index) => lines.map((line) => `${steps[index]?.[1] ?? ''}: ${line}`));
   },
   /** `held cart/1`: shows each node's local copy of the key. */
   held: async (cluster, [key = '']) => {
@@ -153,8 +154,8 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     return [health.ok ? 'ok' : health.code];
   },
   running: (cluster) => {
-    const running = cluster.nodes.filter((node) => node.isServing);
-    return [running.map(idOf).join(' ') || 'none'];
+    const runningNodes = cluster.nodes.filter((node) => node.isServing);
+    return [runningNodes.map(idOf).join(' ') || 'none'];
   },
   kill: (cluster, ids) => {
     for (const node of cluster.selectNodes(ids)) node.crash({ kind: 'killed', unsynced: 'lose' });
@@ -177,8 +178,8 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   },
   /** `partition n1 | n2 n3` */
   partition: (cluster, args) => {
-    const bar = args.indexOf('|');
-    const [left, right] = [args.slice(0, bar), args.slice(bar + 1)].map((ids) =>
+    const separatorIndex = args.indexOf('|');
+    const [left, right] = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)].map((ids) =>
       cluster.selectNodes(ids).map(idOf),
     );
     cluster.primary.network.partition(left ?? [], right ?? []);
@@ -283,9 +284,9 @@ function sendRequest(
 function sendAtomicCommand(
   cluster: StoryCluster,
   [id, key = '']: readonly (string | undefined)[],
-  step: AtomicCommand,
+  command: AtomicCommand,
 ): Promise<Lines> {
-  return sendRequest(cluster, id, async (api) => [await runAtomicCommand(api, encodeText(key), step)]);
+  return sendRequest(cluster, id, async (api) => [await runAtomicCommand(api, encodeText(key), command)]);
 }
 
 function idOf(node: SimNode): SimNode['id'] {

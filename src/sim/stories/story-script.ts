@@ -71,9 +71,9 @@ export function parseStory(text: string): StoryLine[] {
 
 /** Renders a story's text, with each command followed by its output. */
 export function renderStory(lines: readonly StoryLine[], outputs: readonly (readonly string[])[]): string {
-  let next = 0;
+  let outputIndex = 0;
   const rendered = lines.flatMap(({ kind, text }) =>
-    kind === 'prose' ? [text] : [text, ...(outputs[next++] ?? []).map((line) => indent + line)],
+    kind === 'prose' ? [text] : [text, ...(outputs[outputIndex++] ?? []).map((line) => indent + line)],
   );
   return `${rendered.join('\n')}\n`;
 }
@@ -96,19 +96,19 @@ export function validateArgs([name, ...args]: readonly string[]): string | undef
   const usage = usageByCommand.get(name);
   if (usage === undefined) return undefined;
   const [, ...parts] = usage.split(' ');
-  const required = parts.filter((part) => !/^\[|^…$/.test(part));
-  const hasSides = !required.includes('|') || (args.indexOf('|') > 0 && args.at(-1) !== '|');
-  if (args.length < required.length || !hasSides)
-    return `missing arguments; example: ${[name, ...required].join(' ')}`;
+  const requiredArgs = parts.filter((part) => !/^\[|^…$/.test(part));
+  const hasBothOperands = !requiredArgs.includes('|') || (args.indexOf('|') > 0 && args.at(-1) !== '|');
+  if (args.length < requiredArgs.length || !hasBothOperands)
+    return `missing arguments; example: ${[name, ...requiredArgs].join(' ')}`;
   if (parts.includes('…')) return undefined;
-  const optional = new Set(
+  const optionalNames = new Set(
     parts.filter((part) => part.startsWith('[')).map((part) => optionName(part.slice(1, -1))),
   );
   // Each optional argument may occur at most once.
-  const unknown = args.slice(required.length).find((arg) => !optional.delete(optionName(arg)));
-  return unknown === undefined
+  const unknownArg = args.slice(requiredArgs.length).find((arg) => !optionalNames.delete(optionName(arg)));
+  return unknownArg === undefined
     ? undefined
-    : `${name} does not accept the argument ${unknown}; usage: ${usage}`;
+    : `${name} does not accept the argument ${unknownArg}; usage: ${usage}`;
 }
 
 /** Returns `w=` for an argument such as `w=2`. An argument without `=` is returned unchanged. */

@@ -253,9 +253,9 @@ describe('a sweep', () => {
       await store.merge(createRecord({ key: `expiring ${index}`, expiresAtMs: 9_000 + index }));
     }
     await raise(store, 2_000);
-    const before = disk.operations;
+    const before = disk.operationCount;
     await raise(store, 8_999);
-    const raised = disk.operations - before;
+    const raised = disk.operationCount - before;
     await raise(store, 9_009);
     assert.equal(store.status().keys, 10);
     assert.ok(raised < 20, `${raised} operations for a sweep that finds nothing`);

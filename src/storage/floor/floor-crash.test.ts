@@ -142,7 +142,7 @@ describe('a power cut while floors rise and forgotten entries are compacted', ()
       const guarantees = new Guarantees();
       await live(disk, guarantees);
       assert.ok(guarantees.waitingBytes > 0, 'forgotten entries wait in the log');
-      for (let at = first; at < disk.operations; at += step) await liveUntil(at, fate);
+      for (let at = first; at < disk.operationCount; at += step) await liveUntil(at, fate);
     });
   }
 });

@@ -220,7 +220,7 @@ describe('a segment in a reused file', () => {
     const { store, reused } = await open(whole);
     await churn(store, 1_000, 1_060);
     assert.ok(reused() > 0);
-    for (let at = 0; at < whole.operations; at += 3) {
+    for (let at = 0; at < whole.operationCount; at += 3) {
       const disk = new SimDisk({ random: new SimRandom(at) });
       disk.unsyncedPolicy = 'tear';
       let acknowledged = 0;

@@ -66,11 +66,11 @@ describe('known peers', () => {
     const disk = new SimDisk();
     const ids = Array.from({ length: 20 }, (_, index) => `m${index}` as NodeId);
     const peers = await open(disk, ids);
-    const before = disk.operations;
+    const before = disk.operationCount;
     await peers.persist(n2, { incarnation: 1, life: 1, log });
-    const ofOneSave = disk.operations - before;
+    const ofOneSave = disk.operationCount - before;
     await Promise.all(ids.map((id) => peers.persist(id, { incarnation: 1, life: 1, log })));
-    assert.ok(disk.operations - before <= 3 * ofOneSave, `${disk.operations - before} operations`);
+    assert.ok(disk.operationCount - before <= 3 * ofOneSave, `${disk.operationCount - before} operations`);
     disk.crash({ unsynced: 'lose' });
     const again = await open(disk, ids);
     assert.ok(ids.every((id) => again.get(id) !== undefined));
@@ -118,13 +118,13 @@ describe('known peers', () => {
     peers.recordLogLength({ id: n2, incarnation: 7, life: 1 }, 5, 0);
     assert.equal(peers.get(n2), undefined);
     await peers.persist(n2, { incarnation: 7, life: 1, log });
-    const operations = disk.operations;
+    const operations = disk.operationCount;
     peers.recordLogLength({ id: n2, incarnation: 7, life: 1 }, 99, 10_000);
     peers.recordLogLength({ id: n2, incarnation: 6, life: 1 }, 1_000, 20_000);
     peers.recordLogLength({ id: n2, incarnation: 7, life: 2 }, 1_000, 30_000);
     await settled();
     assert.equal(peers.get(n2)?.log.entries, 100);
-    assert.equal(disk.operations, operations, 'and nothing is saved');
+    assert.equal(disk.operationCount, operations, 'and nothing is saved');
   });
 
   test('closing saves the latest log lengths, unless they are saved already', async () => {
@@ -135,9 +135,9 @@ describe('known peers', () => {
     peers.recordLogLength({ id: n2, ...life }, 102, 10_001);
     await peers.close();
     assert.equal((await open(disk)).get(n2)?.log.entries, 102);
-    const operations = disk.operations;
+    const operations = disk.operationCount;
     await peers.close();
-    assert.equal(disk.operations, operations);
+    assert.equal(disk.operationCount, operations);
   });
 
   test('a truncated file, or a file with any bit changed, is reported and reset', async () => {

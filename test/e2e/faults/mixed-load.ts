@@ -9,7 +9,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
-import { toViolations } from '../../../src/sim/scenarios/under-faults.ts';
+import { toViolations } from '../../../src/sim/scenarios/fault-phase.ts';
 import type { Violation } from '../../../src/sim/checkers/violation.ts';
 import {
   describeOperation,
@@ -17,7 +17,7 @@ import {
 } from '../../../src/sim/checkers/only-later-writes-win.ts';
 import { MixedClient } from '../../../src/sim/clients/mixed-client.ts';
 import type { MixedOperation } from '../../../src/sim/clients/mixed-history.ts';
-import { readSettled, sendMixedRequests } from '../../../src/sim/clients/mixed-workload.ts';
+import { readFinalState, sendMixedRequests } from '../../../src/sim/clients/mixed-workload.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { smallClockOffsetMsMax, type FaultCluster } from './fault-cluster.ts';
 import { toWriteOutcome } from './recorded-outcome.ts';
@@ -91,7 +91,7 @@ export class MixedLoad {
     const shares = Array.from({ length: settledReaders }, (_, reader) =>
       this.#keys.filter((_key, index) => index % settledReaders === reader),
     );
-    const unread = (await Promise.all(shares.map((keys) => readSettled(this.#client, keys)))).flat();
+    const unread = (await Promise.all(shares.map((keys) => readFinalState(this.#client, keys)))).flat();
     this.#agent.destroy();
     this.#redis.close();
     // At earlier compatibility levels, a blind write may be lost if the key also gets atomic updates. So treat its outcome as unknown.

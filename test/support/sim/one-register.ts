@@ -17,7 +17,7 @@ import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 import { keyName } from '../../../src/sim/clients/workload.ts';
-import { startTimeoutMicros, injectFaultsDuring } from '../../../src/sim/scenarios/under-faults.ts';
+import { startTimeoutMicros, injectFaultsDuring } from '../../../src/sim/scenarios/fault-phase.ts';
 
 /**
  * How clients send writes:

@@ -68,7 +68,7 @@ export function withTwoRegions(
       await world.sleep(2 * second);
       await until(() => follower.nodes.every(({ api }) => api?.readiness().read === true));
     };
-    addWanLatency(eu.network, euIds, usIds, { fromMs: 20, toMs: 75 });
+    addWanLatency(eu.network, euIds, usIds, { minMs: 20, maxMs: 75 });
     for (const cluster of both) assert.ok(await cluster.startAll(10 * second));
     await world.sleep(3 * second);
     await run({

@@ -9,7 +9,7 @@ export async function finishesBeforePowerCut(
   at: number,
   work: () => Promise<unknown> | undefined,
 ): Promise<boolean> {
-  const cutAt = disk.operations + at;
+  const cutAt = disk.operationCount + at;
   let isCut = false;
   disk.beforeOperation = (_operation, _path, index) => {
     isCut ||= index === cutAt;

@@ -15,7 +15,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { Violation } from '../checkers/violation.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { siblingPrefix, type SiblingRun } from './sibling-writers.ts';
+import { siblingPrefix, type SiblingRun } from './sibling-workload.ts';
 import { SimClient } from './sim-client.ts';
 
 const keyText = 'siblings/changing';
@@ -47,7 +47,7 @@ interface ReadResult {
   readonly dot?: Dot;
 }
 
-export class SiblingToggleKey {
+export class SiblingToggleWorkload {
   readonly #run: SiblingRun;
   /** For each read of siblings: the values that it returned, and the time at which siblings had last been switched on. */
   readonly #siblingReads: { readonly ids: readonly number[]; readonly sinceMs: number }[] = [];
@@ -60,11 +60,11 @@ export class SiblingToggleKey {
     this.#run = run;
   }
 
-  get count(): number {
+  get writeCount(): number {
     return this.#writes.length;
   }
 
-  get acknowledged(): number {
+  get acknowledgedCount(): number {
     return this.#writes.filter(({ outcome }) => outcome === 'stored').length;
   }
 
@@ -165,10 +165,12 @@ export class SiblingToggleKey {
       const readResult = await this.#read(new SimClient({ ...this.#run, random: random.fork(id) }), random);
       idsByReader.set(`a client of ${id}`, readResult?.ids ?? []);
     }
-    const [present, absent] = [this.#requiredWrites(), this.#forbiddenWrites(sinceMs)];
+    const [requiredWrites, forbiddenWrites] = [this.#requiredWrites(), this.#forbiddenWrites(sinceMs)];
     const messages = [...idsByReader].flatMap(([reader, ids]) => [
-      ...present.filter(({ id }) => !ids.includes(id)).map(({ id }) => `${reader} lacks write ${id}`),
-      ...ids.flatMap((id) => (absent.has(id) ? [`${reader} has write ${id}, ${absent.get(id)}`] : [])),
+      ...requiredWrites.filter(({ id }) => !ids.includes(id)).map(({ id }) => `${reader} lacks write ${id}`),
+      ...ids.flatMap((id) =>
+        forbiddenWrites.has(id) ? [`${reader} has write ${id}, ${forbiddenWrites.get(id)}`] : [],
+      ),
     ]);
     return [...this.#violations, ...this.#findInvalidSiblings(), ...messages].map((message) => ({
       guarantee: 'settings-change-safely',
@@ -180,13 +182,13 @@ export class SiblingToggleKey {
   /** Finds reads that returned two plain writes together, or a plain write together with an earlier sibling that it had replaced. */
   #findInvalidSiblings(): readonly string[] {
     return this.#siblingReads.flatMap(({ ids, sinceMs }) => {
-      const returned = this.#writes.filter(({ id }) => ids.includes(id));
-      const [newest, ...others] = returned.filter(({ isSibling }) => !isSibling);
+      const returnedWrites = this.#writes.filter(({ id }) => ids.includes(id));
+      const [newest, ...otherPlainWrites] = returnedWrites.filter(({ isSibling }) => !isSibling);
       if (newest === undefined) return [];
-      const old = returned.filter(
+      const replacedSiblings = returnedWrites.filter(
         ({ isSibling, dot }) => isSibling && isLater(newest.dot, dot) && (dot?.wallMs ?? sinceMs) < sinceMs,
       );
-      return [...others, ...old].map(
+      return [...otherPlainWrites, ...replacedSiblings].map(
         ({ id }) => `a reader got write ${id} together with the plain write ${newest.id}`,
       );
     });
@@ -202,9 +204,9 @@ export class SiblingToggleKey {
 
   #requiredWrites(): readonly Write[] {
     const writes = this.#writes.filter(({ outcome }) => outcome !== 'refused');
-    const maybeReplaced = new Set(writes.flatMap(({ readIds }) => readIds));
+    const maybeReplacedIds = new Set(writes.flatMap(({ readIds }) => readIds));
     return writes.filter((write) => {
-      if (write.outcome !== 'stored' || write.isDelete || maybeReplaced.has(write.id)) return false;
+      if (write.outcome !== 'stored' || write.isDelete || maybeReplacedIds.has(write.id)) return false;
       if (write.isSibling && write.recordVersion >= this.#siblingsSinceVersion) return true;
       // A single-value read returns only the newest sibling, but the reader's next write replaces all siblings of that version.
       const isInReadVersion = ({ readVersion }: Write): boolean => isLater(readVersion, write.dot);
@@ -223,28 +225,31 @@ export class SiblingToggleKey {
 
   /** Returns the ids of the values that must be absent, each with the reason. */
   #forbiddenWrites(sinceMs: number): ReadonlyMap<number, string> {
-    const stored = this.#writes.filter(({ outcome }) => outcome === 'stored');
+    const storedWrites = this.#writes.filter(({ outcome }) => outcome === 'stored');
     const earlierSiblings = this.#writes.filter(
       ({ isSibling, recordVersion, outcome }) =>
         isSibling && recordVersion < this.#siblingsSinceVersion && outcome !== 'refused',
     );
-    const absent = new Map<number, string>();
+    const forbiddenWrites = new Map<number, string>();
     for (const write of this.#writes) {
       const { id, isSibling, dot } = write;
-      if (write.outcome === 'refused') absent.set(id, 'which was refused');
-      const reader = stored.find((other) => other.isSibling && other.readIds.includes(id));
-      if (reader !== undefined) absent.set(id, `which ${reader.id} replaced`);
+      if (write.outcome === 'refused') forbiddenWrites.set(id, 'which was refused');
+      const reader = storedWrites.find((other) => other.isSibling && other.readIds.includes(id));
+      if (reader !== undefined) forbiddenWrites.set(id, `which ${reader.id} replaced`);
       const supersedes = (other: Write): boolean =>
         isSibling
           ? // A plain write replaces all earlier siblings, unless one of them has a later timestamp.
             earlierSiblings.includes(write) &&
             (dot?.wallMs ?? Infinity) < sinceMs &&
-            earlierSiblings.every((each) => isLater(other.dot, each.dot))
+            earlierSiblings.every((sibling) => isLater(other.dot, sibling.dot))
           : isLater(other.dot, dot);
-      const later = stored.find((other) => !other.isSibling && other !== write && supersedes(other));
-      if (later !== undefined) absent.set(id, `which the plain write ${later.id} replaced`);
+      const laterWrite = storedWrites.find(
+        (other) => !other.isSibling && other !== write && supersedes(other),
+      );
+      if (laterWrite !== undefined)
+        forbiddenWrites.set(id, `which the plain write ${laterWrite.id} replaced`);
     }
-    return absent;
+    return forbiddenWrites;
   }
 }
 

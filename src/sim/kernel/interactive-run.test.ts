@@ -7,13 +7,13 @@ import { StoryCluster } from '../stories/story-cluster.ts';
 import { executeCommand } from '../stories/story-commands.ts';
 import { parseStory, renderStory } from '../stories/story-script.ts';
 import { inMacrotask } from './drain.ts';
-import { PacedRun } from './paced-run.ts';
+import { InteractiveRun } from './interactive-run.ts';
 import { runWorld } from './simulation.ts';
 import { TraceLog } from './trace-log.ts';
 import type { World } from './world.ts';
 
 async function playPaced(text: string, seed: number): Promise<{ text: string; traceHash: string }> {
-  const run = new PacedRun({ seed, nextTick: turn, traceLog: new TraceLog(() => undefined) });
+  const run = new InteractiveRun({ seed, nextTick: turn, traceLog: new TraceLog(() => undefined) });
   const cluster = new StoryCluster(run.world);
   const lines = parseStory(text);
   const outputs: (readonly string[])[] = [];
@@ -51,7 +51,7 @@ test("the next step starts after all effects of the previous step's last event, 
       }),
     async () => void order.push('the next step'),
   ];
-  const run = new PacedRun({ seed: 1, nextTick: turn });
+  const run = new InteractiveRun({ seed: 1, nextTick: turn });
   const watched: string[] = [];
   for (const step of stepsIn(run.world, watched)) await run.play(step);
   const { result: alone } = await inMacrotask(() =>
@@ -69,7 +69,7 @@ test("the next step starts after all effects of the previous step's last event, 
 });
 
 test('a flow that can never finish fails with an error instead of hanging', async () => {
-  const run = new PacedRun({ seed: 1, nextTick: turn });
+  const run = new InteractiveRun({ seed: 1, nextTick: turn });
   const never = (): Promise<never> => new Promise(() => undefined);
   await assert.rejects(run.play(never), /no events are left/);
   run.world.scheduler.after(7_200_000_000, () => undefined);

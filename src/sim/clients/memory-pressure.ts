@@ -13,8 +13,8 @@ const refusedOneIn = 6;
 const waitMsMax = 100;
 
 /** Makes the session's next commands one request, for which memory is scarce. */
-export function limitMemory(session: Session, world: World, random: SimRandom): void {
-  const reservation = new ScarceReservation(session, world, random);
+export function injectMemoryPressure(session: Session, world: World, random: SimRandom): void {
+  const reservation = new FlakyReservation(session, world, random);
   // The request has already used the bytes that need no reservation.
   session.request = {
     reservation,
@@ -24,7 +24,7 @@ export function limitMemory(session: Session, world: World, random: SimRandom): 
   };
 }
 
-class ScarceReservation extends Reservation {
+class FlakyReservation extends Reservation {
   readonly #session: Session;
   readonly #world: World;
   readonly #random: SimRandom;

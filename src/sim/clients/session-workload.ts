@@ -22,26 +22,28 @@ const largeHashFields = 34;
 const fieldValue = 'v'.repeat(250);
 /** A delete begins this long after the write was acknowledged, so that its timestamp is later on any correct clock. */
 const skewMicros = 1_500_000;
-const settledTriesMax = 10;
-const settledPauseMicros = 300_000;
+const finalReadAttemptsMax = 10;
+const finalReadRetryMicros = 300_000;
 
-export class Sessions {
-  readonly all: Session[] = [];
+export class SessionWorkload {
+  readonly sessions: Session[] = [];
 
   /** Runs the life of a string or hash. With a sloppy quorum or at `w=1`, the delete may still be a hint when the TTL is extended. */
   async runSession(cluster: MixedCluster, prefix: string, random: SimRandom): Promise<void> {
-    const fields = random.pick([0, 0, 0, 3, 3, largeHashFields]);
-    const pairs = Array.from({ length: fields }, (_, at) => [`field${at}`, fieldValue]).flat();
+    const fieldCount = random.pick([0, 0, 0, 3, 3, largeHashFields]);
+    const pairs = Array.from({ length: fieldCount }, (_, index) => [`field${index}`, fieldValue]).flat();
     const session = await this.#write(cluster, prefix, (key) =>
-      fields === 0 ? ['SET', key, 'in'] : ['HSET', key, ...pairs],
+      fieldCount === 0 ? ['SET', key, 'in'] : ['HSET', key, ...pairs],
     );
     if (session.state !== 'written') return;
     const { key } = session;
-    const extensions = [
+    const ttlCommands = [
       ['PEXPIRE', key, longTtlMs],
-      fields === 0 ? ['GETEX', key, 'PX', longTtlMs] : ['HPEXPIRE', key, longTtlMs, 'FIELDS', '1', 'field0'],
+      fieldCount === 0
+        ? ['GETEX', key, 'PX', longTtlMs]
+        : ['HPEXPIRE', key, longTtlMs, 'FIELDS', '1', 'field0'],
     ];
-    if (fields > 0 && random.below(2) === 0)
+    if (fieldCount > 0 && random.below(2) === 0)
       await cluster.redis([['HPEXPIRE', key, '300', 'FIELDS', '1', 'field1']]);
     await cluster.sleep(skewMicros + random.skewed(0, 4_000_000));
     if (random.below(3) === 0) await this.#delete(cluster, session);
@@ -50,7 +52,7 @@ export class Sessions {
       if ((await cluster.writeWithW1(key, undefined)) === 'acknowledged')
         this.#recordDelete(cluster, session);
     }
-    if (random.below(2) === 0) await cluster.redis([random.pick(extensions)]);
+    if (random.below(2) === 0) await cluster.redis([random.pick(ttlCommands)]);
   }
 
   /** Runs the life of an active-active key: its TTL is extended soon after the write, and it is then deleted in any region. */
@@ -72,8 +74,8 @@ export class Sessions {
     prefix: string,
     command: (key: string) => readonly string[],
   ): Promise<Session> {
-    const session: Session = { key: `${prefix}${this.all.length}`, state: 'uncertain' };
-    this.all.push(session);
+    const session: Session = { key: `${prefix}${this.sessions.length}`, state: 'uncertain' };
+    this.sessions.push(session);
     if (classifyReply(await cluster.redis([command(session.key)])) === 'acknowledged')
       session.state = 'written';
     return session;
@@ -92,10 +94,10 @@ export class Sessions {
 
   /** Reads every key once the cluster is quiescent. A written key must exist unless it is evictable, and a deleted key must not. */
   async check(cluster: MixedCluster, isEvictable: (key: string) => boolean): Promise<Violation[]> {
-    const violations = this.all.map(async ({ key, state }): Promise<readonly Violation[]> => {
+    const violations = this.sessions.map(async ({ key, state }): Promise<readonly Violation[]> => {
       let count: unknown;
-      for (let tries = 0; tries < settledTriesMax && typeof count !== 'number'; tries++) {
-        if (tries > 0) await cluster.sleep(settledPauseMicros);
+      for (let attempt = 0; attempt < finalReadAttemptsMax && typeof count !== 'number'; attempt++) {
+        if (attempt > 0) await cluster.sleep(finalReadRetryMicros);
         count = await cluster.redis([['EXISTS', key]]);
       }
       if (typeof count !== 'number')

@@ -5,13 +5,13 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { inMacrotask } from '../sim/kernel/drain.ts';
 import { playStory } from '../sim/stories/play-story.ts';
 import type { RunReport } from './run-report.ts';
-import { ObservedRun } from './observed-run.ts';
+import { PlaygroundRun } from './playground-run.ts';
 
 /**
  * Plays the steps. Returns the reports by their steps, the last one for repeated steps, and the report of the last step as ''.
  */
 async function watch(story: string, seed = 7): Promise<Map<string, RunReport>> {
-  const run = new ObservedRun({ seed, nextTick: turn });
+  const run = new PlaygroundRun({ seed, nextTick: turn });
   const reports = new Map<string, RunReport>();
   for (const step of story.split('\n').filter((line) => /^\w/.test(line))) {
     const report = await run.step(step);

@@ -10,7 +10,7 @@ import { errorMessageOf } from '../core/errors.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
 import { murmurHash, partitionOf } from '../core/ring/token.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
-import { PacedRun, type NextTick } from '../sim/kernel/paced-run.ts';
+import { InteractiveRun, type NextTick } from '../sim/kernel/interactive-run.ts';
 import { TraceLog } from '../sim/kernel/trace-log.ts';
 import type { SimNode } from '../sim/sim-node.ts';
 import { regionLatencyMs, StoryCluster } from '../sim/stories/story-cluster.ts';
@@ -32,8 +32,8 @@ interface TimestampedCopy {
   readonly timestamp: string;
 }
 
-export class ObservedRun {
-  readonly #run: PacedRun;
+export class PlaygroundRun {
+  readonly #run: InteractiveRun;
   readonly #cluster: StoryCluster;
   #lines: TraceLine[] = [];
   /** The keys that steps have used, most recent last. */
@@ -41,7 +41,7 @@ export class ObservedRun {
   /** The value of each version, keyed by timestamp and key; undefined for a tombstone. */
   readonly #values = new Map<string, string | undefined>();
   /** The virtual time at which each version was first stored, keyed like `#values`. */
-  readonly #storedMicros = new Map<string, number>();
+  readonly #storedAtMicros = new Map<string, number>();
   /** The copies that each node had when it was last up. */
   readonly #copiesByNode = new Map<string, readonly TimestampedCopy[]>();
 
@@ -52,7 +52,7 @@ export class ObservedRun {
       this.#lines.push(parsed);
       if (parsed.kind === 'store') this.#recordValue(parsed);
     });
-    this.#run = new PacedRun({ ...options, traceLog });
+    this.#run = new InteractiveRun({ ...options, traceLog });
     this.#cluster = new StoryCluster(this.#run.world);
   }
 
@@ -94,8 +94,8 @@ export class ObservedRun {
       brokenLinks: nodes.flatMap((left, index) =>
         nodes
           .slice(index + 1)
-          .filter((other) => this.#isLinkBroken(left, other))
-          .map((other) => [left.id, other.id] as const),
+          .filter((right) => this.#isLinkBroken(left, right))
+          .map((right) => [left.id, right.id] as const),
       ),
       rings: regions.map(([name, { nodes: regionNodes, placement }]) => ({
         region: regions.length > 1 ? name : '',
@@ -116,7 +116,7 @@ export class ObservedRun {
     const copies = regions.map(([, { nodes }]) =>
       nodes.flatMap(({ id }) => this.#copiesByNode.get(id) ?? []),
     );
-    const all = copies.flat();
+    const allCopies = copies.flat();
     let sinceMicros = Infinity;
     for (const key of this.#keys) {
       const newestTimestamp = (nodeCopies: readonly TimestampedCopy[]): string =>
@@ -124,18 +124,16 @@ export class ObservedRun {
           (newest, copy) => (copy.key === key && copy.timestamp > newest ? copy.timestamp : newest),
           '',
         );
-      const newest = newestTimestamp(all);
+      const newest = newestTimestamp(allCopies);
       if (copies.some((nodeCopies) => newestTimestamp(nodeCopies) !== newest))
-        sinceMicros = Math.min(sinceMicros, this.#storedMicros.get(`${newest} ${key}`) ?? Infinity);
+        sinceMicros = Math.min(sinceMicros, this.#storedAtMicros.get(`${newest} ${key}`) ?? Infinity);
     }
     return sinceMicros === Infinity ? 0 : (this.#run.world.scheduler.nowMicros - sinceMicros) / 1_000;
   }
 
-  #isLinkBroken(left: SimNode, other: SimNode): boolean {
+  #isLinkBroken(left: SimNode, right: SimNode): boolean {
     const { network } = this.#cluster.primary;
-    return (
-      (network.blockedBetween(left.id, other.id) ?? network.blockedBetween(other.id, left.id)) !== undefined
-    );
+    return (network.getBlockMode(left.id, right.id) ?? network.getBlockMode(right.id, left.id)) !== undefined;
   }
 
   #buildViews(nodes: readonly SimNode[]): NodeView[] {
@@ -160,10 +158,10 @@ export class ObservedRun {
     const keys = [...this.#keys];
     const tokens: number[] = [];
     for (const key of keys) pushToken(tokens, (store?.partitioner ?? murmur3).tokenOf(encodeUtf8(key)));
-    const found = store?.fingerprints(tokens);
-    if (found === undefined || found instanceof Promise) return [];
+    const fingerprints = store?.fingerprints(tokens);
+    if (fingerprints === undefined || fingerprints instanceof Promise) return [];
     return keys.flatMap((key, index) => {
-      const { wallMs, counter } = found.timeAt(index);
+      const { wallMs, counter } = fingerprints.timeAt(index);
       return wallMs === 0 ? [] : [{ key, timestamp: formatTimestamp(wallMs, counter) }];
     });
   }
@@ -173,7 +171,7 @@ export class ObservedRun {
     if (wallMs === undefined) return;
     const version = `${formatTimestamp(Number(wallMs), Number(counter))} ${key}`;
     this.#values.set(version, value);
-    if (!this.#storedMicros.has(version)) this.#storedMicros.set(version, micros);
+    if (!this.#storedAtMicros.has(version)) this.#storedAtMicros.set(version, micros);
   }
 }
 

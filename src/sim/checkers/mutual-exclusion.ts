@@ -14,7 +14,7 @@ export function checkMutualExclusion(input: {
   /** The maximum drift of a node's clock, in microseconds per second. */
   readonly driftPerMillion: number;
 }): Violation[] {
-  const heldUntil = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockAcquisition): number => {
+  const heldUntilMicros = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockAcquisition): number => {
     const ttlMicros = ttlMs * 1_000 - (ttlMs * input.driftPerMillion) / 1_000 - roundingMicros;
     return Math.min(startMicros + ttlMicros, releasedMicros);
   };
@@ -24,10 +24,12 @@ export function checkMutualExclusion(input: {
       // A reply may be delayed, so the grant that was acknowledged second may have been issued first.
       const first = ordered
         .slice(0, index)
-        .find((other) => second.endMicros < heldUntil(other) && other.endMicros < heldUntil(second));
+        .find(
+          (other) => second.endMicros < heldUntilMicros(other) && other.endMicros < heldUntilMicros(second),
+        );
       if (first === undefined) return [];
-      const afterMs = Math.floor((second.endMicros - first.startMicros) / 1_000);
-      const message = `#${second.id} acquired the lock only ${afterMs} ms after #${first.id} had requested it with a TTL of ${first.ttlMs} ms`;
+      const elapsedMs = Math.floor((second.endMicros - first.startMicros) / 1_000);
+      const message = `#${second.id} acquired the lock only ${elapsedMs} ms after #${first.id} had requested it with a TTL of ${first.ttlMs} ms`;
       return [{ guarantee: 'locks-exclude', key, message }];
     });
   });

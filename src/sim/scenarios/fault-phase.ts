@@ -37,21 +37,18 @@ export async function injectFaultsDuring(
   injector.start();
   await work();
   injector.stop();
-  return injector.injected;
+  return injector.faultCount;
 }
 
 /** Injects faults until the work is done, and then repairs disks and clocks; resolves to the number of faults. */
-export async function workUnderFaults(
-  context: ScenarioContext,
-  work: () => Promise<unknown>,
-): Promise<number> {
+export async function runWithFaults(context: ScenarioContext, work: () => Promise<unknown>): Promise<number> {
   const { world, cluster, plan } = context;
-  const faults = await injectFaultsDuring(context, work);
+  const faultCount = await injectFaultsDuring(context, work);
   await world.sleep(settleMicros);
   // Let time catch up with clocks that jumped ahead, because anti-entropy skips versions whose timestamps are in the future.
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) skipPastClockSteps(world, cluster);
   cluster.failedStarts.length = 0;
-  return faults;
+  return faultCount;
 }
 
 /** Reports each problem as a violation of the named guarantee. */

@@ -14,26 +14,29 @@ const guarantee = 'clocks-never-run-back';
 export function checkClocksMonotonic(input: { readonly history: readonly Operation[] }): Violation[] {
   const violations: Violation[] = [];
   const byDot = new Map<string, Operation>();
-  const timestamped = input.history.filter((operation) => assignedDot(operation) !== undefined);
-  for (const [actor, operations] of groupBy(timestamped, (operation) => assignedDot(operation)?.actor)) {
+  const timestampedWrites = input.history.filter((operation) => assignedDot(operation) !== undefined);
+  for (const [actor, operations] of groupBy(
+    timestampedWrites,
+    (operation) => assignedDot(operation)?.actor,
+  )) {
     const timeline = new VersionTimeline(operations, assignedDot);
     for (const operation of operations) {
       const dot = assignedDot(operation);
       if (dot === undefined) continue;
-      const name = formatDot(dot);
-      const duplicate = byDot.get(name);
+      const dotText = formatDot(dot);
+      const duplicate = byDot.get(dotText);
       if (duplicate !== undefined) {
         violations.push({
           guarantee,
           key: operation.key,
-          message: `#${duplicate.id} and #${operation.id} have the same version id ${name}`,
+          message: `#${duplicate.id} and #${operation.id} have the same version id ${dotText}`,
         });
       }
-      byDot.set(name, operation);
+      byDot.set(dotText, operation);
       // Overlapping writes may get their timestamps in either order, so only finished writes constrain the next write.
       const previous = timeline.newestBefore(operation.startMicros);
       if (previous === undefined || compareTimes(dot, previous.dot) > 0) continue;
-      const message = `${actor} gave #${operation.id} the timestamp ${name}, although it had already given #${previous.operation.id} the timestamp ${formatDot(previous.dot)}`;
+      const message = `${actor} gave #${operation.id} the timestamp ${dotText}, although it had already given #${previous.operation.id} the timestamp ${formatDot(previous.dot)}`;
       violations.push({ guarantee, key: operation.key, message });
     }
   }

@@ -25,7 +25,7 @@ import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { startTimeoutMicros, workUnderFaults, type ClientScenarioContext } from './under-faults.ts';
+import { startTimeoutMicros, runWithFaults, type ClientScenarioContext } from './fault-phase.ts';
 import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
 
@@ -37,9 +37,9 @@ const rarePaths = [
   'members.came-back',
 ];
 
-const changes = 2;
+const changeCount = 2;
 /** Maximum members added per change. It is above 1, so that several replicas of a key can change at the same time. */
-const addedMax = 3;
+const addedMembersMax = 3;
 /**
  * Time allowed for hints to drain. Every ten seconds, a node looks for hints whose target is no longer a replica. It hands these hints over
  * with pauses of up to ten seconds.
@@ -52,10 +52,10 @@ const isolationMicrosMax = 20_000_000;
 /** Operations per client while nodes are dead or partitioned: enough to generate hints for them. */
 const operationsWhileDegraded = 15;
 
-export const membersChange: Scenario = {
+export const membershipChange: Scenario = {
   name: 'members-change',
   rarePaths,
-  adaptPlan: withChangingMembers,
+  adaptPlan,
   play,
 };
 
@@ -63,14 +63,17 @@ export const membersChange: Scenario = {
  * Adjusts the random plan so that the tombstone GC watermark advances quickly. The quorum mode is unchanged, so under `sloppy` a write may
  * exist only as hints.
  */
-function withChangingMembers(plan: SwarmPlan): SwarmPlan {
+function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const basePlan = withFastTombstoneGc(withoutWorkers(plan));
   const { workload } = basePlan;
   return {
     ...basePlan,
     scenario: 'members-change',
     hintedHandoff: true,
-    workload: { ...workload, operationsPerClient: Math.ceil(workload.operationsPerClient / (changes + 1)) },
+    workload: {
+      ...workload,
+      operationsPerClient: Math.ceil(workload.operationsPerClient / (changeCount + 1)),
+    },
   };
 }
 
@@ -82,17 +85,17 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     createPlannedMember(plan, index + 1),
   );
   await cluster.startAll(startTimeoutMicros);
-  const mixed = new MixedLoad({ world, cluster, plan }, { membersChange: true });
+  const mixedLoad = new MixedLoad({ world, cluster, plan }, { changesMembership: true });
   const runUnderFaults = (): Promise<number> =>
-    workUnderFaults({ world, cluster, plan }, () =>
-      mixed.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history })),
+    runWithFaults({ world, cluster, plan }, () =>
+      mixedLoad.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history })),
     );
-  let faults = await runUnderFaults();
-  for (let change = 0; change < changes; change++) {
+  let faultCount = await runUnderFaults();
+  for (let change = 0; change < changeCount; change++) {
     // Let the replicas converge before each change, as the documentation instructs operators to do.
     errors.push(...(await awaitQuiescence({ world, cluster, plan })));
     members = await changeMembers({ world, cluster, plan, history, random }, members);
-    faults += await runUnderFaults();
+    faultCount += await runUnderFaults();
   }
   errors.push(...(await awaitQuiescence({ world, cluster, plan })));
   // Finish the upgrade first: earlier releases do not wait for removed members to return and hand over their records.
@@ -113,11 +116,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
         finalReads: attributePurgedDeletes(finalReads, history.operations),
       }),
       ...checkLiveness({ startErrors: errors, finalOperations: finalReads }),
-      ...(await mixed.check()),
+      ...(await mixedLoad.check()),
     ],
     operations: history.operations.length,
     acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
-    faults,
+    faults: faultCount,
   };
 }
 
@@ -126,8 +129,8 @@ async function changeMembers(
   { world, cluster, plan, history, random }: ClientScenarioContext,
   members: readonly Member[],
 ): Promise<readonly Member[]> {
-  const dead = random.pick(cluster.nodes);
-  dead.crash({ kind: 'powerLost', unsynced: 'lose' });
+  const deadNode = random.pick(cluster.nodes);
+  deadNode.crash({ kind: 'powerLost', unsynced: 'lose' });
   const workload = { ...plan.workload, operationsPerClient: operationsWhileDegraded };
   await runWorkload({ world, cluster, workload, history });
   await world.sleep(2_000 * plan.timing.requestTimeoutMs);
@@ -137,17 +140,18 @@ async function changeMembers(
   // Remove the dead member only if its keys have other replicas and at least N members remain.
   const { n } = plan.quorum;
   const isRemoved = n > 1 && members.length > n && random.below(2) === 0;
-  const numbers = members.map(({ id }) => Number(id.slice(1)));
-  const added = Array.from({ length: random.below(addedMax) + (isRemoved ? 0 : 1) }, (_, index) =>
-    createPlannedMember(plan, Math.max(...numbers) + 1 + index),
+  const memberNumbers = members.map(({ id }) => Number(id.slice(1)));
+  const addedMembers = Array.from(
+    { length: random.below(addedMembersMax) + (isRemoved ? 0 : 1) },
+    (_, index) => createPlannedMember(plan, Math.max(...memberNumbers) + 1 + index),
   );
-  const changed = [...members.filter(({ id }) => !isRemoved || id !== dead.id), ...added];
+  const newMembers = [...members.filter(({ id }) => !isRemoved || id !== deadNode.id), ...addedMembers];
   cluster.powerLoss('lose');
-  cluster.changeMembers(changed);
-  world.note(`the nodes file now lists ${changed.map(({ id }) => id).join(', ')}`);
+  cluster.changeMembers(newMembers);
+  world.note(`the nodes file now lists ${newMembers.map(({ id }) => id).join(', ')}`);
   world.coverage.count(isRemoved ? 'members.taken-out' : 'members.joined');
   await cluster.startAll(startTimeoutMicros);
-  return changed;
+  return newMembers;
 }
 
 /** Partitions some members away, removes them from the cluster, and heals the partition. Returns a message for each problem. */
@@ -156,39 +160,40 @@ async function removeIsolatedMembers(context: ClientScenarioContext): Promise<re
   const { network, nodes } = cluster;
   const { r, w } = plan.quorum;
   const first = random.below(nodes.length);
-  const rotated = [...nodes.slice(first), ...nodes.slice(0, first)];
-  const [isolated, remaining] = [
-    rotated.slice(0, (nodes.length - 1) >> 1),
-    rotated.slice((nodes.length - 1) >> 1),
+  const rotatedNodes = [...nodes.slice(first), ...nodes.slice(0, first)];
+  const [isolatedNodes, remainingNodes] = [
+    rotatedNodes.slice(0, (nodes.length - 1) >> 1),
+    rotatedNodes.slice((nodes.length - 1) >> 1),
   ];
-  const members = remaining[0]?.api?.members;
-  if (isolated.length === 0 || remaining.length < Math.max(r, w) || members === undefined) return [];
-  const [isolatedIds, remainingIds] = [isolated.map(({ id }) => id), remaining.map(({ id }) => id)];
+  const membership = remainingNodes[0]?.api?.members;
+  if (isolatedNodes.length === 0 || remainingNodes.length < Math.max(r, w) || membership === undefined)
+    return [];
+  const [isolatedIds, remainingIds] = [isolatedNodes.map(({ id }) => id), remainingNodes.map(({ id }) => id)];
   // Membership changes need consensus among the nodes that own partitions, so a majority of those nodes must remain.
-  const owners = [...new Set(members.record.owners.flat())];
-  if (2 * owners.filter((id) => remainingIds.includes(id)).length <= owners.length) return [];
+  const replicaIds = [...new Set(membership.record.owners.flat())];
+  if (2 * replicaIds.filter((id) => remainingIds.includes(id)).length <= replicaIds.length) return [];
   // Make a no-op membership change first. A node whose disk was replaced cannot vote until such a change has registered its new disk.
-  await members.wish(new Map(isolatedIds.map((id) => [id, { weight: 1 }])));
+  await membership.wish(new Map(isolatedIds.map((id) => [id, { weight: 1 }])));
   network.partition(isolatedIds, remainingIds);
   const workload = { ...plan.workload, operationsPerClient: operationsWhileDegraded };
   await runWorkload({ world, cluster, workload, history });
   await world.sleep(2_000 * Math.max(plan.timing.peerDownAfterMs, plan.timing.requestTimeoutMs));
-  await members.wish(new Map(isolatedIds.map((id) => [id, { go: 'remove' }])));
-  await members.apply({ version: members.plan().version, acceptLoss: true });
-  const isDone = (): boolean => members.record.members.length === remaining.length;
+  await membership.wish(new Map(isolatedIds.map((id) => [id, { go: 'remove' }])));
+  await membership.apply({ version: membership.plan().version, acceptLoss: true });
+  const isDone = (): boolean => membership.record.members.length === remainingNodes.length;
   if (!(await cluster.waitUntil(isDone, drainTimeoutMicros)))
     return [`the removal of ${isolatedIds.join()} did not finish in time`];
   await runWorkload({ world, cluster, workload, history });
   await world.sleep(random.skewed(0, isolationMicrosMax));
   network.heal();
   await world.sleep(random.skewed(0, drainTimeoutMicros / 10));
-  const victim = random.pick(isolated);
+  const victim = random.pick(isolatedNodes);
   if (victim.isRunning) {
     victim.crash({ kind: 'powerLost', unsynced: 'lose' });
     cluster.start(victim);
   }
   const haveExited = (): boolean =>
-    members.record.removed === undefined && isolated.every((node) => !node.isRunning);
+    membership.record.removed === undefined && isolatedNodes.every((node) => !node.isRunning);
   const didExit = await cluster.waitUntil(haveExited, returnTimeoutMicros);
   for (const id of isolatedIds) cluster.removeMachine(id);
   return didExit ? [] : [`the removed members ${isolatedIds.join()} reconnected, but did not exit in time`];

@@ -17,19 +17,19 @@ import type { SimCluster } from '../sim-cluster.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import type { ScenarioRun } from './scenario.ts';
-import { startTimeoutMicros, workUnderFaults } from './under-faults.ts';
+import { startTimeoutMicros, runWithFaults } from './fault-phase.ts';
 
 const partitionsMax = 2;
 const [shortPartitionMicros, longPartitionMicros] = [8_000_000, 120_000_000];
 const linkTimeoutMicros = 60_000_000;
 const linkRetryMicros = 500_000;
 
-export class TwoRegions {
+export class RegionPair {
   readonly eu: SimCluster;
   readonly us: SimCluster;
   readonly random: SimRandom;
   /** The mixed workload, which runs in `eu`. */
-  readonly mixed: MixedLoad;
+  readonly mixedLoad: MixedLoad;
   readonly #world: World;
   readonly #plan: SwarmPlan;
 
@@ -43,10 +43,13 @@ export class TwoRegions {
       network: this.eu.network,
       ...mixedCacheConfig(plan),
     });
-    this.mixed = new MixedLoad({ world, plan, cluster: this.eu });
+    this.mixedLoad = new MixedLoad({ world, plan, cluster: this.eu });
   }
 
-  get #sides(): readonly [one: SimCluster['network']['members'], other: SimCluster['network']['members']] {
+  get #nodeIdsByRegion(): readonly [
+    one: SimCluster['network']['members'],
+    other: SimCluster['network']['members'],
+  ] {
     return [this.eu.nodes.map(({ id }) => id), this.us.nodes.map(({ id }) => id)];
   }
 
@@ -56,9 +59,9 @@ export class TwoRegions {
    */
   async link(home = this.eu, follower = this.us): Promise<string[]> {
     const [world, { network }] = [this.#world, this.eu];
-    const fromMs = this.random.between(10, 40);
-    const latency = { fromMs, toMs: fromMs + this.random.between(0, 35) };
-    addWanLatency(network, ...this.#sides, latency);
+    const minMs = this.random.between(10, 40);
+    const latency = { minMs, maxMs: minMs + this.random.between(0, 35) };
+    addWanLatency(network, ...this.#nodeIdsByRegion, latency);
     for (const cluster of [home, follower]) await cluster.startAll(startTimeoutMicros);
     const { conditions } = network;
     // Suspend network faults. The new region must prove that it has no keys, which may need a reply from every replica of each partition.
@@ -74,7 +77,7 @@ export class TwoRegions {
       }
     } finally {
       network.conditions = conditions;
-      addWanLatency(network, ...this.#sides, { ...latency, link: conditions });
+      addWanLatency(network, ...this.#nodeIdsByRegion, { ...latency, link: conditions });
     }
   }
 
@@ -87,17 +90,17 @@ export class TwoRegions {
     { hasPartitions = true }: { readonly hasPartitions?: boolean } = {},
   ): Promise<number> {
     const [world, plan] = [this.#world, this.#plan];
-    const usInjector = new FaultInjector({ world, plan, cluster: this.us, stream: 'faults there' });
-    const euFaults = await workUnderFaults({ world, plan, cluster: this.eu }, async () => {
+    const usInjector = new FaultInjector({ world, plan, cluster: this.us, randomLabel: 'faults there' });
+    const euFaults = await runWithFaults({ world, plan, cluster: this.eu }, async () => {
       usInjector.start();
       await Promise.all([
-        this.mixed.runAlongside(work),
+        this.mixedLoad.runAlongside(work),
         hasPartitions ? this.#partitionAtRandom() : undefined,
       ]);
       usInjector.stop();
     });
     this.us.failedStarts.length = 0;
-    return euFaults + usInjector.injected;
+    return euFaults + usInjector.faultCount;
   }
 
   async #partitionAtRandom(): Promise<void> {
@@ -115,12 +118,12 @@ export class TwoRegions {
   /** Partitions the network between the two regions. */
   partition(mode: 'drop' | 'hold' = 'drop'): void {
     this.#world.note('the regions are cut off from each other');
-    this.eu.network.partition(...this.#sides, mode);
+    this.eu.network.partition(...this.#nodeIdsByRegion, mode);
   }
 
   heal(): void {
     this.#world.note('the regions can reach each other again');
-    this.eu.network.rejoin(...this.#sides);
+    this.eu.network.rejoin(...this.#nodeIdsByRegion);
   }
 
   /** The Merkle hashes of each partition, on its replicas in both regions. */

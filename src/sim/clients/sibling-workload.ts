@@ -26,7 +26,7 @@ const key = new TextEncoder().encode(keyText);
 interface Write {
   readonly id: number;
   /** The ids of the values that this write replaces: those that the client had read before writing. */
-  readonly replaces: readonly number[];
+  readonly replacedIds: readonly number[];
   readonly isDelete: boolean;
   isAcknowledged: boolean;
   isRefused: boolean;
@@ -40,7 +40,7 @@ export interface SiblingRun {
 }
 
 /** All writes of a run, by all of its writers. */
-export class SiblingWrites {
+export class SiblingWorkload {
   readonly #run: SiblingRun;
   readonly #writes: Write[] = [];
 
@@ -48,35 +48,39 @@ export class SiblingWrites {
     this.#run = run;
   }
 
-  get count(): number {
+  get writeCount(): number {
     return this.#writes.length;
   }
 
-  get acknowledged(): number {
+  get acknowledgedCount(): number {
     return this.#writes.filter(({ isAcknowledged }) => isAcknowledged).length;
   }
 
-  writer(random: SimRandom): SiblingWriter {
+  createWriter(random: SimRandom): SiblingWriter {
     return new SiblingWriter(this.#run, this.#writes, random);
   }
 
   /** Compares the copies of all replicas, and the result of a client's read, with the expected values. */
   async check(): Promise<Violation[]> {
     const writes = this.#writes;
-    const read = await this.writer(this.#run.world.random.fork('last reader of siblings')).readAll();
-    const maybeReplaced = new Set(writes.flatMap(({ replaces }) => replaces));
-    const replaced = new Set(
-      writes.flatMap(({ isAcknowledged, replaces }) => (isAcknowledged ? replaces : [])),
+    const readIds = await this.createWriter(this.#run.world.random.fork('last reader of siblings')).readAll();
+    const maybeReplacedIds = new Set(writes.flatMap(({ replacedIds }) => replacedIds));
+    const supersededIds = new Set(
+      writes.flatMap(({ isAcknowledged, replacedIds }) => (isAcknowledged ? replacedIds : [])),
     );
-    const expected = writes.filter(
-      (write) => write.isAcknowledged && !write.isDelete && !maybeReplaced.has(write.id),
+    const expectedWrites = writes.filter(
+      (write) => write.isAcknowledged && !write.isDelete && !maybeReplacedIds.has(write.id),
     );
-    const refused = new Set(writes.flatMap(({ id, isRefused }) => (isRefused ? [id] : [])));
-    const messages = [...(await this.#readReplicas()), ['a client', read ?? []] as const].flatMap(
+    const refusedIds = new Set(writes.flatMap(({ id, isRefused }) => (isRefused ? [id] : [])));
+    const messages = [...(await this.#readReplicas()), ['a client', readIds ?? []] as const].flatMap(
       ([source, ids]) => [
-        ...expected.filter(({ id }) => !ids.includes(id)).map(({ id }) => `${source} lacks write ${id}`),
-        ...ids.filter((id) => replaced.has(id)).map((id) => `${source} has write ${id}, which was replaced`),
-        ...ids.filter((id) => refused.has(id)).map((id) => `${source} has write ${id}, which was refused`),
+        ...expectedWrites
+          .filter(({ id }) => !ids.includes(id))
+          .map(({ id }) => `${source} lacks write ${id}`),
+        ...ids
+          .filter((id) => supersededIds.has(id))
+          .map((id) => `${source} has write ${id}, which was replaced`),
+        ...ids.filter((id) => refusedIds.has(id)).map((id) => `${source} has write ${id}, which was refused`),
       ],
     );
     return messages.map((message) => ({ guarantee: 'siblings-stay', key: keyText, message }));
@@ -89,10 +93,10 @@ export class SiblingWrites {
       if (api?.placementOf(key).owners.includes(api.id) !== true) continue;
       const record = await api.local.get(key).catch((error: unknown) => {
         // This read is the first to detect the corruption, so the copy has not been repaired yet. Skip it.
-        if (errorCodeOf(error) === 'RECORD_CORRUPT') return 'damaged' as const;
+        if (errorCodeOf(error) === 'RECORD_CORRUPT') return 'corrupt' as const;
         throw error;
       });
-      if (record === 'damaged') continue;
+      if (record === 'corrupt') continue;
       idsByReplica.set(
         id,
         record === undefined ? [] : readSiblings(record).siblings.map(({ value }) => decodeId(value)),
@@ -144,10 +148,14 @@ export class SiblingWriter {
     return 'answered' in outcome ? outcome : undefined;
   }
 
-  async #write(replaces: readonly number[], context: string | undefined, isDelete: boolean): Promise<void> {
+  async #write(
+    replacedIds: readonly number[],
+    context: string | undefined,
+    isDelete: boolean,
+  ): Promise<void> {
     const writes = this.#writes;
     const id = writes.length + 1;
-    const write: Write = { id, replaces, isDelete, isAcknowledged: false, isRefused: false };
+    const write: Write = { id, replacedIds, isDelete, isAcknowledged: false, isRefused: false };
     writes.push(write);
     const outcome = await this.#call((api) =>
       isDelete ? api.delete({ key, context }) : api.write({ key, value: encodeId(id), context }),

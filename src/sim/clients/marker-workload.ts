@@ -7,14 +7,14 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import { classifyReply, type MixedCluster } from './mixed-client.ts';
 import type { MixedOperation } from './mixed-history.ts';
 
-export interface MarkingTransaction {
+export interface MarkerTransaction {
   readonly id: number;
   readonly keys: readonly string[];
   readonly outcome: MixedOperation['outcome'];
 }
 
 /** The marks in some keys, as one atomic read saw them. */
-export interface MarksRead {
+export interface MarkerRead {
   readonly marks: ReadonlyMap<string, ReadonlySet<number>>;
   /** Whether the read began after the last fault, once the replicas had converged. */
   readonly isSettled: boolean;
@@ -30,8 +30,8 @@ const allKeys = [...new Set(keyPools.flat())];
 const burstMax = 4;
 /** A TTL needs a majority of the clocks, so setting one can fail in the middle of a transaction. It outlasts every run. */
 const ttlSeconds = String(365 * 86_400);
-const settledAttemptsMax = 10;
-const settledPauseMicros = 300_000;
+const finalReadAttemptsMax = 10;
+const finalReadRetryMicros = 300_000;
 
 /** Ignores the errors of its commands, as far as a script can. */
 const script = `for _, key in ipairs(KEYS) do
@@ -39,9 +39,9 @@ const script = `for _, key in ipairs(KEYS) do
   redis.pcall('EXPIRE', key, ARGV[2])
 end`;
 
-export class MarkingTransactions {
-  readonly transactions: MarkingTransaction[] = [];
-  readonly reads: MarksRead[] = [];
+export class MarkerWorkload {
+  readonly transactions: MarkerTransaction[] = [];
+  readonly reads: MarkerRead[] = [];
   readonly #cluster: MixedCluster;
   #lastId = 0;
 
@@ -51,25 +51,25 @@ export class MarkingTransactions {
 
   /** Sends `bursts` bursts of transactions at random times, each followed by a read. */
   async send(bursts: number, durationMicros: number, random: SimRandom): Promise<void> {
-    const burst = async (): Promise<void> => {
+    const sendBurst = async (): Promise<void> => {
       const [pool, count] = [random.pick(keyPools), random.between(1, burstMax)];
       await this.#cluster.sleep(random.below(durationMicros));
-      await Promise.all(Array.from({ length: count }, () => this.#mark(pool, random)));
+      await Promise.all(Array.from({ length: count }, () => this.#sendTransaction(pool, random)));
       await this.#read(pool, { isSettled: false });
     };
-    await Promise.all(Array.from({ length: bursts }, burst));
+    await Promise.all(Array.from({ length: bursts }, sendBurst));
   }
 
   /** Reads all keys after the last fault. Resolves to the keys that could not be read. */
-  async readSettled(): Promise<readonly string[]> {
-    for (let tries = 0; tries < settledAttemptsMax; tries++) {
+  async readFinalState(): Promise<readonly string[]> {
+    for (let attempt = 0; attempt < finalReadAttemptsMax; attempt++) {
       if (this.transactions.length === 0 || (await this.#read(allKeys, { isSettled: true }))) return [];
-      await this.#cluster.sleep(settledPauseMicros);
+      await this.#cluster.sleep(finalReadRetryMicros);
     }
     return allKeys;
   }
 
-  async #mark(pool: readonly string[], random: SimRandom): Promise<void> {
+  async #sendTransaction(pool: readonly string[], random: SimRandom): Promise<void> {
     const id = ++this.#lastId;
     const first = random.below(pool.length);
     const keys = [...pool.slice(first), ...pool.slice(0, first)].slice(0, random.between(2, 3));
@@ -85,11 +85,11 @@ export class MarkingTransactions {
     this.transactions.push({ id, keys, outcome: classifyReply(reply) });
   }
 
-  async #read(keys: readonly string[], { isSettled }: Pick<MarksRead, 'isSettled'>): Promise<boolean> {
+  async #read(keys: readonly string[], { isSettled }: Pick<MarkerRead, 'isSettled'>): Promise<boolean> {
     const reply = await this.#cluster.redis([['MULTI'], ...keys.map((key) => ['HKEYS', key]), ['EXEC']]);
     const lists: readonly unknown[] = Array.isArray(reply) ? reply : [];
     if (lists.length === 0 || !lists.every((list) => Array.isArray(list))) return false;
-    const marks = new Map(keys.map((key, at) => [key, new Set(lists[at]?.map(Number))]));
+    const marks = new Map(keys.map((key, index) => [key, new Set(lists[index]?.map(Number))]));
     this.reads.push({ marks, isSettled });
     return true;
   }

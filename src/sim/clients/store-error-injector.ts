@@ -7,16 +7,16 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { withOverrides } from '../with-overrides.ts';
 
-/** An access fails with a probability of 1 / `failingOneIn`. */
-const failingOneIn = 16;
+/** An access fails with a probability of 1 / `failureOneIn`. */
+const failureOneIn = 16;
 
-const errors: readonly (() => Error)[] = [
+const errorFactories: readonly (() => Error)[] = [
   () => new StoreError('NOT_READY', 'injected'),
   () => new StoreError('DISK_READ_FAILED', 'injected'),
   () => new TypeError('injected'),
 ];
 
-export class StoreErrors {
+export class StoreErrorInjector {
   isEnabled = false;
   readonly #world: World;
   readonly #random: SimRandom;
@@ -39,11 +39,11 @@ export class StoreErrors {
   }
 
   #injectErrors(readKey: UpdateInput): UpdateInput {
-    const access = (key: Uint8Array): ReturnType<UpdateInput> => {
+    const readKeyOrThrow = (key: Uint8Array): ReturnType<UpdateInput> => {
       const value = readKey(key);
-      if (this.#random.below(failingOneIn) !== 0) return value;
+      if (this.#random.below(failureOneIn) !== 0) return value;
       this.#world.coverage.count('fault.storeErrors');
-      const error = this.#random.pick(errors)();
+      const error = this.#random.pick(errorFactories)();
       if (value === undefined || this.#random.below(2) === 0) throw error;
       return new Proxy(value, {
         get: () => {
@@ -51,6 +51,6 @@ export class StoreErrors {
         },
       });
     };
-    return Object.assign(access, readKey);
+    return Object.assign(readKeyOrThrow, readKey);
   }
 }

@@ -29,15 +29,15 @@ import { SimClient } from './sim-client.ts';
  * The four banks. The first stores its log as a string, and the second as a B+tree nested in the B+tree of its key group. The keys of the
  * third bank are in no key group, and each account of the fourth bank is in a key group of its own.
  */
-export const transferGroups = ['{bank}', '{long bank}', 'loose bank', 'spread bank'] as const;
-type Group = (typeof transferGroups)[number];
+export const banks = ['{bank}', '{long bank}', 'loose bank', 'spread bank'] as const;
+type Bank = (typeof banks)[number];
 
-const accounts = 4;
+const accountCount = 4;
 const initialBalance = 100;
 const openRetryMicros = 500_000;
 const backoffMicrosMax = 200_000;
 /** One transfer in this many renames the log, which alternates between two keys. */
-const renamedOneIn = 7;
+const renameInterval = 7;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -49,7 +49,7 @@ interface BankSnapshot {
   readonly balances: readonly number[];
 }
 
-export class Transfers {
+export class TransferWorkload {
   readonly operations: ListOperation[] = [];
   readonly #options: AtomicRun;
   readonly #snapshots: { readonly id: number; readonly key: string; readonly snapshot: BankSnapshot }[] = [];
@@ -67,9 +67,9 @@ export class Transfers {
       mutation: { kind: 'put', value },
       result: undefined,
     });
-    for (const group of transferGroups) {
-      for (let account = 0; account < accounts; account++) {
-        const key = bankKey(group, `account ${account}`);
+    for (const bank of banks) {
+      for (let account = 0; account < accountCount; account++) {
+        const key = bankKey(bank, `account ${account}`);
         const open = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
         while ((await client.call(world.random.pick(cluster.nodes), open)).kind !== 'done')
           await world.sleep(openRetryMicros);
@@ -79,10 +79,10 @@ export class Transfers {
 
   /** Waits until key groups are enabled on some node. Resolves to false on timeout. */
   async waitForGroups(timeoutMicros: number): Promise<boolean> {
-    const [group] = transferGroups;
+    const [bank] = banks;
     const { cluster } = this.#options;
     const hasGroups = (): boolean =>
-      cluster.nodes.some(({ api }) => api?.groupOf(bankKey(group, 'log')) !== undefined);
+      cluster.nodes.some(({ api }) => api?.groupOf(bankKey(bank, 'log')) !== undefined);
     return await cluster.waitUntil(hasGroups, timeoutMicros);
   }
 
@@ -115,7 +115,7 @@ export class Transfers {
 }
 
 interface Recorder {
-  readonly begin: (key: Group, kind: 'append' | 'read') => ListOperation;
+  readonly begin: (key: Bank, kind: 'append' | 'read') => ListOperation;
   readonly end: (operation: ListOperation, snapshot: BankSnapshot | undefined) => void;
 }
 
@@ -123,54 +123,54 @@ export class TransferClient {
   readonly #options: AtomicRun;
   readonly #random: SimRandom;
   readonly #recorder: Recorder;
-  readonly #atomic: AtomicClient;
+  readonly #atomicClient: AtomicClient;
 
   constructor(options: AtomicRun, random: SimRandom, recorder: Recorder) {
     this.#options = options;
     this.#random = random;
     this.#recorder = recorder;
-    this.#atomic = new AtomicClient(options, random);
+    this.#atomicClient = new AtomicClient(options, random);
   }
 
   /** Sends a random request to a random bank. */
   async step(): Promise<void> {
-    const group = this.#random.pick(transferGroups);
-    const kind = this.#random.below(8);
-    const isDone =
-      kind < 4
-        ? await this.transfer(group)
-        : kind < 7
-          ? await this.read(group)
-          : await this.#writeUnrelatedKey(group).then(() => true);
+    const bank = this.#random.pick(banks);
+    const choice = this.#random.below(8);
+    const succeeded =
+      choice < 4
+        ? await this.transfer(bank)
+        : choice < 7
+          ? await this.read(bank)
+          : await this.#writeUnrelatedKey(bank).then(() => true);
     // While a node is unreachable, refusals may be immediate, so back off before the next request.
-    if (!isDone) await this.#options.world.sleep(this.#random.between(1, backoffMicrosMax));
+    if (!succeeded) await this.#options.world.sleep(this.#random.between(1, backoffMicrosMax));
   }
 
   /** Performs one transfer. Resolves to true if it definitely took effect. */
-  async transfer(group: Group): Promise<boolean> {
-    const operation = this.#recorder.begin(group, 'append');
+  async transfer(bank: Bank): Promise<boolean> {
+    const operation = this.#recorder.begin(bank, 'append');
     const decide: MultiKeyUpdateRequest<BankSnapshot>['decide'] = (readKey, _, dot) =>
-      applyTransfer(readKey, { operation, group, dot });
-    const outcome = await this.#atomic.update(operation, 'groups', (api, retry) =>
-      api.updateKeys({ ...this.#pickDeclaredKeys(group), decide, ...retry }),
+      applyTransfer(readKey, { operation, bank, dot });
+    const outcome = await this.#atomicClient.update(operation, 'groups', (api, retry) =>
+      api.updateKeys({ ...this.#pickDeclaredKeys(bank), decide, ...retry }),
     );
     if (outcome === undefined) return false;
     this.#recorder.end(operation, outcome.kind === 'done' ? outcome.result : undefined);
     return true;
   }
 
-  async read(group: Group): Promise<boolean> {
-    const operation = this.#recorder.begin(group, 'read');
+  async read(bank: Bank): Promise<boolean> {
+    const operation = this.#recorder.begin(bank, 'read');
     let snapshot: BankSnapshot | undefined;
-    const outcome = await this.#atomic.client.call(
+    const outcome = await this.#atomicClient.client.call(
       this.#random.pick(this.#options.cluster.nodes),
       async (api) => {
         // Key groups are unavailable until the cluster has raised its compatibility level.
         if (!hasKeyGroups(api)) return { kind: 'not-sent' } as const;
-        const read = await api.readSnapshot(this.#pickDeclaredKeys(group));
+        const read = await api.readSnapshot(this.#pickDeclaredKeys(bank));
         if (read.kind !== 'read') return read;
-        const found = await withPages(read.pages, () => readBank(read.stored, group));
-        snapshot = found?.result;
+        const bankRead = await withPages(read.pages, () => readBank(read.stored, bank));
+        snapshot = bankRead?.result;
         return read;
       },
     );
@@ -180,19 +180,19 @@ export class TransferClient {
   }
 
   /** Picks the keys that a transaction declares in advance. It discovers the remaining keys while it runs. */
-  #pickDeclaredKeys(group: Group): Pick<MultiKeyUpdateRequest<never>, 'key' | 'keys'> {
-    const keys = requiredKeys(group);
+  #pickDeclaredKeys(bank: Bank): Pick<MultiKeyUpdateRequest<never>, 'key' | 'keys'> {
+    const keys = requiredKeys(bank);
     const count = this.#random.below(2) === 0 ? 0 : this.#random.below(keys.length + 1);
-    return { key: bankKey(group, 'log'), keys: keys.slice(0, count) };
+    return { key: bankKey(bank, 'log'), keys: keys.slice(0, count) };
   }
 
   /** Writes or deletes an unrelated key in the bank's key group. Some of the writes have an expiry. */
-  async #writeUnrelatedKey(group: Group): Promise<void> {
-    const key = bankKey(group, `other ${this.#random.below(20)}`);
+  async #writeUnrelatedKey(bank: Bank): Promise<void> {
+    const key = bankKey(bank, `other ${this.#random.below(20)}`);
     const value = encoder.encode('x'.repeat(this.#random.below(100)));
     const isExpiring = this.#random.below(2) === 0;
     const ttlMs = this.#random.between(1, 5_000);
-    await this.#atomic.client.call(this.#atomic.pickCoordinator(group), async (api) => {
+    await this.#atomicClient.client.call(this.#atomicClient.pickCoordinator(bank), async (api) => {
       if (!hasKeyGroups(api)) return { kind: 'not-sent' } as const;
       if (this.#random.below(4) === 0) return await api.delete({ key });
       return await api.put({ key, value, ...(isExpiring ? { expiresAtMs: api.wallNow() + ttlMs } : {}) });
@@ -205,25 +205,25 @@ function hasKeyGroups(api: NodeApi): boolean {
   return api.groupOf(bankKey('{bank}', 'log')) !== undefined;
 }
 
-function bankKey(group: Group, name: string): Uint8Array {
-  const isSpread = group === 'spread bank' && name.startsWith('account');
-  return encoder.encode(isSpread ? `${group} {${name}}` : `${group}${name}`);
+function bankKey(bank: Bank, name: string): Uint8Array {
+  const isSpread = bank === 'spread bank' && name.startsWith('account');
+  return encoder.encode(isSpread ? `${bank} {${name}}` : `${bank}${name}`);
 }
 
 /** The keys that each transfer and each read needs. */
-function requiredKeys(group: Group): readonly Uint8Array[] {
-  const names = [...logNames, ...Array.from({ length: accounts }, (_, account) => `account ${account}`)];
-  return names.map((name) => bankKey(group, name));
+function requiredKeys(bank: Bank): readonly Uint8Array[] {
+  const names = [...logNames, ...Array.from({ length: accountCount }, (_, account) => `account ${account}`)];
+  return names.map((name) => bankKey(bank, name));
 }
 
 /** Derives a transfer's two accounts and its amount from its id. */
 function deriveTransfer(id: number): { readonly from: number; readonly to: number; readonly amount: number } {
-  const from = id % accounts;
-  return { from, to: (from + 1 + (id % (accounts - 1))) % accounts, amount: 1 + (id % 9) };
+  const from = id % accountCount;
+  return { from, to: (from + 1 + (id % (accountCount - 1))) % accountCount, amount: 1 + (id % 9) };
 }
 
 function computeBalances(list: readonly number[]): number[] {
-  const balances = Array.from({ length: accounts }, () => initialBalance);
+  const balances = Array.from({ length: accountCount }, () => initialBalance);
   for (const { from, to, amount } of list.map(deriveTransfer)) {
     balances[from] = (balances[from] ?? 0) - amount;
     balances[to] = (balances[to] ?? 0) + amount;
@@ -231,8 +231,8 @@ function computeBalances(list: readonly number[]): number[] {
   return balances;
 }
 
-function readBalance(readKey: KeyValues, group: Group, account: number): number {
-  const value = readKey(bankKey(group, `account ${account}`))?.value;
+function readBalance(readKey: KeyValues, bank: Bank, account: number): number {
+  const value = readKey(bankKey(bank, `account ${account}`))?.value;
   // Every account was created at the start.
   return value === undefined ? 0 : Number(decoder.decode(value));
 }
@@ -243,43 +243,41 @@ function applyTransfer(
   readKey: KeyValues,
   {
     operation: { id },
-    group,
+    bank,
     dot,
-  }: { readonly operation: ListOperation; readonly group: Group; readonly dot: Dot },
+  }: { readonly operation: ListOperation; readonly bank: Bank; readonly dot: Dot },
 ): ReturnType<MultiKeyUpdateRequest<BankSnapshot>['decide']> {
   const { from, to, amount } = deriveTransfer(id);
-  const before = readBank(readKey, group);
-  const balances = [...before.balances];
+  const snapshot = readBank(readKey, bank);
+  const balances = [...snapshot.balances];
   balances[from] = (balances[from] ?? 0) - amount;
   balances[to] = (balances[to] ?? 0) + amount;
-  const list = [...before.list, id];
+  const list = [...snapshot.list, id];
   const put = (account: number): { readonly key: Uint8Array; readonly mutation: Mutation } => ({
-    key: bankKey(group, `account ${account}`),
+    key: bankKey(bank, `account ${account}`),
     mutation: { kind: 'put', value: encoder.encode(String(balances[account])) },
   });
-  const currentLog = logNames.find((name) => readKey(bankKey(group, name)) !== undefined) ?? 'log';
-  const nextLog = id % renamedOneIn === 0 ? logNames.find((name) => name !== currentLog) : currentLog;
+  const currentLog = logNames.find((name) => readKey(bankKey(bank, name)) !== undefined) ?? 'log';
+  const nextLog = id % renameInterval === 0 ? logNames.find((name) => name !== currentLog) : currentLog;
   const log = {
-    key: bankKey(group, nextLog ?? currentLog),
-    mutation: buildLogUpdate(readKey, { group, currentLog, list }),
+    key: bankKey(bank, nextLog ?? currentLog),
+    mutation: buildLogUpdate(readKey, { bank, currentLog, list }),
   };
   const deletions =
-    nextLog === currentLog
-      ? []
-      : [{ key: bankKey(group, currentLog), mutation: { kind: 'delete' } as const }];
+    nextLog === currentLog ? [] : [{ key: bankKey(bank, currentLog), mutation: { kind: 'delete' } as const }];
   return { mutations: [put(from), put(to), log, ...deletions], result: { dot, list, balances } };
 }
 
 function buildLogUpdate(
   readKey: KeyValues,
   {
-    group,
+    bank,
     currentLog,
     list,
-  }: { readonly group: Group; readonly currentLog: string; readonly list: readonly number[] },
+  }: { readonly bank: Bank; readonly currentLog: string; readonly list: readonly number[] },
 ): Mutation {
-  if (group === '{bank}') return { kind: 'put', value: encoder.encode(list.join(',')) };
-  const [tree = BTree.of([], noPages, tinyPageLimits)] = readKey(bankKey(group, currentLog))?.trees ?? [];
+  if (bank === '{bank}') return { kind: 'put', value: encoder.encode(list.join(',')) };
+  const [tree = BTree.of([], noPages, tinyPageLimits)] = readKey(bankKey(bank, currentLog))?.trees ?? [];
   return {
     kind: 'put-trees',
     trees: [tree.insertAt(tree.length, list.slice(-1).map(encodeEntry))],
@@ -287,9 +285,9 @@ function buildLogUpdate(
   };
 }
 
-function readBank(readKey: KeyValues, group: Group): BankSnapshot {
-  const balances = Array.from({ length: accounts }, (_, account) => readBalance(readKey, group, account));
-  const log = logNames.map((name) => readKey(bankKey(group, name))).find((each) => each !== undefined);
+function readBank(readKey: KeyValues, bank: Bank): BankSnapshot {
+  const balances = Array.from({ length: accountCount }, (_, account) => readBalance(readKey, bank, account));
+  const log = logNames.map((name) => readKey(bankKey(bank, name))).find((version) => version !== undefined);
   if (log === undefined) return { dot: { wallMs: 0, counter: 0, actor: '' }, list: [], balances };
   return { dot: log.dot, list: decodeList(log.value, log.trees), balances };
 }

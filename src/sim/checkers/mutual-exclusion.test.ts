@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { LockAcquisition } from '../clients/mixed-history.ts';
-import { checkMutualExclusion } from './locks-exclude.ts';
+import { checkMutualExclusion } from './mutual-exclusion.ts';
 
 function grant(id: number, startMs: number, endMs: number): LockAcquisition {
   return { id, key: 'lock', ttlMs: 1_000, startMicros: startMs * 1_000, endMicros: endMs * 1_000 };

@@ -2,7 +2,7 @@
  * Runs a simulation interactively: after each event it yields to the real event loop for one tick.
  *
  * Pending microtasks run during that tick, whereas `runWorld` (simulation.ts) drains them synchronously. No other code touches the
- * simulation between events, so `PacedRun` and `runWorld` produce the same history. `PacedRun` is ten times slower. Virtual time does not
+ * simulation between events, so `InteractiveRun` and `runWorld` produce the same history. `InteractiveRun` is ten times slower. Virtual time does not
  * advance between calls of `play`.
  */
 
@@ -13,7 +13,7 @@ import { SimulatedWorld, virtualMicrosMax, type World } from './world.ts';
 /** Resolves in a later macrotask, when all microtasks have run. */
 export type NextTick = () => Promise<void>;
 
-export class PacedRun {
+export class InteractiveRun {
   readonly #world: SimulatedWorld;
   readonly #nextTick: NextTick;
 
@@ -26,15 +26,15 @@ export class PacedRun {
     return this.#world;
   }
 
-  /** Runs events until the async function `flow` has settled, and returns its result or throws its error. Calls must not overlap. */
-  async play<Result>(flow: () => Promise<Result>): Promise<Result> {
+  /** Runs events until the async function `scenario` has settled, and returns its result or throws its error. Calls must not overlap. */
+  async play<Result>(scenario: () => Promise<Result>): Promise<Result> {
     let isSettled = false;
-    const result = flow().finally(() => (isSettled = true));
+    const result = scenario().finally(() => (isSettled = true));
     // Avoids an unhandled rejection. The error is rethrown by the `await` after the loop.
     result.catch(() => undefined);
     await this.#nextTick();
     while (!isSettled) {
-      if (this.#world.hasWaiters) this.#world.endEvent();
+      if (this.#world.hasWaiters) this.#world.resumeNextWaiter();
       else this.#runEvent();
       await this.#nextTick();
     }
@@ -43,11 +43,14 @@ export class PacedRun {
 
   #runEvent(): void {
     const { scheduler } = this.#world;
-    const before = scheduler.events;
-    const end = scheduler.run({ until: () => scheduler.events > before, deadlineMicros: virtualMicrosMax });
-    if (end === 'done') return;
+    const eventsBefore = scheduler.eventCount;
+    const stopReason = scheduler.run({
+      until: () => scheduler.eventCount > eventsBefore,
+      deadlineMicros: virtualMicrosMax,
+    });
+    if (stopReason === 'done') return;
     const reason =
-      end === 'deadline' ? 'it reached the limit of one hour of virtual time' : 'no events are left';
+      stopReason === 'deadline' ? 'it reached the limit of one hour of virtual time' : 'no events are left';
     throw new StoreError('INTERNAL', `the simulation cannot continue: ${reason}`);
   }
 }
