@@ -36,12 +36,12 @@ export interface TemporaryClusterOptions {
 }
 
 export class TemporaryCluster {
-  #local: LocalCluster;
+  #localCluster: LocalCluster;
   /** The folder with nodes.json and, by default, the data. */
   readonly folder: string;
 
   protected constructor(local: LocalCluster, folder: string) {
-    this.#local = local;
+    this.#localCluster = local;
     this.folder = folder;
   }
 
@@ -64,13 +64,13 @@ export class TemporaryCluster {
   }
 
   get local(): LocalCluster {
-    return this.#local;
+    return this.#localCluster;
   }
 
   /** Reloads the membership, since nodes may have joined or left. */
   async reloadMembers(): Promise<void> {
-    const { configPath, dataRoot } = this.#local;
-    this.#local = await openLocalCluster({ config: configPath, dataDir: dataRoot });
+    const { configPath, dataRoot } = this.#localCluster;
+    this.#localCluster = await openLocalCluster({ config: configPath, dataDir: dataRoot });
   }
 
   get nodes(): readonly ClusterNode[] {
@@ -107,8 +107,8 @@ export class TemporaryCluster {
 
   /** Sends SIGKILL to these nodes at the same time. */
   async kill(...ids: readonly string[]): Promise<void> {
-    const running = await Promise.all(ids.map((id) => findProcesses(this.local, this.node(id))));
-    await killNode(running.flat());
+    const processes = await Promise.all(ids.map((id) => findProcesses(this.local, this.node(id))));
+    await killNode(processes.flat());
   }
 
   /** Sends SIGTERM, then SIGKILL if the node does not exit. */

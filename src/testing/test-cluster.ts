@@ -11,7 +11,7 @@
  *   await cluster.untilLevel();
  *
  * The nodes are processes that listen on free loopback ports, with their data in a temporary folder. Closing the cluster removes the
- * processes and the folder. They are also removed when the test runner exits or is killed (`keeper.ts`). Test files may run their clusters
+ * processes and the folder. They are also removed when the test runner exits or is killed (`sidecar.ts`). Test files may run their clusters
  * at the same time.
  */
 
@@ -36,7 +36,7 @@ import { openLocalCluster, findProcesses, type LocalCluster } from '../server/lo
 import { waitUntil } from '../program/wait-until.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
 import { connect, type Client, type ConnectOptions } from '../client/client.ts';
-import type { KeeperReply, Link, KeeperRequest } from './keeper.ts';
+import type { SidecarReply, Link, SidecarRequest } from './sidecar.ts';
 
 export interface TestClusterOptions {
   /** Number of nodes, named `n1`, `n2`, …; 3 by default. */
@@ -56,7 +56,7 @@ export interface CreateOptions {
 }
 
 export const nodesMax = 9;
-const waitMs = 60_000;
+const timeoutMs = 60_000;
 /** Maximum attempts to start a cluster. Each uses new ports, because another program may bind a free port before the node does. */
 const attemptsMax = 5;
 
@@ -86,38 +86,38 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
 export class TestCluster implements AsyncDisposable {
   /** The folder with the nodes' data and logs. */
   readonly folder: string;
-  readonly #keeper: Keeper;
+  readonly #sidecar: Sidecar;
   /**
-   * The cluster as each node sees it. Each node has its own nodes.json, which routes its peer connections through the `Keeper`'s proxies.
+   * The cluster as each node sees it. Each node has its own nodes.json, which routes its peer connections through the `Sidecar`'s proxies.
    */
   readonly #clusterByNode: ReadonlyMap<string, LocalCluster>;
-  readonly #remove: () => Promise<void>;
+  readonly #cleanUp: () => Promise<void>;
 
   private constructor(
     folder: string,
-    keeper: Keeper,
+    sidecar: Sidecar,
     clusterByNode: ReadonlyMap<string, LocalCluster>,
-    remove: () => Promise<void>,
+    cleanUp: () => Promise<void>,
   ) {
     this.folder = folder;
-    this.#keeper = keeper;
+    this.#sidecar = sidecar;
     this.#clusterByNode = clusterByNode;
-    this.#remove = remove;
+    this.#cleanUp = cleanUp;
   }
 
   /** Writes the configuration files but starts no node. Throws `CONFIG_INVALID` for invalid settings. */
   static async create(options: CreateOptions): Promise<TestCluster> {
-    const { keepIn } = options;
-    const folder = keepIn ?? (await mkdtemp(join(tmpdir(), 'mini-dynamo-test-')));
-    const keeper = new Keeper();
-    const remove = async (): Promise<void> => {
-      if (keepIn === undefined) await rm(folder, { recursive: true, force: true });
-      await keeper.stop();
+    const { keepIn: persistentFolder } = options;
+    const folder = persistentFolder ?? (await mkdtemp(join(tmpdir(), 'mini-dynamo-test-')));
+    const sidecar = new Sidecar();
+    const cleanUp = async (): Promise<void> => {
+      if (persistentFolder === undefined) await rm(folder, { recursive: true, force: true });
+      await sidecar.stop();
     };
     try {
-      return new TestCluster(folder, keeper, await writeConfigs({ ...options, folder, keeper }), remove);
+      return new TestCluster(folder, sidecar, await writeConfigs({ ...options, folder, sidecar }), cleanUp);
     } catch (error) {
-      await remove();
+      await cleanUp();
       throw error;
     }
   }
@@ -144,13 +144,13 @@ export class TestCluster implements AsyncDisposable {
 
   /** Starts nodes, and resolves once they are ready and all running nodes are connected to each other. */
   async start(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map((name) => bringUp(this.#getCluster(name), [this.#getNode(name)], waitMs)));
-    const running = await this.#running();
+    await Promise.all(names.map((name) => bringUp(this.#getCluster(name), [this.#getNode(name)], timeoutMs)));
+    const runningNodes = await this.#listRunningNodes();
     await waitUntilReady(
       names.map((name) => this.#getNode(name)),
-      waitMs,
+      timeoutMs,
     );
-    const problems = await waitUntilConnected(running, waitMs);
+    const problems = await waitUntilConnected(runningNodes, timeoutMs);
     if (problems.length > 0) throw new Error(problems.join('\n'));
     const [first] = names;
     if (first !== undefined) await waitForKeyGroups(this.#getCluster(first).settings, this.#getNode(first));
@@ -163,7 +163,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Stops nodes cleanly, as a deployment does. */
   async stop(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map(async (name) => await stopNode(await this.#findProcesses(name), waitMs)));
+    await Promise.all(names.map(async (name) => await stopNode(await this.#findProcesses(name), timeoutMs)));
   }
 
   /**
@@ -172,26 +172,28 @@ export class TestCluster implements AsyncDisposable {
    */
   async partition(left: readonly string[], right?: readonly string[]): Promise<void> {
     for (const name of [...left, ...(right ?? [])]) this.#getNode(name);
-    const others = this.nodes.filter((name) => !left.includes(name));
-    await this.#keeper.request({ kind: 'partition', left, right: right ?? others });
+    const otherNodes = this.nodes.filter((name) => !left.includes(name));
+    await this.#sidecar.request({ kind: 'partition', left, right: right ?? otherNodes });
   }
 
   /** Removes all network partitions, and resolves once the running nodes have reconnected. */
   async heal(): Promise<void> {
-    await this.#keeper.request({ kind: 'partition', left: [], right: [] });
-    await waitUntilConnected(await this.#running(), waitMs);
+    await this.#sidecar.request({ kind: 'partition', left: [], right: [] });
+    await waitUntilConnected(await this.#listRunningNodes(), timeoutMs);
   }
 
   /** Waits until the running nodes are connected and hinted handoff has finished, so that each node has the writes that it missed. */
   async untilLevel(): Promise<void> {
-    const running = await this.#running();
-    const problems = await waitUntilConnected(running, waitMs);
+    const runningNodes = await this.#listRunningNodes();
+    const problems = await waitUntilConnected(runningNodes, timeoutMs);
     const isInSync = await waitUntil(
       async () => {
-        const hints = await Promise.all(running.map((node) => new KeyClient(node.address).fetchHintCount()));
+        const hints = await Promise.all(
+          runningNodes.map((node) => new KeyClient(node.address).fetchHintCount()),
+        );
         return hints.every((count) => count === 0);
       },
-      { timeoutMs: waitMs },
+      { timeoutMs },
     );
     if (problems.length > 0 || !isInSync) {
       throw new Error(
@@ -203,7 +205,7 @@ export class TestCluster implements AsyncDisposable {
   /** Kills all nodes and removes their data, except in a `keepIn` folder. */
   async close(): Promise<void> {
     await this.kill(...this.nodes);
-    await this.#remove();
+    await this.#cleanUp();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -225,17 +227,17 @@ export class TestCluster implements AsyncDisposable {
     return await findProcesses(this.#getCluster(name), this.#getNode(name));
   }
 
-  async #running(): Promise<readonly ClusterNode[]> {
+  async #listRunningNodes(): Promise<readonly ClusterNode[]> {
     const processes = await Promise.all(this.nodes.map((name) => this.#findProcesses(name)));
     return this.nodes.filter((_, index) => processes[index]?.length !== 0).map((name) => this.#getNode(name));
   }
 }
 
-/** Writes a separate nodes.json for each node. The file routes the node's peer connections through the `Keeper`'s proxies. */
+/** Writes a separate nodes.json for each node. The file routes the node's peer connections through the `Sidecar`'s proxies. */
 async function writeConfigs(
-  options: CreateOptions & { readonly folder: string; readonly keeper: Keeper },
+  options: CreateOptions & { readonly folder: string; readonly sidecar: Sidecar },
 ): Promise<ReadonlyMap<string, LocalCluster>> {
-  const { folder, keeper, count, settings, keepIn, firstPort } = options;
+  const { folder, sidecar, count, settings, keepIn: persistentFolder, firstPort } = options;
   const ports = await findFreePorts(2 * count);
   const clientPorts = firstPort === undefined ? ports : await findFreePortsFrom(firstPort, count);
   const nodes = Array.from({ length: count }, (_, index) => ({
@@ -246,7 +248,7 @@ async function writeConfigs(
   const links: readonly Link[] = nodes.flatMap((from) =>
     nodes.filter((to) => to !== from).map((to) => ({ from: from.id, to: to.id, port: to.peerPort })),
   );
-  const linkPorts = await keeper.request({ kind: 'connect', links });
+  const linkPorts = await sidecar.request({ kind: 'connect', links });
   const configs = nodes.map(({ id }) => join(folder, `nodes-${id}.json`));
   const dataDir = join(folder, 'data');
   const clusterByNode = new Map<string, LocalCluster>();
@@ -268,15 +270,20 @@ async function writeConfigs(
     await writeFile(config, JSON.stringify(file, undefined, 2));
     clusterByNode.set(self.id, await openLocalCluster({ config, dataDir }));
   }
-  await keeper.request({ kind: 'keep', folder: keepIn === undefined ? folder : undefined, dataDir, configs });
+  await sidecar.request({
+    kind: 'keep',
+    folder: persistentFolder === undefined ? folder : undefined,
+    dataDir,
+    configs,
+  });
   return clusterByNode;
 }
 
 /**
- * A handle to the keeper (`keeper.ts`), the helper process that proxies peer connections and cleans up after the test run. Requests are
+ * A handle to the keeper (`sidecar.ts`), the helper process that proxies peer connections and cleans up after the test run. Requests are
  * sent to it one at a time.
  */
-class Keeper {
+class Sidecar {
   readonly #child: ChildProcess;
   #lastRequest: Promise<unknown> = Promise.resolve();
 
@@ -288,13 +295,13 @@ class Keeper {
     this.#child.channel?.unref();
   }
 
-  async request(message: KeeperRequest): Promise<KeeperReply> {
+  async request(message: SidecarRequest): Promise<SidecarReply> {
     const previous = this.#lastRequest;
     const reply = (async () => {
       await previous;
       this.#child.channel?.ref();
       this.#child.send(message);
-      const [ports] = (await once(this.#child, 'message')) as [KeeperReply];
+      const [ports] = (await once(this.#child, 'message')) as [SidecarReply];
       this.#child.channel?.unref();
       return ports;
     })();

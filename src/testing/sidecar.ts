@@ -24,7 +24,7 @@ export interface Link {
   readonly port: number;
 }
 
-export type KeeperRequest =
+export type SidecarRequest =
   | { readonly kind: 'connect'; readonly links: readonly Link[] }
   /** Cuts every link between the two sides and restores all others. */
   | { readonly kind: 'partition'; readonly left: readonly string[]; readonly right: readonly string[] }
@@ -37,7 +37,7 @@ export type KeeperRequest =
     };
 
 /** The reply to a message. For `connect`, it lists the proxy port of each link, in request order. For other messages it is empty. */
-export type KeeperReply = readonly number[];
+export type SidecarReply = readonly number[];
 
 /** The delay before the second search for node processes. It gives a node that is still starting time to write its pid file. */
 const rescanDelayMs = 500;
@@ -52,7 +52,7 @@ class LinkProxy {
   }
 
   async listen(): Promise<number> {
-    const server = createServer((from) => this.#proxy(from));
+    const server = createServer((socket) => this.#proxy(socket));
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject).listen({ host: '127.0.0.1', port: 0 }, resolve);
     });
@@ -70,11 +70,11 @@ class LinkProxy {
     }
   }
 
-  #proxy(from: Socket): void {
-    const to = connect({ host: '127.0.0.1', port: this.#link.port });
+  #proxy(inbound: Socket): void {
+    const outbound = connect({ host: '127.0.0.1', port: this.#link.port });
     for (const [socket, peer] of [
-      [from, to],
-      [to, from],
+      [inbound, outbound],
+      [outbound, inbound],
     ] as const) {
       this.#sockets.add(socket);
       socket.setNoDelay(true);
@@ -89,9 +89,9 @@ class LinkProxy {
 }
 
 const links: LinkProxy[] = [];
-let cleanupTarget: Extract<KeeperRequest, { readonly kind: 'keep' }> | undefined;
+let cleanupTarget: Extract<SidecarRequest, { readonly kind: 'keep' }> | undefined;
 
-async function handleRequest(message: KeeperRequest): Promise<KeeperReply> {
+async function handleRequest(message: SidecarRequest): Promise<SidecarReply> {
   switch (message.kind) {
     case 'connect':
       for (const link of message.links) links.push(new LinkProxy(link));
@@ -113,15 +113,15 @@ async function cleanUp(): Promise<void> {
   await Promise.all(configs.map((config) => rm(config)));
   for (let pass = 0; pass < 2; pass++) {
     if (pass > 0) await sleep(rescanDelayMs);
-    const found = clusters.flatMap((cluster) =>
+    const lookups = clusters.flatMap((cluster) =>
       cluster.settings.nodes.map((node) => findProcesses(cluster, node)),
     );
-    await killNode((await Promise.all(found)).flat());
+    await killNode((await Promise.all(lookups)).flat());
   }
   if (folder !== undefined) await rm(folder, { recursive: true, force: true });
 }
 
-process.on('message', (message: KeeperRequest) => {
+process.on('message', (message: SidecarRequest) => {
   void handleRequest(message).then((ports) => process.send?.(ports));
 });
 process.once('disconnect', () => {
