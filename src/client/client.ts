@@ -194,7 +194,7 @@ export class Client {
     }
   }
 
-  /** Reads all siblings (concurrent values) of a key. Also returns the `context` that a write or delete needs in order to replace them. */
+  /** Reads all siblings of a key. Also returns the `context` that a write or delete needs in order to replace them. */
   async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Value>> {
     checkOptions('siblings', options);
     const { r, as } = options;

@@ -73,7 +73,7 @@ export function mapsByField(
 }
 
 /**
- * Merges grow-only counters (G-Counters), such as `{ "phone": 3, "laptop": 5 }`, by taking the maximum count of each actor (writer). The
+ * Merges grow-only counters (G-Counters), such as `{ "phone": 3, "laptop": 5 }`, by taking the maximum count of each actor. The
  * counter's value is the sum of the counts. Each actor must increment only its own count, one increment at a time. To support decrements,
  * count them in a second counter.
  */

@@ -4,7 +4,7 @@
  *
  * Each data folder holds its node's latest cluster record. The newest record therefore defines
  * the members, even if no node is running. Two clusters may share a parent folder, so records with a different cluster id or `initialFingerprint`
- * (the fingerprint of the initial configuration) are ignored.
+ * are ignored.
  */
 
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * The playground's lessons, in teaching order. Each lesson is a story: a scripted failure scenario in src/sim/stories, whose first line is
+ * The playground's lessons, in teaching order. Each lesson is a story in src/sim/stories, whose first line is
  * its summary. The map's keys are story file names, and its values are lesson titles.
  */
 export const lessons: ReadonlyMap<string, string> = new Map([

@@ -3,7 +3,7 @@
  * and writes a caption for each group.
  *
  * The messages within a scene are causally independent: if a node receives one message and then sends another, the second belongs to a
- * later scene. Heartbeats, gossip about tombstone GC watermarks, and anti-entropy rounds that find no difference are left out.
+ * later scene. Heartbeats, gossip about floors, and anti-entropy rounds that find no difference are left out.
  */
 
 import type { AnimatedMessage, MessagePurpose, Scene } from './run-report.ts';
@@ -64,16 +64,16 @@ export function buildScenes(lines: readonly TraceLine[]): Scene[] {
   return sequencer.build();
 }
 
-/** Groups trace lines into shots (scenes under construction), and tracks the messages that each node has received. */
+/** Groups trace lines into scenes, and tracks the messages that each node has received. */
 class SceneSequencer {
   readonly #builders: SceneBuilder[] = [];
-  /** For each node, the index of the latest shot from which the node has received a message. */
+  /** For each node, the index of the latest scene from which the node has received a message. */
   readonly #lastReceivedScene = new Map<string, number>();
   readonly #sceneByMessage = new Map<string, number>();
   #firstOpenIndex = 0;
   #lastMicros = 0;
 
-  /** Returns the shot to which a node's current action belongs. If the action sends a message, `message` identifies it. */
+  /** Returns the scene to which a node's current action belongs. If the action sends a message, `message` identifies it. */
   builderFor(node: string, micros: number, message?: string): SceneBuilder {
     if (micros - this.#lastMicros > sceneGapMicros) this.#firstOpenIndex = this.#builders.length;
     this.#lastMicros = micros;
@@ -90,7 +90,7 @@ class SceneSequencer {
   }
 
   build(): Scene[] {
-    // A shot without a caption contains only acknowledgements of earlier writes, and is dropped.
+    // A scene without a caption contains only acknowledgements of earlier writes, and is dropped.
     return this.#builders.map((builder) => builder.build()).filter(({ caption }) => caption !== '');
   }
 }

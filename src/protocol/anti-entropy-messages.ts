@@ -3,7 +3,7 @@
  *
  * The node being repaired sends all the requests. It compares Merkle hashes of token ranges, lists the versions in ranges
  * that differ, and fetches the missing versions. The only request that changes the peer's data is `compare-now`, which asks the peer to
- * repair itself. The codecs below enforce the `limits.tree…` size limits on requests and replies.
+ * repair itself. The codecs below enforce the `limits.merkle…` size limits on requests and replies.
  */
 
 import { wallMsMax, type HlcTime } from '../core/clock/hybrid-logical-clock.ts';
@@ -179,7 +179,7 @@ const next: Field<Token | undefined> = {
     return hasMore ? value : undefined;
   },
 };
-/** This codec is written by hand instead of with `group()`, for speed: replies contain many versions. */
+/** This codec is written by hand instead of with `struct()`, for speed: replies contain many versions. */
 const version: Field<HashedVersion> = {
   bytes: 20,
   write: (writer, { token: { high, low }, wallMs, counter, checksum }) =>

@@ -1,5 +1,5 @@
 /**
- * The RPC that fetches missing B+tree pages (core/btree/btree.ts) by name. It is sent only at compatibility levels that store
+ * The RPC that fetches missing B+tree pages (core/btree/btree.ts) by id. It is sent only at compatibility levels that store
  * collections as trees.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The encoding of Paxos prepare (`claim`) and promise (`promise`) messages. Their header is described in message-codec.ts. Big-endian.
+ * The encoding of Paxos prepare (`claim`) and promise (`claimed`) messages. Their header is described in message-codec.ts. Big-endian.
  *
  *   5    claim      u32 timeout ms · u32 CRC-32 of the run · run of prepares (core/record/entry-run.ts)
  *   133  claimed    for each prepare: u48 floor of its partition · u8 flags (1 a record follows, 2 fetch the

@@ -339,7 +339,7 @@ export interface UpdateApi {
   /** The name of the key group that contains the key; undefined if the key is not in a group. */
   groupOf(key: Uint8Array): Uint8Array | undefined;
 
-  /** True for an active-active key, which every region writes independently. `change` refuses such a key. */
+  /** True for an active-active key, which every region writes independently. `update` refuses such a key. */
   isActiveActive(key: Uint8Array): boolean;
   /** True if this node is a replica of the key and all writes of the key need consensus. An atomic update is then as fast as a write. */
   isUnderConsensus(key: Uint8Array): boolean;
@@ -400,6 +400,6 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   /** Forwarding of updates among the workers of this node; undefined if the node has only one worker. */
   readonly workers?: WorkersApi | undefined;
 
-  /** Cache eviction; undefined until `serveCaches` sets it. */
+  /** Cache eviction; undefined until `startCaches` sets it. */
   caches: CachesApi | undefined;
 }

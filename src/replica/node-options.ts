@@ -44,7 +44,7 @@ export interface NodeOptions {
     MembershipOptions,
     'file' | 'initialRecord' | 'diskIdOf' | 'adoptedId' | 'onRemoved'
   > & {
-    /** Called before this node switches to a new cluster record (membership and settings). */
+    /** Called before this node switches to a new cluster record. */
     readonly onRecord: (record: ClusterRecord) => void;
   };
 }

@@ -277,7 +277,7 @@ export class NodeProcess {
     onRemoved(reason);
   }
 
-  /** Saves the set of partitions for which this node vouches. The node may own different partitions now if the nodes file was edited. */
+  /** Saves the set of partitions for which this node is authoritative. The node may own different partitions now if the nodes file was edited. */
   async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#environment;
     const file = this.#clusterFile;
@@ -300,7 +300,7 @@ export class NodeProcess {
   }
 
   /**
-   * Handles a disk that was lost or rolled back. The node restarts under a new actor id (its identity as a writer), and vouches for no
+   * Handles a disk that was lost or rolled back. The node restarts under a new actor id, and is authoritative for no
    * partition.
    */
   async #restartAsNewIncarnation(
@@ -403,7 +403,7 @@ export class CloserStack {
  * Starts an incarnation that is later than `knownIncarnation`. A peer has seen `knownIncarnation`, but this disk has no record of it. The node of the previous
  * incarnation must have stopped.
  *
- * The order matters. The store first records durably that this node vouches for nothing, and only then does the node get the incarnation
+ * The order matters. The store first records durably that this node is authoritative for nothing, and only then does the node get the incarnation
  * that its peers admit. If the order were reversed, a crash between the two steps would leave a node that every peer admits, although its
  * disk lacks acknowledged writes. With the correct order, such a crash leaves the old incarnation, and peers refuse the next start too.
  */

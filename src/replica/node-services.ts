@@ -1,4 +1,4 @@
-/** Builds the components of a node that outlive its tenures. */
+/** Builds the components of a node that outlive its epochs. */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { GroupKeys } from '../core/groups/group-keys.ts';

@@ -1,13 +1,13 @@
 /**
- * Tracks the partitions for which this node is authoritative ("vouches"), so its "not found" counts toward a read quorum.
+ * Tracks the partitions for which this node is authoritative, so its "not found" counts toward a read quorum.
  *
- * A node vouches for a partition as long as it holds every write that it may have acknowledged there. Otherwise the partition is "in
+ * A node is authoritative for a partition as long as it holds every write that it may have acknowledged there. Otherwise the partition is "in
  * doubt". There are two causes, and both persist across restarts:
  * - Its disk was empty, lost, corrupt or rolled back. The store records this cause (`StoreStatus.lossReason`).
  * - A rebalance has just assigned the partition to it (`gained`), so it is not yet in the vouched list in `cluster.json`.
  *
- * The node vouches again once anti-entropy has compared it with enough other replicas. An acknowledged write is on W replicas. This node
- * may have been one of them, so the write is on at least W - 1 others. So any N - W + 1 other replicas that vouch for the partition include
+ * The node is authoritative again once anti-entropy has compared it with enough other replicas. An acknowledged write is on W replicas. This node
+ * may have been one of them, so the write is on at least W - 1 others. So any N - W + 1 other replicas that are authoritative for the partition include
  * one that has the write. Comparing with all other replicas is enough too. If at least max(W, 2) replicas started on empty disks, the
  * cluster is treated as new, since any acknowledged write could already have lost all W copies. In every case, the node first waits until
  * it has been compared with all connected replicas.
@@ -17,12 +17,12 @@
  * has chosen.
  *
  * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
- * which hand them over (repair/misplaced-data.ts). So if too few replicas vouch, this node checks the other members too. A member counts
+ * which hand them over (repair/misplaced-data.ts). So if too few replicas are authoritative, this node checks the other members too. A member counts
  * as checked once it has been compared with this node, or has reported that it has no records in the partition. At most W - 1 members may
  * remain unchecked.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
- * too few local replicas vouch for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
+ * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
  * filled in the same way.
  *
  * A write that this node acknowledged before its restart may still be in flight to the other replicas, and that acknowledgement still
@@ -50,7 +50,7 @@ export interface PartitionAuthorityOptions {
   readonly incarnationStartMs: number;
   /** True if this node was removed from the cluster, and is only handing over its records. */
   readonly isRemoved: boolean;
-  /** The `PartitionAuthority` of the previous placement. The node continues to vouch for the partitions that it already vouched for. */
+  /** The `PartitionAuthority` of the previous placement. The node stays authoritative for its partitions. */
   readonly previous?: Pick<PartitionAuthority, 'isAuthoritative'> | undefined;
   /** The replicas of a partition in each other region; undefined if there is no other region. */
   readonly remoteReplicas?: RemoteReplicas | undefined;
@@ -68,7 +68,7 @@ export interface PartitionAuthorityOptions {
 type RemoteReplicas = (partition: number) => readonly (readonly NodeId[])[] | undefined;
 
 interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNew'> {
-  /** The number of vouching replicas that this node must be compared with. Together they hold all acknowledged writes. */
+  /** The number of authoritative replicas that this node must be compared with. Together they hold all acknowledged writes. */
   readonly sourcesRequired: number;
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
   readonly isFromFile: boolean;
@@ -81,9 +81,9 @@ export class PartitionAuthority {
   /** Why the whole store is in doubt; undefined if it is not. */
   readonly #lossReason: LossReason | undefined;
   readonly #comparisonsValidFromMs: number;
-  /** One flag per partition: 1 if this node vouches for it. It is a flat array because every read checks it. */
+  /** One flag per partition: 1 if this node is authoritative for it. It is a flat array because every read checks it. */
   readonly #authorityFlags: Uint8Array;
-  /** The partitions that this node owns but does not vouch for yet. */
+  /** The partitions that this node owns but is not authoritative for yet. */
   readonly #syncingPartitions = new Map<number, SyncingPartition>();
   /** The number of newly assigned partitions that are not yet in the vouched list on disk. */
   #gainedCount = 0;
@@ -100,7 +100,7 @@ export class PartitionAuthority {
     this.#ownedPartitions = owned.map(({ partition }) => partition);
     this.#authorityFlags = new Uint8Array(placement.partitions);
     const { lossReason } = store.status();
-    // If anti-entropy is disabled, a node vouches immediately on its first start, but a node that has lost data stays in doubt.
+    // If anti-entropy is disabled, a node is authoritative immediately on its first start, but a node that has lost data stays in doubt.
     const isFirstStart = lossReason === 'fresh' && config.antiEntropy === false;
     this.#lossReason = lossReason === false || isFirstStart ? undefined : lossReason;
     // Writes that this node acknowledged before a restart may still be in flight. A request may last for two timeouts: one for its prepare
@@ -135,14 +135,14 @@ export class PartitionAuthority {
     return this.#authorityFlags[partition] === 1;
   }
 
-  /** Reports to other replicas whether this node vouches for the partition, and if not, whether its disk started empty. */
+  /** Reports to other replicas whether this node is authoritative for the partition, and if not, whether its disk started empty. */
   stateOf(partition: number): AuthorityState {
     if (this.isAuthoritative(partition)) return 'yes';
     return this.#lossReason === 'fresh' ? 'fresh' : 'no';
   }
 
   /**
-   * True if this node vouches for all its partitions, ignoring partitions that are still moving to it. Always false for a removed node that
+   * True if this node is authoritative for all its partitions, ignoring partitions that are still moving to it. Always false for a removed node that
    * has lost data. Such a node is no longer compared with other replicas, so it can't tell which records are missing.
    */
   get isFullyAuthoritative(): boolean {
@@ -151,7 +151,7 @@ export class PartitionAuthority {
     return [...this.#syncingPartitions.values()].every(({ isNew }) => isNew);
   }
 
-  /** The number of partitions in doubt, and the cause; undefined if this node vouches for all its partitions. */
+  /** The number of partitions in doubt, and the cause; undefined if this node is authoritative for all its partitions. */
   get nonAuthoritative(): { readonly cause: LossReason | 'gained'; readonly partitions: number } | undefined {
     if (this.#syncingPartitions.size === 0) return undefined;
     return { cause: this.#lossReason ?? 'gained', partitions: this.#syncingPartitions.size };
@@ -164,13 +164,13 @@ export class PartitionAuthority {
 
   /**
    * True if this node had all data of the partition whenever it made a Paxos promise there, and has lost nothing since. This holds if the
-   * node started on an empty disk, and is in doubt only because it restarted before it could vouch for all of its partitions.
+   * node started on an empty disk, and is in doubt only because it restarted before it could become authoritative for all of its partitions.
    */
   hasIntactPromises(partition: number): boolean {
     return this.#lossReason === 'fresh' && this.#syncingPartitions.get(partition)?.isNew === false;
   }
 
-  /** True if a comparison with this peer would help this node to vouch for the partition. */
+  /** True if a comparison with this peer would help this node to become authoritative for the partition. */
   needsComparison(partition: number, peer: NodeId): boolean {
     const syncingPartition = this.#syncingPartitions.get(partition);
     return syncingPartition !== undefined && syncingPartition.comparisons.get(peer) !== 'yes';
@@ -194,7 +194,7 @@ export class PartitionAuthority {
     if (isReplica) syncingPartition.comparisons.set(comparison.peer, comparison.peerAuthority);
   }
 
-  /** Tells the store which partitions this node vouches for. Must run before any record is written to the store. */
+  /** Tells the store which partitions this node is authoritative for. Must run before any record is written to the store. */
   start(): void {
     for (const partition of this.#ownedPartitions) {
       this.#options.store.setAuthoritative(partition, this.isAuthoritative(partition));
@@ -202,7 +202,7 @@ export class PartitionAuthority {
   }
 
   /**
-   * Starts vouching for the partitions that have been compared with enough replicas. Once the node vouches for all its partitions, that
+   * Becomes authoritative for the partitions that have been compared with enough replicas. Once the node is authoritative for all its partitions, that
    * state is saved to disk. `isUp` reports which other replicas could still be compared. Rejects if the save fails; the next call retries.
    */
   async promoteSynced(isUp: (node: NodeId) => boolean): Promise<void> {
@@ -297,7 +297,7 @@ export class PartitionAuthority {
 }
 
 /**
- * Returns the partitions that a node vouches for at start-up. With a new data directory, these are all its partitions, except any that are
+ * Returns the partitions that a node is authoritative for at start-up. With a new data directory, these are all its partitions, except any that are
  * still moving to it.
  */
 export function initialAuthority(
@@ -312,7 +312,7 @@ export function initialAuthority(
 }
 
 /**
- * Returns the partitions that a node still vouches for under a new placement. Partitions that are moving to it are excluded, since they
+ * Returns the partitions that a node is still authoritative for under a new placement. Partitions that are moving to it are excluded, since they
  * must be fetched first.
  */
 export function retainAuthority(

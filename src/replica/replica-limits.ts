@@ -153,7 +153,7 @@ export const replicaLimits = {
   /** How often a blocked request checks whether the transaction that blocks it has been decided. */
   transactionPollMs: 10,
   /**
-   * The number of ledgers (keys that store transaction outcomes) per node. With this many, a transaction can find a ledger that has the
+   * The number of ledgers per node. With this many, a transaction can find a ledger that has the
    * same replicas as its keys.
    */
   ledgersPerNode: 64,
@@ -214,7 +214,7 @@ export const replicaLimits = {
   logRepeatMsMax: 60_000,
   /** The maximum number of versions that a replica lists per reply. The replica and the requester each spend half a millisecond on them. */
   merkleVersionsPerReply: 512,
-  /** The maximum bytes of records per anti-entropy reply. A reply may exceed it to include all records that share a token (key hash). */
+  /** The maximum bytes of records per anti-entropy reply. A reply may exceed it to include all records that share a token. */
   recordBytesPerReply: 256 * kibibyte,
   /**
    * The maximum number of partitions whose Merkle hashes are compared in one round trip. The request is then 10 KiB, and the reply 20 KiB.

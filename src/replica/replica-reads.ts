@@ -18,7 +18,7 @@ import { partitionOfHighBits } from '../core/ring/token.ts';
 import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
 
-/** The empty set of unsure key indexes, shared by nearly all replies. */
+/** The empty set of non-authoritative key indexes, shared by nearly all replies. */
 const noIndexes: ReadonlySet<number> = new Set();
 
 /** A bounded read returns only the size of a record that is larger than this. */
@@ -85,7 +85,7 @@ export class ReplicaReads {
   }
 
   /**
-   * Reads records for a peer. Records that don't fit in one reply are omitted and marked as unsure, and the peer then requests each of them
+   * Reads records for a peer. Records that don't fit in one reply are omitted and marked as non-authoritative, and the peer then requests each of them
    * separately.
    */
   recordsForPeer(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<ReplicaRecords> {
@@ -95,7 +95,7 @@ export class ReplicaReads {
 
   /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
   fingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
-    // Decide what this node vouches for before reading the store. Otherwise the node could become authoritative during the read, and vouch
+    // Decide what this node is authoritative for before reading the store. Otherwise the node could become authoritative during the read, and vouch
     // for a result that it had read earlier.
     const authorityFlags = this.#authorityFlags(tokens);
     const stored = this.#options.store.fingerprints(tokens);
@@ -112,7 +112,7 @@ export class ReplicaReads {
     );
   }
 
-  /** For each token, whether this node vouches for it. Undefined in the usual case that it vouches for all. */
+  /** For each token, whether this node is authoritative for it. Undefined in the usual case that it is for all. */
   #authorityFlags(tokens: readonly number[]): readonly boolean[] | undefined {
     const { partitions, owns, isAuthoritative } = this.#options;
     const isAuthoritativeAt = (position: number): boolean => {
@@ -127,7 +127,7 @@ export class ReplicaReads {
     );
   }
 
-  /** Reads one key, and calls `doubt` if the node does not vouch for the answer. */
+  /** Reads one key, and calls `doubt` if the answer is not authoritative. */
   #readOne(key: TokenKey, position: number, stored: GatheredRecords): MaybePromise<StoredRecord | undefined> {
     const { store, partitions, owns, isAuthoritative } = this.#options;
     const { token } = key;
@@ -174,7 +174,7 @@ async function afterAll(pending: readonly Promise<void>[], stored: ReplicaRecord
   return stored;
 }
 
-/** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */
+/** Omits the records that don't fit in one reply, and marks them as non-authoritative. If only one key was requested, its record is always sent. */
 function truncateToMessage(stored: ReplicaRecords): ReplicaRecords {
   const { records, nonAuthoritativeIndexes } = stored;
   let bytes = 0;
@@ -190,7 +190,7 @@ function truncateToMessage(stored: ReplicaRecords): ReplicaRecords {
     : { ...stored, records: fittingRecords, nonAuthoritativeIndexes: omittedIndexes };
 }
 
-/** Replaces each fingerprint that this node does not vouch for with "unsure". */
+/** Replaces each fingerprint that this node is not authoritative for with "unknown". */
 function maskNonAuthoritative(
   stored: Fingerprints,
   authorityFlags: readonly boolean[] | undefined,

@@ -172,7 +172,7 @@ async function buildIdentityArgs(
 }
 
 /**
- * Writes a nodes file that lists the founders. Throws `CONFIG_INVALID` if the file would be invalid, or if the number of founders has
+ * Writes a nodes file that lists the initial members. Throws `CONFIG_INVALID` if the file would be invalid, or if the number of initial members has
  * changed.
  */
 async function writeNodesFile(
@@ -206,7 +206,7 @@ function initialMemberId(index: number): string {
   return `n${index + 1}`;
 }
 
-/** Returns the founder address that belongs to this machine. Throws `CONFIG_INVALID` unless there is exactly one. */
+/** Returns the initial member's address that belongs to this machine. Throws `CONFIG_INVALID` unless there is exactly one. */
 async function findLocalAddress(initialMembers: readonly Address[]): Promise<Address> {
   const interfaceAddresses = new Set(
     Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((entry) => entry.address)),

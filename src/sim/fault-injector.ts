@@ -2,7 +2,7 @@
  * Injects the faults of a plan while simulated clients are running, and clears all faults at the end.
  *
  * Each enabled kind of fault has a loop that repeatedly injects the fault and clears it after a while. `stop` ends the loops and clears the
- * remaining faults. "Frail" nodes are the designated nodes whose disks may lose even fsynced data.
+ * remaining faults. Unreliable nodes are the designated nodes whose disks may lose even fsynced data.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -371,7 +371,7 @@ export class FaultInjector {
 
   /**
    * Makes the next few reads of a node's log fail, or all reads for a while. A log segment that cannot be read at startup is lost. So
-   * persistent failures affect only nodes that are allowed to lose data (frail nodes), or nodes that have finished starting.
+   * persistent failures affect only nodes that are allowed to lose data, or nodes that have finished starting.
    */
   async #failReads(): Promise<void> {
     const node = this.#pickNode();
@@ -395,7 +395,7 @@ export class FaultInjector {
     cancel();
   }
 
-  /** Simulates bit rot: flips one bit in a log or snapshot file of a frail node. */
+  /** Simulates bit rot: flips one bit in a log or snapshot file of an unreliable node. */
   #flipBit(): void {
     const { disk, id } = this.#random.pick(this.#unreliableNodes());
     const paths = disk.paths().filter((path) => /^(?:log|snapshot)\/\d/.test(path));

@@ -1,5 +1,5 @@
 /**
- * Samples the load of every node, for the checker `nothing-piles-up`.
+ * Samples the load of every node, for the checker `resource-bounds.ts`.
  *
  * It keeps only the maximum sample of each metric, so its memory does not grow with the length of the run.
  */

@@ -1,5 +1,5 @@
 /**
- * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (one run of the process).
+ * One simulated machine: its disk and clock, which outlive the process, and the current incarnation.
  *
  * An incarnation is the real node process (`replica/node-process.ts`) over a simulated disk, clock and network. A crash kills it between
  * two events, or in the middle of a disk operation or a send. The kind of crash determines which data the disk loses.

@@ -126,7 +126,7 @@ async function startCluster(world: World, settings: Settings): Promise<SimCluste
   const { nodes, ...config } = settings;
   const cluster = createDefaultCluster(world, { nodes, config });
   const isUp = await cluster.startAll(startTimeoutMicros);
-  // Until a new node has synced with the other nodes, it is in `lossReason`: its "not found" does not count toward a read quorum.
+  // Until a new node has synced with the other nodes, it has a `lossReason`: its "not found" does not count toward a read quorum.
   const isReady = (): boolean =>
     cluster.isConnected && cluster.nodes.every(({ store }) => store?.status().lossReason === false);
   if (!isUp || !(await cluster.waitUntil(isReady, connectTimeoutMicros))) {

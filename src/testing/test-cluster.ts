@@ -280,7 +280,7 @@ async function writeConfigs(
 }
 
 /**
- * A handle to the keeper (`sidecar.ts`), the helper process that proxies peer connections and cleans up after the test run. Requests are
+ * A handle to the sidecar (`sidecar.ts`), the helper process that proxies peer connections and cleans up after the test run. Requests are
  * sent to it one at a time.
  */
 class Sidecar {
@@ -290,7 +290,7 @@ class Sidecar {
   constructor() {
     const file = join(import.meta.dirname, `keeper${extname(import.meta.filename)}`);
     this.#child = fork(file, { detached: true, execArgv: [], stdio: 'ignore' });
-    // The keeper must not keep the test run alive.
+    // The sidecar must not keep the test run alive.
     this.#child.unref();
     this.#child.channel?.unref();
   }

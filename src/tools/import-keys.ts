@@ -33,7 +33,7 @@ export interface ImportEntry {
   /** The number of the entry, starting at 1. An import can resume at any entry. */
   readonly number: number;
   readonly bytes: number;
-  /** The name of the entry in messages, such as `LogLine 7`. */
+  /** The name of the entry in messages, such as `Line 7`. */
   readonly name: () => string;
   /** Parses the entry. Throws `StoreError` if it is invalid or unsupported. */
   readonly read: () => KeyVersion | ExecutableEntry;

@@ -121,7 +121,7 @@ export async function writeParts(
 export const concurrentModificationMessage =
   'a client modified this collection during the import, so its remaining elements were skipped: import it again with --overwrite';
 
-/** Appends a part to a collection. Returns `there` if the collection already contains the part. */
+/** Appends a part to a collection. Returns `duplicate` if the collection already contains the part. */
 async function appendPart(
   client: RetryingClient,
   write: KeyVersion,

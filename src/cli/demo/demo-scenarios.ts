@@ -1,7 +1,7 @@
 /**
  * The failure scenarios of `mini-dynamo demo`. They kill and restart real node processes.
  *
- * Each story is a list of steps. A step checks the statement that it prints, and marks it with ✔ only if it holds. Steps poll for a
+ * Each scenario is a list of steps. A step checks the statement that it prints, and marks it with ✔ only if it holds. Steps poll for a
  * condition with a timeout; they never sleep for a fixed time.
  */
 
@@ -18,7 +18,7 @@ const restartKeyCount = 100;
 
 export interface DemoScenario {
   readonly title: string;
-  /** False if the story needs a cluster with hinted handoff turned off. */
+  /** False if the scenario needs a cluster with hinted handoff turned off. */
   readonly hints?: false;
   /** Runs the steps. Resolves to false as soon as a step fails. */
   readonly run: (cluster: TemporaryCluster, steps: StepRunner) => Promise<boolean>;

@@ -2,7 +2,7 @@
  * A counted, copy-on-write B+tree. Entries are ordered by key, or by position alone.
  *
  * An edit returns a new tree that shares all untouched pages, so earlier trees stay valid. New pages receive their names (ids) when the
- * tree is stored (`write`). Each branch (child pointer) stores the number of entries in its subtree, which allows lookups by position and
+ * tree is stored (`write`). Each branch stores the number of entries in its subtree, which allows lookups by position and
  * rank queries.
  *
  * Simplification: a small page is merged with one neighbour; entries are not otherwise rebalanced between pages.
@@ -142,7 +142,7 @@ export class BTree {
   }
 
   /**
-   * Looks up several keys, reading each page only once. If pages are missing, the `MissingPagesError` error lists the next page that each lookup
+   * Looks up several keys, reading each page only once. If pages are missing, the `MissingPagesError` lists the next page that each lookup
    * needs.
    */
   findMany(keys: readonly Uint8Array[]): (Entry | undefined)[] {

@@ -16,7 +16,7 @@ import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 
-/** A page name, `pageIdBytes` bytes long. */
+/** A page id, `pageIdBytes` bytes long. */
 export type PageId = Uint8Array;
 
 export const pageIdBytes = 14;
@@ -35,7 +35,7 @@ export function encodeVersionId({ wallMs, counter, actor }: Dot): Uint8Array {
   return id;
 }
 
-/** Whether the page name at offset `offset` has a timestamp at or after the given time. */
+/** Whether the page name at `offset` has a timestamp at or after the given time. */
 export function isPageWrittenSince(bytes: Uint8Array, offset: number, { wallMs, counter }: HlcTime): boolean {
   const writtenMs = readUint48(bytes, offset);
   return writtenMs === wallMs ? readUint16(bytes, offset + 6) >= counter : writtenMs > wallMs;
@@ -61,7 +61,7 @@ export class NewPages {
     return this.#bytes;
   }
 
-  /** Adds a page and returns its name. Throws `VALUE_TOO_LARGE` if the sequence numbers are exhausted. */
+  /** Adds a page and returns its id. Throws `VALUE_TOO_LARGE` if the sequence numbers are exhausted. */
   add(bytes: Uint8Array): PageId {
     const sequence = this.pages.length;
     if (sequence === pagesMax) {

@@ -1,5 +1,5 @@
 /**
- * A map whose keys are the names (ids) of B+tree pages.
+ * A map whose keys are the ids of B+tree pages.
  *
  * With string keys, lookups were a large part of the cost of a tree update, because V8 interns each `Map` key in the old generation of its
  * heap. So this map is keyed by a small integer hash of the name, and resolves collisions by chaining.

@@ -108,7 +108,7 @@ function splitItems<Item>(
   return chunks;
 }
 
-/** Creates the branches (child pointers) for these pages. `key` is the separator key of the first page. */
+/** Creates the branches for these pages. `key` is the separator key of the first page. */
 export function createBranches(pages: readonly TreePage[], key: Uint8Array, limits: PageLimits): Branch[] {
   return pages.map((page, index) => {
     const previous = pages[index - 1];

@@ -40,7 +40,7 @@ export interface Entry {
   /** The sort key; empty in a tree that is ordered by position. */
   readonly key: Uint8Array;
   /**
-   * The value. When the entry is stored, any nested trees move to a separate page, and this field becomes a `OverflowValue` that refers to it.
+   * The value. When the entry is stored, any nested trees move to a separate page, and this field becomes an `OverflowValue` that refers to it.
    */
   readonly value: Uint8Array | OverflowValue | NestedTreesPage;
   /** Expiry time in wall-clock milliseconds; 0 if the entry never expires. */
@@ -81,7 +81,6 @@ const kinds = ['leaf', 'inner', 'value', 'trees'] as const;
 const expiryBytes = 6;
 const noBytes = new Uint8Array(0);
 
-/** Whether an encoded page is an inner page. */
 export function isInnerPage(page: Uint8Array): boolean {
   return page[0] === kinds.indexOf('inner');
 }

@@ -35,7 +35,7 @@ export interface ByteRange {
   readonly end: number;
 }
 
-/** Copies a range to `target` at offset `targetStart`; the caller has checked that it fits. */
+/** Copies a range to `target` at `targetStart`; the caller has checked that it fits. */
 export function copyRange({ source, start, end }: ByteRange, target: Uint8Array, targetStart: number): void {
   target.set(start === 0 && end === source.length ? source : source.subarray(start, end), targetStart);
 }

@@ -6,7 +6,7 @@
  * overfull bucket into 256 sub-buckets.
  */
 
-/** One bar of the histogram: the bytes whose age is at least `ageMs` and below the `ageMs` of the next piece. */
+/** One bar of the histogram: the bytes whose age is at least `ageMs` and below the `ageMs` of the next bin. */
 export type AgeBin = readonly [ageMs: number, bytes: number];
 
 const bucketBits = 8;

@@ -30,7 +30,7 @@ export interface PrepareResult {
   /** The version with the highest ballot; undefined if the key is absent or evicted. */
   readonly base: VersionWithHistory | undefined;
   /**
-   * The highest tombstone GC watermark in the replies. The watermark never passes an undelivered hint, so a late write below the watermark
+   * The highest tombstone floor in the replies. The floor never passes an undelivered hint, so a late write below the floor
    * must come from a rolled-back disk.
    */
   readonly floorMs: number;

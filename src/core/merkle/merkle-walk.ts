@@ -157,7 +157,7 @@ export class MerkleWalk {
 }
 
 /**
- * Splits ranges at the token `splitToken`: `before` covers the smaller tokens, and `from` covers the rest. If `splitToken` is undefined, all ranges go into
+ * Splits ranges at `splitToken`: `before` covers the smaller tokens, and `from` covers the rest. If `splitToken` is undefined, all ranges go into
  * `before`.
  */
 export function splitRanges(

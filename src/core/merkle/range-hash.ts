@@ -69,7 +69,6 @@ export function equalHashes(left: RangeHash, right: RangeHash): boolean {
   return left.low === right.low && left.high === right.high && left.count === right.count;
 }
 
-/** A mutable sum. */
 export class RunningHash implements RangeHash {
   /** The halves are stored as signed integers, so that updating them allocates nothing. */
   #high = 0;
@@ -129,7 +128,7 @@ export class RunningHash implements RangeHash {
   }
 }
 
-/** Writes the five words of a version into `words`, starting at index `offset`. */
+/** Writes the five words of a version into `words`, starting at `offset`. */
 export function writeVersionWords(version: HashedVersion, words: Uint32Array, offset: number): void {
   const { token, wallMs, counter, checksum } = version;
   words[offset] = token.high;

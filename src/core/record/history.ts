@@ -1,5 +1,5 @@
 /**
- * The history of a consensus version (a version written through Paxos): its most recent ancestors, newest first.
+ * The history of a consensus version: its most recent ancestors, newest first.
  *
  * If a coordinator receives no reply to a write, it uses the history to find out whether the write took effect. Every consensus version is
  * derived from the newest version in a prepare quorum, so the versions that took effect form a single chain. If the chain has a later
@@ -102,7 +102,7 @@ export function getWriteTimes(version: VersionWithHistory): WriteTimes {
 }
 
 /**
- * Builds the history for the successor of `stored`, the stored version. `isRewrite` is true if the successor is a rewrite. If `stored` is
+ * Builds the history for the successor of `stored`. `isRewrite` is true if the successor is a rewrite. If `stored` is
  * unreadable, the result is an empty history that is marked incomplete. `limit` is the maximum number of ancestors, or a proposal whose
  * history may grow under contention.
  */
@@ -159,7 +159,7 @@ function countToKeep(ancestors: readonly Ancestor[], proposal: Proposal): number
   return Math.min(extendedAncestorsMax, recent.length + 1);
 }
 
-/** Splits the ancestors into the chain of real writes and the rewrites of the newest write (`rewrites`). */
+/** Splits the ancestors into the chain of real writes and the rewrites of the newest write. */
 function splitAncestors(history: History | undefined): Record<'rewrites' | 'chain', readonly Ancestor[]> {
   if (history === undefined) return { rewrites: [], chain: [] };
   const { ancestors, isRewrite } = history;
@@ -214,8 +214,8 @@ export type WriteOutcome = 'took-effect' | 'never' | 'unknown';
 
 /**
  * Determines the outcome of an attempted write from the history of the stored version. The replicas must already have promised a higher
- * ballot, so that the attempt can no longer be accepted. `floorMs` is the highest tombstone GC watermark among those replicas. Tombstones
- * at or below the watermark may have been purged.
+ * ballot, so that the attempt can no longer be accepted. `floorMs` is the highest tombstone floor among those replicas. Tombstones
+ * at or below the floor may have been purged.
  */
 export function determineOutcome(
   attempt: Dot,

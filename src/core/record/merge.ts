@@ -13,7 +13,7 @@ import { compareDots } from './dot.ts';
 import { assert } from '../errors.ts';
 import type { StoredRecord, VersionFingerprint } from './record.ts';
 
-/** Compares two versions by their digests. The greater version wins a merge; equal digests give zero. */
+/** Compares two versions by their fingerprints. The greater version wins a merge; equal fingerprints give zero. */
 export function compareVersions(left: VersionFingerprint, right: VersionFingerprint): number {
   return (
     compareDots(left.dot, right.dot) ||
@@ -30,7 +30,7 @@ export function mergeRecords(left: StoredRecord, right: StoredRecord): StoredRec
   return order >= 0 ? left : right;
 }
 
-/** Whether `incoming` would replace a replica's stored version, `stored`. */
+/** Whether `incoming` would replace a replica's stored version. */
 export function supersedes(incoming: VersionFingerprint, stored: VersionFingerprint | undefined): boolean {
   return stored === undefined || compareVersions(incoming, stored) > 0;
 }

@@ -1,4 +1,4 @@
-/** The two strings in a record: the actor (the writer's id) and the media type of the value. Both are sent in HTTP headers. */
+/** The two strings in a record: the actor and the media type of the value. Both are sent in HTTP headers. */
 
 import { StoreError } from '../errors.ts';
 import { StringInterner } from './string-interner.ts';
@@ -7,7 +7,7 @@ export const shortTextMax = 255;
 
 type CharacterFilter = (code: number) => boolean;
 
-/** Intern tables for actors and content types, shared by all records and digests. */
+/** Intern tables for actors and content types, shared by all records and fingerprints. */
 export const actorInterner = new StringInterner(isActorCharacter);
 export const contentTypeInterner = new StringInterner(isPrintable);
 

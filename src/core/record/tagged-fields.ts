@@ -38,7 +38,7 @@ export interface TaggedFields {
 const fieldNames = ['written', 'valueWritten', 'lastTransaction'] as const;
 /** The size of a field's tag and length. */
 export const taggedHeaderBytes = 3;
-/** The tag that marks a stub: an expired version whose value was dropped. */
+/** The tag that marks a stub. */
 export const stubTag = 128;
 const timeBytes = 8;
 

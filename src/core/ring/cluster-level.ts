@@ -40,7 +40,7 @@ export const featureLevels = {
   wideCheckpoints: 5,
   /** Replicas filter key listings by prefix, and can list the top-level prefixes of their keys. */
   keyFilters: 5,
-  /** Hints of blind (non-consensus) writes are replayed to a quorum. Paxos promises carry the cache eviction cutoff. */
+  /** Hints of blind writes are replayed to a quorum. Paxos promises carry the cache eviction cutoff. */
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare first when they connect. */
   clusterIds: 5,
@@ -51,7 +51,7 @@ export const featureLevels = {
   confirmedTimestamps: 5,
   /** Heartbeats carry the id of the node that is reported to Redis Sentinel clients as the master. */
   advertisedMaster: 5,
-  /** A single read request can fetch full records for some keys and only digests for other keys. */
+  /** A single read request can fetch full records for some keys and only fingerprints for other keys. */
   mixedReads: 5,
   /** Probes carry gossip about other nodes, so a node need not probe all its peers at each heartbeat. */
   gossip: 5,

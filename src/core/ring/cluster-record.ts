@@ -6,11 +6,11 @@
  * all nodes are stopped.
  *
  * Moving partitions to new owners takes two versions (joint consensus). The first lists both the current owners and the future owners
- * (`next`). While the future owners fetch their data, every request needs a quorum in both sets (`Holders`). The second version keeps only
+ * (`next`). While the future owners fetch their data, every request needs a quorum in both sets (`ReplicaSet`). The second version keeps only
  * the future owners.
  *
  * Membership changes are first staged without taking effect. `planRebalance` previews the partition moves that they require, and
- * the function `applied` starts exactly those moves.
+ * `applyPlan` starts exactly those moves.
  *
  * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record lists it under `removed` for
  * a while. If the member returns, it is allowed to connect. It then hands over its data and exits.
@@ -98,7 +98,7 @@ const formerNodesMax = 1_024;
 /** Maximum number of partitions listed in an error message. */
 const listedPartitionsMax = 8;
 
-/** A preview of the membership change that the function `applied` would start. */
+/** A preview of the membership change that `applyPlan` would start. */
 export interface RebalancePlan {
   /** The version of the cluster record from which the plan was computed. */
   readonly version: number;

@@ -1,7 +1,7 @@
 /**
  * Detects lost, rolled-back and cloned disks from a node's handshake.
  *
- * A `IncarnationId` identifies one start of a node by two numbers: the incarnation (a counter stored on disk) and a random nonce. An incarnation
+ * An `IncarnationId` identifies one start of a node by two numbers: the incarnation (a counter stored on disk) and a random nonce. An incarnation
  * is reused only if the disk has no record of the earlier start. So an earlier incarnation, or the same incarnation with a different nonce,
  * reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
@@ -86,7 +86,7 @@ export function isGeneration(text: string): boolean {
   return /^[a-z0-9]{1,32}$/.test(text);
 }
 
-/** Formats a `IncarnationId` for messages: `incarnation 7 (id 1f3a09bc)`. */
+/** Formats an `IncarnationId` for messages: `incarnation 7 (id 1f3a09bc)`. */
 export function describeIncarnation({ incarnation, life: nonce }: IncarnationId): string {
   return `incarnation ${incarnation} (id ${nonce.toString(16).padStart(8, '0')})`;
 }

@@ -185,7 +185,7 @@ export class ReadTally {
   }
 
   /**
-   * Forgets a version that a replica refused because the version is older than the tombstone GC watermark. Replies with that version are
+   * Forgets a version that a replica refused because the version is older than the tombstone floor. Replies with that version are
    * then treated as empty and non-authoritative.
    */
   discard(version: VersionFingerprint): void {

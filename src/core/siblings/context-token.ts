@@ -24,7 +24,7 @@ const checksumBytes = 4;
 const contextSpansMax = 128;
 
 /**
- * Encodes `causalContext` as a context. If the context must be truncated, the spans that cover `siblings` (the versions returned to the client) have
+ * Encodes `causalContext` as a context. If the context must be truncated, the spans that cover `siblings` have
  * priority, followed by the most recent spans.
  */
 export function encodeContextToken(

@@ -1,4 +1,4 @@
-/** Decides which keys keep siblings (concurrent versions): the keys under the sibling prefixes in the cluster's settings. */
+/** Decides which keys keep siblings: the keys under the sibling prefixes in the cluster's settings. */
 
 import { NamedGroups } from '../groups/named-groups.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';

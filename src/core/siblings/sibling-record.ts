@@ -2,7 +2,7 @@
  * Records of keys that keep siblings. They are sent and stored like other records, but two such records are merged by
  * joining their sets of siblings.
  *
- * Each record has a dot (version id): a timestamp and a writer id. A joined record gets a later dot than both of its inputs, unless it
+ * A joined record gets a later dot than both of its inputs, unless it
  * equals the later input. This makes the more complete record win in the index, in log replay and in the Merkle tree, all of which compare
  * only dots. Usually the dot is derived from the content. Replicas then hold identical records even if they joined the same writes in a
  * different order. If the dots do differ, anti-entropy reconciles the records.

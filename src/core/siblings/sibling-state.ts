@@ -64,10 +64,10 @@ function hasSibling({ siblings }: SiblingState, dot: Dot): boolean {
 }
 
 /**
- * Prunes the causal context by dropping its spans (timestamp ranges) that end at or before `floorMs`, the tombstone GC watermark. A span is
+ * Prunes the causal context by dropping its spans that end at or before `floorMs`. A span is
  * kept if it covers one of `versions`, since a replica may still hold those versions.
  *
- * Call this only for states older than the watermark. All replicas agree on the versions up to the watermark, and no more such versions can
+ * Call this only for states older than the floor. All replicas agree on the versions up to the floor, and no more such versions can
  * arrive. So the dropped spans are no longer needed.
  */
 export function pruneContext(

@@ -6,7 +6,7 @@
  *          1       entries
  *   entry  0  u48  the transaction's ballot: wall milliseconds
  *          6  u16  counter
- *          8  u8   length of the actor (the coordinator's writer id)
+ *          8  u8   length of the actor
  *          9       actor
  *             u8   0 aborted, 1 committed
  *             u16  number of keys, if committed; then each key, preceded by its length (u16)

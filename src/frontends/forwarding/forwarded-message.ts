@@ -1,8 +1,8 @@
 /**
- * The encoding of requests and replies that frontends forward between regions and workers (replica/peers/forwarded-requests.ts): a JSON
- * header (`header`), followed by binary parts.
+ * The encoding of requests and replies that frontends forward between regions and workers (replica/peers/forwarded-requests.ts): a JSON header,
+ * followed by binary parts.
  *
- *   u32 length · head (JSON) · for each part: u32 length · bytes
+ *   u32 length · header (JSON) · for each part: u32 length · bytes
  */
 
 import { FieldReader, FieldWriter } from '../../core/bytes/field-io.ts';

@@ -79,7 +79,7 @@ export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, '
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context' | 'memory'> | undefined;
   /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
   onRead?(read: ReadOutcome): ReadOutcome;
-  /** Called with the outcome of each quorum write and its index in `changes`. Some writes may succeed while others fail. */
+  /** Called with the outcome of each quorum write and its index in `mutations`. Some writes may succeed while others fail. */
   onWritten?(outcome: WriteOutcome, index: number): void;
 }
 

@@ -166,7 +166,7 @@ export class Session implements WaitingClient {
   transaction: OpenTransaction | undefined = undefined;
   /** The watched keys or, if `WATCH` failed, its error. After such an error, the next `EXEC` fails too. */
   watched: readonly WatchedKey[] | CommandError | undefined = undefined;
-  /** Which replies `CLIENT REPLY` suppresses. `for-this` refers to the most recently started command. */
+  /** Which replies `CLIENT REPLY` suppresses. `skip-current` refers to the most recently started command. */
   replySuppression: 'off' | 'skip-next' | 'skip-current' | undefined = undefined;
   readonly subscriptions: SessionSubscriptions;
   /** The client's blocking wait; undefined unless the client is blocked on a key. */

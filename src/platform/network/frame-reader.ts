@@ -1,6 +1,6 @@
 /**
- * Splits the byte stream from a peer into frames (`frame-format.ts`), regardless of how it is chunked. Large frames arrive in fragments
- * ("pieces"), which form a second stream multiplexed into the main stream.
+ * Splits the byte stream from a peer into frames (`frame-format.ts`), regardless of how it is chunked. Large frames arrive in fragments,
+ * which form a second stream multiplexed into the main stream.
  *
  * A frame that arrives within one chunk is delivered as a view into that chunk. This is safe because the runtime allocates a new chunk for
  * each read. Retaining such a frame pins its whole chunk (at most 64 KiB) in memory, so consumers copy long-lived bytes, for example into
@@ -22,7 +22,7 @@ const initialBufferBytes = 64 * 1024;
  * 4 MiB value would then delay all other frames by about 12 ms.
  */
 const growthFactor = 8;
-/** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
+/** Maximum length of a fragment. The first fragment of a frame also holds the frame's length. */
 const fragmentBytesMax = limits.peerFragmentBytes + lengthBytes;
 const emptyBytes = new Uint8Array(0);
 
@@ -33,12 +33,12 @@ export interface FrameReaderOptions {
   readonly onFrame: (frame: Uint8Array) => void;
 }
 
-/** Splits one stream into frames: either the main stream, or the second stream, which carries large frames in pieces. */
+/** Splits one stream into frames: either the main stream, or the second stream, which carries large frames in fragments. */
 class FrameParser {
   readonly #options: FrameReaderOptions;
   /** The parser for the second stream; undefined if this object is that parser. */
   readonly #fragmentParser: FrameParser | undefined;
-  /** Bytes of the current piece that have not been read yet. */
+  /** Bytes of the current fragment that have not been read yet. */
   #fragmentBytesLeft = 0;
   /** The first bytes of a length prefix, if a chunk ended within it. */
   readonly #prefix = new Uint8Array(lengthBytes);
@@ -104,8 +104,8 @@ class FrameParser {
   }
 
   /**
-   * Handles a prefix that is not a valid frame length, by interpreting it as a piece length. Returns an error message if it is not a valid
-   * piece length either.
+   * Handles a prefix that is not a valid frame length, by interpreting it as a fragment length. Returns an error message if it is not a valid
+   * fragment length either.
    */
   #beginFragment(prefix: number): string | undefined {
     const length = prefix - fragmentFlag;

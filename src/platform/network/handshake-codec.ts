@@ -3,7 +3,7 @@
  *
  *   preface  0  u32  00 'M' 'D' 'N' (no HTTP request or Redis command starts with a zero byte)
  *            4  u8   the highest protocol version that the sender supports
- *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known life, 5 record version, 6 cluster offer
+ *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known incarnation, 5 record version, 6 cluster offer
  *            1  u16  length of the body, at most 600
  *            3       body
  *   hello    0  u32  incarnation counter
@@ -22,7 +22,7 @@
  *   welcome          empty
  *   refusal  0  u8   reason, see `refusalCodes`
  *            1       message for the operator: printable ASCII, at most 500 bytes
- *   known life       precedes a refusal that is caused by another incarnation of the refused node, and identifies that incarnation
+ *   known incarnation  precedes      a refusal that is caused by another incarnation of the refused node, and identifies that incarnation
  *            0  u32  incarnation counter
  *            4  u32  incarnation nonce
  *   record version   precedes a refusal sent to a non-member; since protocol version 8

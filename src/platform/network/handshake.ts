@@ -10,7 +10,7 @@
  *                                  ←     frames
  *
  * Each end validates the other's hello before the connection opens, so no frame is sent to a node that would refuse it. Each end also
- * persists the other's incarnation, which identifies one run of a node's process; `storage/node-files/known-peers.ts` explains why. While
+ * persists the other's incarnation; `storage/node-files/known-peers.ts` explains why. While
  * one end is persisting, the other end sends nothing.
  */
 

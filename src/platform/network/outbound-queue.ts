@@ -2,7 +2,7 @@
  * The queue of outgoing frames for one peer. All frames queued in one event loop tick are sent in one write, except very large frames.
  *
  * Small frames are copied, with their length prefixes, into a shared buffer called the slab. Larger frames are passed to the socket without
- * copying. Very large frames are sent in fragments ("pieces", see `frame-format.ts`), one per `flush`, so that other frames can be
+ * copying. Very large frames are sent in fragments (see `frame-format.ts`), one per `flush`, so that other frames can be
  * interleaved. Otherwise a value of several MiB would delay heartbeats and small requests.
  *
  * The slab is reused only after the socket has passed all its bytes to the kernel (`writableLength` is 0). With TLS, the socket does so
@@ -35,7 +35,7 @@ export class OutboundQueue {
   #end = 0;
   #queuedBytes = 0;
   /**
-   * Very large frames, which are sent in pieces. `#largeSentBytes` is how many bytes of the first frame have been sent. `#largeUnsentBytes` is the total
+   * Very large frames, which are sent in fragments. `#largeSentBytes` is how many bytes of the first frame have been sent. `#largeUnsentBytes` is the total
    * of unsent bytes.
    */
   readonly #largeFrames: { readonly head: Uint8Array; readonly tail: Uint8Array }[] = [];
@@ -80,13 +80,13 @@ export class OutboundQueue {
     return true;
   }
 
-  /** Whether pieces of very large frames remain, so that another `flush` is needed. */
+  /** Whether fragments of very large frames remain, so that another `flush` is needed. */
   get hasMore(): boolean {
     return this.#largeFrames.length > 0;
   }
 
   /**
-   * Writes all queued frames and one piece of a very large frame. Does nothing while the socket applies backpressure: frames then
+   * Writes all queued frames and one fragment of a very large frame. Does nothing while the socket applies backpressure: frames then
    * accumulate in slabs until the `drain` event triggers another flush.
    */
   flush(): void {
@@ -119,7 +119,7 @@ export class OutboundQueue {
     this.#reuseSlab();
   }
 
-  /** Queues the next piece of the oldest very large frame, behind the frames that are already queued. */
+  /** Queues the next fragment of the oldest very large frame, behind the frames that are already queued. */
   #queueFragment(): void {
     const first = this.#largeFrames[0];
     if (first === undefined) return;
@@ -127,7 +127,7 @@ export class OutboundQueue {
     const length = head.length + tail.length;
     const from = this.#largeSentBytes;
     const to = Math.min(length, from + limits.peerFragmentBytes);
-    // The first piece begins with the length of the frame.
+    // The first fragment begins with the length of the frame.
     const headerBytes = from === 0 ? 2 * lengthBytes : lengthBytes;
     if (this.#queuedBytes === 0) this.#reuseSlab();
     if (this.#end + headerBytes > this.#slab.length) this.#nextSlab();

@@ -1,6 +1,5 @@
 /**
- * Formats the `siblings` setting as a short string that two nodes compare in their handshake. The setting lists the key prefixes for which
- * concurrent writes are kept as siblings.
+ * Formats the `siblings` setting as a short string that two nodes compare in their handshake.
  *
  * If one node kept all siblings of a key and another kept only the latest version, the replicas would never converge.
  */

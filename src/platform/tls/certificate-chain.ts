@@ -17,7 +17,7 @@ export interface CertificateChain {
 }
 
 /**
- * Builds the best chain for a certificate from the intermediate certificates `intermediates` and the trusted `authorities`. Prefers a chain that
+ * Builds the best chain for a certificate from the `intermediates` and the trusted `authorities`. Prefers a chain that
  * ends at a root, and then the chain that expires last.
  */
 export function buildChain(

@@ -42,7 +42,7 @@ export interface NodeNames {
 
 /**
  * Returns a function that lists the names a node's certificate may use: the node's id, its machine's id, and its host name. A host name
- * that several machines share is left out. A current member may still use a host name that it shares only with `formerMembers` members.
+ * that several machines share is left out. A current member may still use a host name that it shares only with `formerMembers`.
  */
 export function createNameLookup(
   members: readonly NodeNames[],

@@ -93,7 +93,7 @@ export class BackupRecords implements AsyncDisposable {
             : applyLateWrite(base, write);
         }),
       );
-      // A key group is a set of keys stored in one record, and one of those keys may have the same name as the group. A blind write under
+      // A blind write under
       // that name changes only that key, so yield the write in addition to the group's record.
       yield resolved
         .flatMap((record) => record ?? [])
@@ -107,8 +107,7 @@ export class BackupRecords implements AsyncDisposable {
 
   /**
    * Resolves a write intent to its after image if its transaction committed, and to its before image otherwise. Other records are returned
-   * unchanged. Returns undefined if the chosen image does not exist, or if the record is a ledger (an internal key that holds transaction
-   * outcomes).
+   * unchanged. Returns undefined if the chosen image does not exist, or if the record is a ledger.
    */
   async #resolveIntent(record: StoredRecord): Promise<StoredRecord | undefined> {
     if (isLedgerKey(record)) return undefined;

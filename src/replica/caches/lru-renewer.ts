@@ -58,7 +58,7 @@ export class LruRenewer implements KeyAccessListener {
   /** Renews a value. If the renewal fails, it is retried at the value's next use. */
   async #renew(key: Uint8Array, dot: Dot): Promise<void> {
     const { node, observer } = this.#options;
-    // A key group stores several keys in one record. Rewriting that record would not advance the key's own version id. So a key in a group
+    // Rewriting a key group's record would not advance the key's own version id. So a key in a group
     // is renewed by setting it to its current value.
     const isInGroup = node.groupOf(key) !== undefined;
     const outcome = await node.update({

@@ -2,8 +2,8 @@
  * Computes what a Paxos round proposes, by applying a batch of updates in order. The result is the next version of each record, and the
  * outcome to report to each client once those versions are chosen.
  *
- * A record's base is its newest version at the start of the round. An update function computes an update's writes
- * from the current values. Rule ids refer to docs/internals/consensus.md; this file implements P2 and P4.
+ * A record's base is its newest version at the start of the round.
+ * Rule ids refer to docs/internals/consensus.md; this file implements P2 and P4.
  */
 
 import { append } from '../../core/append.ts';

@@ -41,7 +41,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
   readonly #blockedQueues = new Set<Queue<Update>>();
   readonly #host: BatchHost<Update>;
 
-  /** `runBatch` is called to run each batch, and must eventually call the batch's `end`. */
+  /** `runBatch` is called to run each batch, and must eventually call the batch's `finish`. */
   constructor(clock: Clock, runBatch: (batch: Batch<Update>) => void) {
     this.#clock = clock;
     this.#runBatch = runBatch;

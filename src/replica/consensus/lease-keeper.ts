@@ -13,7 +13,7 @@ import { keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
-/** The result of a lease request. `none` means that the node got no lease, and may ask again. */
+/** The result of a lease request. `retry` means that the node got no lease, and may ask again. */
 export type LeaseResult = 'granted' | 'granted-after-wait' | 'retry';
 
 interface Waiter {
@@ -24,7 +24,7 @@ interface Waiter {
 /** An extended lease lasts this many times as long as a new lease. The holder renews the lease well before it expires. */
 const extensionFactor = 4;
 /**
- * While another node holds an extended lease, a request waits this long and then gets `none`. That reply shows the requester that this node
+ * While another node holds an extended lease, a request waits this long and then gets `retry`. That reply shows the requester that this node
  * is still alive.
  */
 const retryReplyMs = 100;
@@ -58,7 +58,7 @@ export class LeaseKeeper {
     this.#keyLeaseMsMax = Math.min(replicaLimits.keyLeaseMsMax, requestTimeoutMs / 4);
   }
 
-  /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `none` if the node should retry. */
+  /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `retry` if the node should retry. */
   acquire(key: KeyBytes, node: NodeId): Promise<LeaseResult> {
     const keyId = keyToString(key);
     const lease = this.#leases.get(keyId);
@@ -85,7 +85,7 @@ export class LeaseKeeper {
   }
 
   /**
-   * Releases the lease if `node` still holds it. If `node` is only waiting for the lease, its request resolves with `none`. In that case
+   * Releases the lease if `node` still holds it. If `node` is only waiting for the lease, its request resolves with `retry`. In that case
    * the node has either continued without the lease, or will request it again for another transaction.
    */
   release(key: KeyBytes, node: NodeId): void {

@@ -3,8 +3,7 @@
  * promises is called the base. Accept asks the replicas to store a new version derived from the base. Requests that are ready at the same
  * time share one RPC to each peer.
  *
- * An intent is a transaction's provisional write. It holds the key's old and new values (before and after images). A plain version is a
- * version that was written without Paxos. Rule ids refer to docs/internals/consensus.md.
+ * Rule ids refer to docs/internals/consensus.md.
  */
 
 import { countFitting } from '../../core/bytes/bytes.ts';

@@ -33,9 +33,9 @@ export interface NamedKey extends TokenKey {
  * - `request`: a client requested the update.
  * - `plain write`: it completes a blind write that the replicas refused (rule W6 in docs/internals/consensus.md). The update also succeeds
  *   if a later blind write has superseded that write.
- * - `ledger`: it adds or removes an entry of a ledger (a key that stores transaction records).
+ * - `ledger`: it adds or removes an entry of a ledger.
  * - `resolve intent`: it resolves a transaction's intent.
- * - `settling`: it clears Paxos promises that other proposers abandoned, or applies a blind write that arrived late.
+ * - `settle`: it clears Paxos promises that other proposers abandoned, or applies a blind write that arrived late.
  */
 export type UpdatePurpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settle';
 
@@ -207,9 +207,9 @@ export class PendingUpdate {
   /**
    * Restarts the timeout. `blockedBy` is what the update is waiting for, which limits its total wait:
    *
-   * - `short`: fast updates ahead in the queue. The limit is `keyQueueWaitMsMax`.
-   * - `long`: a slow update ahead in the queue. The limit is `queueWaitMsMax`.
-   * - `own`: a slow update function in the same batch. There is no limit.
+   * - `fast-queue`: fast updates ahead in the queue. The limit is `keyQueueWaitMsMax`.
+   * - `slow-queue`: a slow update ahead in the queue. The limit is `queueWaitMsMax`.
+   * - `slow-batch`: a slow update function in the same batch. There is no limit.
    */
   extendDeadline(nowMs: number, blockedBy: 'fast-queue' | 'slow-queue' | 'slow-batch'): void {
     const timeoutMs = this.#timeoutMs;

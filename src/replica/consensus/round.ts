@@ -8,8 +8,8 @@
  * 3. Send accepts under the ballot (P2). A replica that has promised a higher ballot refuses, so at most one of two competing proposers
  *    succeeds.
  *
- * The commit point is always a single write. For one record, it is that record's accept. A transaction first writes an intent (a
- * provisional value, core/record/write-intent.ts) to each record. The transaction then commits by adding an entry to a ledger, which is a
+ * The commit point is always a single write. For one record, it is that record's accept. A transaction first writes an intent
+ * to each record. The transaction then commits by adding an entry to a ledger, which is a
  * key that stores transaction outcomes (transactions/transaction-ledgers.ts). That commit is itself an update of one record.
  *
  * A batch that changes nothing rewrites the current values under its ballot (P3). If every rewrite is chosen, the values form a consistent

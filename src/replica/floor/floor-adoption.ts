@@ -1,5 +1,5 @@
 /**
- * Adopts the stability floors (tombstone GC watermarks) that other nodes report. A floor is valid for all replicas of its partition,
+ * Adopts the floors that other nodes report. A floor is valid for all replicas of its partition,
  * including this node, since all of them were in sync up to that timestamp.
  *
  * A node that may have lost acknowledged writes in a partition is not authoritative for it. Such a node still accepts versions older than

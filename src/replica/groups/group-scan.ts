@@ -1,6 +1,6 @@
 /**
- * Expands key groups in a scan. A key group stores several keys in one record. The scan lists those keys in sorted order when it reaches
- * the record's token (key hash).
+ * Expands key groups in a scan. The scan lists a group's keys in sorted order when it reaches
+ * the record's token.
  *
  * A page of results may end inside a group. The next page then resumes after the last key returned. So a key that exists throughout the
  * scan is listed exactly once, even if other keys are added or deleted.

@@ -1,6 +1,6 @@
 /**
- * Maps the keys of a request to the records that store them. All keys of a key group share one record, and each ungrouped key has its own
- * record. Both single-key and multi-key requests use this mapping.
+ * Maps the keys of a request to the records that store them.
+ * Both single-key and multi-key requests use this mapping.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';

@@ -68,7 +68,7 @@ export interface MembershipOptions {
   readonly observer: Observer;
   readonly calls: () => Pick<RemoteCalls, 'callOne'>;
   readonly isUp: (node: NodeId) => boolean;
-  /** The generation (random id) of a peer's disk, as reported in its handshake. */
+  /** The generation of a peer's disk, as reported in its handshake. */
   readonly diskIdOf: (peer: NodeId) => string | undefined;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly commonLevel: LevelUpgradeOptions['commonLevel'];
@@ -82,7 +82,7 @@ export interface MembershipOptions {
   readonly switchTo: (record: ClusterRecord, save: () => Promise<void>) => Promise<void>;
   /** Returns the pending multi-region edit, if any: an edit triggered by another region, or by keys moving to a new home region. */
   readonly findRegionEdit?: (record: ClusterRecord) => RecordEdit | undefined;
-  /** Resets all tombstone GC watermarks; see `Store.resetFloors`. */
+  /** Resets all tombstone floors; see `Store.resetFloors`. */
   readonly resetFloors?: () => Promise<void>;
   /** Called when this node has left the cluster, or was removed. */
   readonly onRemoved: (reason: string) => void;

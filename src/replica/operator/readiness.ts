@@ -1,7 +1,7 @@
 /**
  * Computes readiness: whether a read and a write with the configured quorums would succeed now, for every key.
  *
- * A read needs replicas that are authoritative for their partition: they have lost no acknowledged write in that partition.
+ * A read needs replicas that are authoritative for their partition.
  * Fallback nodes are ignored for reads. They count only if they hold a hint for the key, and that can't be known in advance. With a sloppy
  * quorum, any writable node counts towards W. Peers report in their heartbeats whether they are authoritative and writable.
  */

@@ -2,8 +2,8 @@
  * Checks whether this node can be stopped safely now, before an operator restarts, upgrades or drains it.
  *
  * Stopping is safe if clients would not be affected, which requires all of the following:
- * - Every other member is up, can reach the rest, and can write to its disk without delay. It is also authoritative for all its partitions
- *   (has lost no acknowledged write). Connectivity is checked because restarted members may have connected to this node, but not yet to
+ * - Every other member is up, can reach the rest, and can write to its disk without delay. It is also authoritative for all its partitions.
+ * Connectivity is checked because restarted members may have connected to this node, but not yet to
  *   each other.
  * - Both quorums can still be met for every partition.
  * - No node has a hint older than the longest time that a write can be in flight. Hints count towards W, so a hint may be the only copy of

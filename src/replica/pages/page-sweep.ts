@@ -48,9 +48,7 @@ type NextVisit = 'next-sweep' | 'changed' | 'floor-raised' | { readonly expiresA
 /** A tree that needs no visit while its state stays the same. */
 interface SweptTree {
   readonly state: string;
-  /**
-   * The partition's tombstone GC watermark at the last visit; undefined if the tree need not be visited again when the watermark changes.
-   */
+  /** The partition's floor at the last visit; undefined if the tree need not be visited again when the floor changes. */
   readonly floorMs: number | undefined;
   /** The tree must be visited again once the expiry horizon has passed this time; 0 if it need not. */
   readonly expiresAtMs: number;

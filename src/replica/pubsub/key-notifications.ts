@@ -95,10 +95,10 @@ export class KeyNotifications {
   /** For each interested peer, the monotonic time at which its interest expires. */
   readonly #interestedPeers = new Map<string, number>();
   readonly #readFloorMs: () => number;
-  /** The tombstone GC watermark ("floor") as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
+  /** The floor as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
   #floorMs = 0;
   /**
-   * The GC watermark when this node started listening. `#floorsMs` holds, for each peer, the watermark when that peer's last notification
+   * The floor when this node started listening. `#floorsMs` holds, for each peer, the floor when that peer's last notification
    * arrived.
    */
   #firstFloorMs = 0;
@@ -113,7 +113,7 @@ export class KeyNotifications {
     readonly incarnation: number;
     readonly clock: Clock;
     readonly messages: Messages;
-    /** Returns the lowest tombstone GC watermark of all partitions. */
+    /** Returns the lowest floor of all partitions. */
     readonly floorMs: () => number;
   }) {
     this.#id = options.id;
@@ -227,7 +227,7 @@ export class KeyNotifications {
   onArrival(records: readonly StoredRecord[], isGroupRecord: (record: StoredRecord) => boolean): void {
     if (!this.hasInterest) return;
     if (records.some(isGroupRecord)) {
-      // A key group stores several keys in one record, and the record does not show which keys changed. So report a gap instead. Local
+      // A key group's record does not show which keys changed. So report a gap instead. Local
       // listeners are told directly, and other nodes see a skipped sequence number.
       this.#reportGap(this.#id);
       this.#sequence++;
@@ -303,7 +303,7 @@ export class KeyNotifications {
   #reportGap(node: string): void {
     const lastContactFloorMs =
       node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
-    // Use the lower of the two GC watermarks, because watermarks are reset to zero when a cluster becomes a new region.
+    // Use the lower of the two floors, because floors are reset to zero when a cluster becomes a new region.
     for (const listener of this.#listeners) listener.onGap(Math.min(lastContactFloorMs, this.#floorMs));
   }
 

@@ -117,7 +117,7 @@ export class MessageExchange implements MessagesApi {
     readonly valueBytesMax: number;
     /** See `NodeOptions.serialStart`. */
     readonly serialStart?: number;
-    /** Returns the lowest tombstone GC watermark of all partitions. */
+    /** Returns the lowest floor of all partitions. */
     readonly floorMs: () => number;
     readonly transport: Transport;
     readonly clock: Clock;

@@ -12,7 +12,7 @@ import type { EpochState } from '../epoch-state.ts';
 import { RegionPeers } from './region-peers.ts';
 
 /**
- * Components that are created after `RegionPeers`, and so are looked up on each use. A `EpochState` holds the components of one configuration
+ * Components that are created after `RegionPeers`, and so are looked up on each use. An `EpochState` holds the components of one configuration
  * epoch, and is replaced whenever the cluster record changes.
  */
 export interface CurrentComponents {

@@ -13,7 +13,7 @@ export interface RegionStatus extends RemoteRegion {
   readonly silentMs: number | undefined;
   /** The reason why replication with this region is stopped; empty if replication is running. */
   readonly problem: string;
-  /** Whether all of the region's live nodes are in sync, meaning that they are known to have lost no acknowledged writes. */
+  /** Whether all of the region's live nodes are in sync. */
   readonly isAuthoritative: boolean;
   /** How far the other region lags behind the local region; undefined until it has reported its lag. */
   readonly lag: RegionLag | undefined;

@@ -52,7 +52,7 @@ const partialFailureCodes: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', '
 export interface PartitionResult {
   readonly partition: number;
   readonly kind: 'equal' | 'peer-behind' | 'failed';
-  /** Whether the peer vouched for the partition. */
+  /** Whether the peer was authoritative for the partition. */
   readonly peerAuthority: AuthorityState;
   /**
    * True if the peer lacks versions that this node has. The session infers this when it found nothing to fetch, yet the two nodes differ in
@@ -86,7 +86,7 @@ export class AntiEntropySession {
   readonly #signal: AbortSignal;
   /** Partitions that are unfinished, because some of their records could not be fetched or stored. */
   readonly #failedPartitions = new Set<number>();
-  /** The compared partitions for which the peer vouches. */
+  /** The compared partitions for which the peer is authoritative. */
   readonly #peerAuthoritativePartitions = new Set<number>();
 
   constructor(options: {
@@ -149,7 +149,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Adopts the peer's tombstone GC watermarks ("floors"), so that the comparison ignores versions that the peer has purged. */
+  /** Adopts the peer's floors, so that the comparison ignores versions that the peer has purged. */
   async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
     const { store, nodeContext } = this.#dependencies;
     const floors = partitions.map((partition, index) => ({
@@ -161,7 +161,7 @@ export class AntiEntropySession {
 
   /**
    * Drops "strays": local versions that are older than the tombstone GC watermark, and that the peer does not have. Their keys were deleted
-   * long ago, and the versions survived only because this node's disk was out of date. Strays must be dropped before this node vouches for
+   * long ago, and the versions survived only because this node's disk was out of date. Strays must be dropped before this node is authoritative for
    * the partition again.
    */
   async #dropStrays(partition: number, peerAuthority: AuthorityState): Promise<void> {
@@ -188,7 +188,7 @@ export class AntiEntropySession {
     const { peerAuthority, startedAtMs, isPeerBehind = false } = comparison;
     const { authority, treeCompleteness, nodeContext } = this.#dependencies;
     const flushAccepted = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
-    // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of every value in that partition.
+    // Large values are stored as B+tree pages. A node may be authoritative for a partition only if it has every page of every value in that partition.
     const isComplete =
       authority.isAuthoritative(partition) ||
       (await treeCompleteness.fillPartition(partition, this.#signal, flushAccepted));
@@ -348,7 +348,7 @@ export class AntiEntropySession {
         }
         if (refusal.code !== 'CLAIMED') blockingKeys?.onRefused(transfer, record, refusal.code);
         // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
-        // clear the promise may need this node to vouch for the partition first.
+        // clear the promise may need this node to be authoritative for the partition first.
         if (refusal.code === 'CLAIMED' && authority.hasIntactPromises(partition)) continue;
         this.#fail(token);
         if (!localFailureCodes.has(refusal.code)) continue;
@@ -375,7 +375,7 @@ export class AntiEntropySession {
    * Detects a conflict between the fetched record and the local version. They conflict if one is a key group,
    * and the other is a later blind write to a key with the same name.
    *
-   * A replica that missed the creation of the group may hold such a write. If this node kept the write and then vouched for the partition,
+   * A replica that missed the creation of the group may hold such a write. If this node kept the write and then became authoritative for the partition,
    * a Paxos quorum could miss the group and lose all its keys.
    */
   #conflictsWithGroup(record: StoredRecord, refusal: RefusedRecord | undefined): boolean {

@@ -8,7 +8,7 @@
  * everything twice.
  *
  * Until this node is authoritative for all its partitions, it runs
- * sessions even if the sums are equal.
+ * sessions even if the hashes are equal.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -44,7 +44,7 @@ const idleMs = 1_000;
  */
 const intervalsAfterRestart = 2;
 
-/** A session requested by an operator or a peer. It runs even if the sums are equal. */
+/** A session requested by an operator or a peer. It runs even if the hashes are equal. */
 export interface ForcedSession {
   readonly session: number;
   readonly partitions: readonly number[];
@@ -120,7 +120,7 @@ export class AntiEntropy {
   }
 
   /**
-   * Starts vouching for the partitions that need no comparison, and starts the background tasks. The node waits for this before it serves
+   * Becomes authoritative for the partitions that need no comparison, and starts the background tasks. The node waits for this before it serves
    * requests. Never rejects.
    */
   async start(): Promise<void> {
@@ -144,7 +144,7 @@ export class AntiEntropy {
     );
   }
 
-  /** The sum (Merkle hash) of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
+  /** The Merkle hash of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
   sharedHash(peer: NodeId): RangeHash | undefined {
     const syncState = this.#peers.get(peer);
     if (syncState === undefined) return undefined;
@@ -154,7 +154,7 @@ export class AntiEntropy {
     return hash;
   }
 
-  /** Handles the sum from a peer's heartbeat. */
+  /** Handles the hash from a peer's heartbeat. */
   onSharedHash(peer: NodeId, peerHash: RangeHash): void {
     const syncState = this.#peers.get(peer);
     const localHash = this.sharedHash(peer);
@@ -162,7 +162,7 @@ export class AntiEntropy {
     if (equalHashes(localHash, peerHash)) {
       syncState.isDifferent = false;
       syncState.equalAtMs = this.#nowMs();
-      // Equal sums count as a comparison, unless this node needs a real session to vouch for a partition again.
+      // Equal hashes count as a comparison, unless this node needs a real session to become authoritative for a partition again.
       if (this.#authority.nonAuthoritative === undefined) syncState.schedule.restart(this.#nowMs(), 1);
       return;
     }
@@ -174,7 +174,7 @@ export class AntiEntropy {
 
   /**
    * Schedules a comparison with a peer that has come up. The comparison is due immediately, unless the peer restarted while this node kept
-   * running. A restarted peer usually fetches the writes that it missed, which makes the sums equal without a session from this node.
+   * running. A restarted peer usually fetches the writes that it missed, which makes the hashes equal without a session from this node.
    */
   onPeerUp(peer: NodeId): void {
     const syncState = this.#peers.get(peer);
@@ -208,7 +208,7 @@ export class AntiEntropy {
     };
   }
 
-  /** Schedules an immediate session with a peer, even if the sums are equal or anti-entropy is disabled. */
+  /** Schedules an immediate session with a peer, even if the hashes are equal or anti-entropy is disabled. */
   forceSession(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
@@ -274,7 +274,7 @@ export class AntiEntropy {
     return Math.max(1, waitMs);
   }
 
-  /** Postpones the comparison while the peer catches up, unless this node needs the comparison to vouch again. */
+  /** Postpones the comparison while the peer catches up, unless this node needs the comparison to become authoritative again. */
   #defer(syncState: PeerSyncState): void {
     if (this.#authority.nonAuthoritative !== undefined) return;
     syncState.schedule.defer(this.#nowMs());
@@ -369,7 +369,7 @@ export class AntiEntropy {
   }
 
   /**
-   * Classifies a session for scheduling. Until this node vouches for all its partitions, every session is classified as `fetchedCount`, so that
+   * Classifies a session for scheduling. Until this node is authoritative for all its partitions, every session is classified as `fetchedCount`, so that
    * the interval does not grow.
    */
   #classify(fetchedCount: number): ComparisonOutcome {

@@ -4,8 +4,8 @@
  *
  * Anti-entropy repairs a corrupt record by fetching the same version from another replica. That is impossible if the version reached only
  * this disk. Such a version would keep winning over the other replicas' older versions, so the key would stay unreadable for ever. So this
- * node runs an "inquiry": it asks every other replica which versions that replica holds for the key's token. Each reply is a summary called
- * a "testimony". If `canDropCorrupt` allows it, the other replicas' versions then replace the corrupt version. No state is kept between
+ * node runs an "inquiry": it asks every other replica which versions that replica holds for the key's token.
+ * If `canDropCorrupt` allows it, the other replicas' versions then replace the corrupt version. No state is kept between
  * inquiries.
  *
  * An inquiry starts one request timeout after the corruption was detected, and only replaces versions that stayed corrupt for that whole
@@ -38,7 +38,7 @@ interface CorruptPartition {
   readonly corruptVersions: readonly CorruptVersion[];
 }
 
-/** One replica's testimonies, and the records that they describe. */
+/** One replica's summaries, and the records that they describe. */
 interface ReplicaReport {
   readonly summaries: readonly TokenSummary[];
   readonly records: readonly StoredRecord[];
@@ -225,7 +225,7 @@ export class CorruptionRecovery {
  * A replica that also has corruption at this token is not counted: its unreadable version may be the same as this node's, or a version that
  * this node's superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-a-corrupt-version-that-no-other-replica-has.md.
  *
- * `peerSummaries` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
+ * `peerSummaries` has one summary per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
  * configured quorum.
  */
 export function canDropCorrupt(
@@ -245,7 +245,7 @@ export function canDropCorrupt(
 }
 
 /**
- * Returns a replica's testimony for a token, if the hash in the testimony matches the records that were fetched afterwards. Otherwise
+ * Returns a replica's summary for a token, if the hash in the summary matches the records that were fetched afterwards. Otherwise
  * returns undefined.
  */
 function verifySummary(

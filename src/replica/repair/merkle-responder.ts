@@ -184,8 +184,8 @@ export class MerkleResponder {
   async #partitionHashes(request: PartitionHashesRequest): Promise<AntiEntropyReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
     for (const partition of partitions) this.#checkOwnership(partition);
-    // Adopt the requester's tombstone GC watermarks ("floors"), which are valid for all replicas. If `upToMs` is set, the requester will
-    // use this reply to raise the watermarks. The versions that the reply covers must therefore be durable first.
+    // Adopt the requester's floors, which are valid for all replicas. If `upToMs` is set, the requester will
+    // use this reply to raise the floors. The versions that the reply covers must therefore be durable first.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
     const unreadableBefore = await this.#findUnreadable(partitions, request.upToMs);

@@ -1,6 +1,6 @@
 /**
- * Resolves reads that find a write intent (core/record/write-intent.ts). An intent holds the key's value before and after its transaction:
- * the before image and the after image. The transaction record determines which image is returned (T6 in docs/internals/consensus.md). That
+ * Resolves reads that find a write intent (core/record/write-intent.ts).
+ * The transaction record determines which image is returned (T6 in docs/internals/consensus.md). That
  * record is stored under an internal key called a ledger. A read never waits for the transaction.
  *
  * 1. If the transaction record says committed, return the after image.

@@ -2,7 +2,7 @@
  * compat(0.1.0): merges the data of a `classic-level` (LevelDB) database into the log-structured store. Release 0.1.0 offered LevelDB as an
  * alternative storage engine.
  *
- * If the `engine` setting was ever changed, the directory contains two independent stores. Each store has a stability floor
+ * If the `engine` setting was ever changed, the directory contains two independent stores. Each store has a tombstone floor
  * per partition. A version that one store purged below its floor may survive in the other store, so each partition gets the
  * lower of the two floors. Each store has the writes that the other missed. The merged store therefore counts as incomplete only if both
  * stores were incomplete, or if any data is corrupt.
@@ -11,7 +11,7 @@
  * because merging is idempotent.
  *
  *   row     u8 kind · u8 length of the key space name · name · u64 token · key
- *   kinds   2 stability floors · 3 whether and why data may be missing (one word) · "d" digest of a record · "r" record
+ *   kinds   2 tombstone floors · 3 whether and why data may be missing (one word) · "d" digest of a record · "r" record
  *           rows of kinds 2 and 3 have a key of one byte, the kind
  */
 

@@ -1,5 +1,5 @@
 /**
- * Checks that each node has all pages of the B+trees (large values) that it stores, and that unused pages are removed. Inspects the disks
+ * Checks that each node has all pages of the B+trees that it stores, and that unused pages are removed. Inspects the disks
  * of idle nodes.
  */
 

@@ -14,7 +14,7 @@ import type { Violation } from './violation.ts';
 const guarantee = 'losses-stay-within-the-level';
 
 /**
- * Whether at least W replicas may have lost a write, either in a power loss or because they are `unreliableNodes`. A frail node's disk may lose even
+ * Whether at least W replicas may have lost a write, either in a power loss or because they are among the `unreliableNodes`. Such a node's disk may lose even
  * fsynced data.
  */
 export function mayBeLostInPowerLoss(

@@ -57,7 +57,7 @@ const quietCallsMax = (nodes: number): number => 4 * nodes;
  * Maximum pending events other than timers in an idle cluster: frames, connection timeouts, disk operations and the scenario's own events.
  */
 const quietEventsMax = (nodes: number): number => 20 + 4 * nodes * nodes;
-/** Maximum bytes queued for the log on an idle node. A heartbeat or a new tombstone GC watermark may cause a small write. */
+/** Maximum bytes queued for the log on an idle node. A heartbeat or a new floor may cause a small write. */
 const quietLogBytesMax = 4_096;
 /** Maximum open files other than segments, such as the lock file and a checkpoint being written. */
 const nonSegmentFilesMax = 8;

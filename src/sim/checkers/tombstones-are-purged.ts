@@ -1,5 +1,5 @@
 /**
- * Checks that tombstones are purged. The check applies once repair has finished and the tombstone GC watermark has passed the last delete.
+ * Checks that tombstones are purged. The check applies once repair has finished and the floor has passed the last delete.
  * No node may then hold a tombstone, and after compaction no log file may contain one.
  */
 

@@ -3,7 +3,7 @@
 import type { Operation } from '../clients/history.ts';
 
 export interface Violation {
-  /** The name of the guarantee, which is usually the name of the checker's file. */
+  /** The name of the guarantee. */
   readonly guarantee: string;
   readonly key: string | undefined;
   readonly message: string;

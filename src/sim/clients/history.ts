@@ -62,13 +62,13 @@ export function isWrite(operation: Operation): operation is WriteOperation {
   return operation.kind !== 'get';
 }
 
-/** The dot (version id) of an acknowledged write; undefined for every other operation. */
+/** The dot of an acknowledged write; undefined for every other operation. */
 export function acknowledgedDot(operation: Operation): Dot | undefined {
   if (!isWrite(operation) || operation.end?.outcome.kind !== 'stored') return undefined;
   return operation.end.outcome.dot;
 }
 
-/** The dot (version id) of a write, acknowledged or not; undefined if it is unknown. */
+/** The dot of a write, acknowledged or not; undefined if it is unknown. */
 export function assignedDot(operation: Operation): Dot | undefined {
   if (!isWrite(operation)) return undefined;
   const outcome = operation.end?.outcome;

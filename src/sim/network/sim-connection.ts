@@ -1,5 +1,5 @@
 /**
- * One simulated TCP connection between two nodes. It is tied to one incarnation of each node, that is, one run of its process.
+ * One simulated TCP connection between two nodes. It is tied to one incarnation of each node.
  *
  * The two ends learn at different times that the connection has opened or closed, so an end may send frames that never arrive. During the
  * handshake, each end validates and stores the peer's incarnation, as `platform/network/handshake.ts` does. The handshake waits for any

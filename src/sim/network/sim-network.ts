@@ -60,7 +60,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     this.traceLog = options.traceLog;
   }
 
-  /** Creates the transport for a new incarnation of a node, that is, for one run of its process. */
+  /** Creates the transport for a new incarnation of a node. */
   attach(options: {
     readonly self: PeerInfo;
     readonly scope: ProcessScope;

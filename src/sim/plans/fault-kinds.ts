@@ -14,7 +14,7 @@ interface DrawOptions {
   /** A coin flip. */
   readonly coinFlip: () => boolean;
   /**
-   * Like `on`, but always false in a quarter of the runs. Those runs have no crashes, so hinted handoff alone must make the replicas
+   * Like `coinFlip`, but always false in a quarter of the runs. Those runs have no crashes, so hinted handoff alone must make the replicas
    * converge.
    */
   readonly crashCoinFlip: () => boolean;

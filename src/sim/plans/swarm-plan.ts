@@ -56,7 +56,7 @@ export interface SwarmPlan {
   readonly workload: Workload;
   /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
   readonly mixedKeys: number;
-  /** The number of bursts of marking transactions (`marker-workload.ts`) that accompany the mixed workload. */
+  /** The number of bursts of marker transactions (`marker-workload.ts`) that accompany the mixed workload. */
   readonly transactionBursts: number;
   readonly conditions: LinkConditions;
   readonly disk: DiskLatency;
@@ -69,7 +69,7 @@ export interface SwarmPlan {
    */
   readonly upgradedAtMicros?: number | undefined;
   /**
-   * The number of frail machines, whose disks may lose durable data. They come first in the cluster's node list. If W or more are frail, no
+   * The number of unreliable machines, whose disks may lose durable data. They come first in the cluster's node list. If W or more are unreliable, no
    * guarantee holds.
    */
   readonly frailNodes: number;
@@ -86,15 +86,15 @@ export interface SwarmPlan {
 }
 
 /**
- * The maximum number of frail nodes that a cluster tolerates without losing any guarantee. There must
- * be fewer than W of them, they must be a minority of the N replicas, and at least R replicas must not be frail.
+ * The maximum number of unreliable nodes that a cluster tolerates without losing any guarantee. There must
+ * be fewer than W of them, they must be a minority of the N replicas, and at least R replicas must be reliable.
  */
 export function unreliableNodesMax({ n, r, w }: QuorumSettings): number {
   return Math.max(0, Math.min(w - 1, n - r, Math.floor((n - 1) / 2)));
 }
 
 /**
- * Whether the plan's faults can destroy durable data on frail nodes. Read errors count, because a segment that is unreadable at startup is
+ * Whether the plan's faults can destroy durable data on unreliable nodes. Read errors count, because a segment that is unreadable at startup is
  * lost.
  */
 export function canLoseDurableData(plan: SwarmPlan): boolean {

@@ -1,5 +1,5 @@
 /**
- * Scenario: the nodes file (the static member list) changes between full restarts of a cluster. Each change adds up to three members,
+ * Scenario: the nodes file changes between full restarts of a cluster. Each change adds up to three members,
  * removes a dead member, or both.
  *
  * Clients write during faults. Then one node dies, and other nodes store hints for it. All nodes are stopped and restarted with a new nodes

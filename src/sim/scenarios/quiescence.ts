@@ -1,7 +1,7 @@
 /**
  * Waits until a cluster is quiescent after fault injection. Every node must be running, see all other nodes as up, and be
  * authoritative for its partitions. Replicas must hold the same versions, and no hint, Paxos
- * promise or unused B+tree page may be left. If the tombstone GC watermarks ("floors") advance fast in this run, they must also have passed
+ * promise or unused B+tree page may be left. If the floors advance fast in this run, they must also have passed
  * the last write.
  */
 

@@ -9,7 +9,7 @@
  * none of those writes may be lost. Still others transfer amounts between the keys of a key group. In many runs, existing keys are also
  * migrated into a new key group.
  *
- * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone GC watermark
+ * At the end no membership change may be in progress, every record must be on its replicas and nowhere else, and the tombstone GC watermark
  * must have passed the last write. Each version of the cluster record must have had the same content on all
  * nodes.
  */
@@ -348,7 +348,7 @@ class MembershipOperator {
         // Retry, because these failures are transient:
         //
         // - A paused member may not know yet that it was removed.
-        // - A change that was staged earlier (`wish`) may take effect late.
+        // - A change that was staged earlier may take effect late.
         // - A node that has restarted with another release does not reply to requests from before the restart.
         if (attempt === 5) throw error;
         await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
@@ -502,7 +502,7 @@ class MembershipOperator {
   async #replaceOrRemove(coordinator: SimNode, id: NodeId): Promise<void> {
     const { nodes } = this.#cluster;
     const { n, r, w } = this.#plan.quorum;
-    // A removed member counts as a lost replica until it has handed over its records. The handover needs all owners of those records to be
+    // A removed member counts as a lost replica until it has handed over its records. The handover needs all replicas of those records to be
     // up.
     const hasAllReplicas =
       this.#deadIds.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);

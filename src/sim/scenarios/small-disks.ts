@@ -88,7 +88,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     errors.push('a node did not start', ...cluster.failedStarts);
   const describeState = ({ store }: SimNode): string =>
     `${store?.status().state}, doubt ${store?.status().lossReason}`;
-  // Also wait for `lossReason` (the store may lack data) to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
+  // Also wait for `lossReason` to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
   // Until it does, its "not found" does not count toward a read quorum.
   const hasRecovered = (): boolean =>
     cluster.nodes.every((node) => describeState(node) === 'open, doubt false');

@@ -1,6 +1,6 @@
 /**
- * Scenario: tombstones are purged, but deleted keys are never resurrected. Clients put, delete and let values expire while the tombstone GC
- * watermark (the "floor") advances every `floorMs`. Nodes crash and networks fail. One node is isolated for 100 times `floorMs`. It
+ * Scenario: tombstones are purged, but deleted keys are never resurrected. Clients put, delete and let values expire while the floor advances
+ * every `floorMs`. Nodes crash and networks fail. One node is isolated for 100 times `floorMs`. It
  * rejoins with its current disk or, if the quorum tolerates a lost disk, with an old snapshot of its disk.
  *
  * At the end, all faults are healed and the watermark passes the last write. Then every key is read, and the disks are searched for traces

@@ -1,5 +1,5 @@
 /**
- * The atomic update commands of stories (scripted failure scenarios): `add`, `cas` and `lock`. Each runs by consensus among the key's
+ * The atomic update commands of stories: `add`, `cas` and `lock`. Each runs by consensus among the key's
  * replicas, like a request from a real client.
  */
 

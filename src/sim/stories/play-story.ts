@@ -1,6 +1,5 @@
 /**
- * Runs a story on a simulated cluster of real nodes, and records the output of every command. A story is a scripted failure scenario whose
- * file also contains the expected output.
+ * Runs a story on a simulated cluster of real nodes, and records the output of every command.
  *
  * A story runs deterministically from one seed, so its output is the same each time. Call `playStory` from a macrotask.
  */

@@ -1,5 +1,5 @@
 /**
- * The eviction cutoff of each cache that a store knows. A cache is a key prefix whose keys may be evicted. A version is evicted if
+ * The eviction cutoff of each cache that a store knows. A version is evicted if
  * its timestamp is at or before the cutoff (docs/decisions/0044-a-cache-evicts-by-a-single-cutoff-timestamp.md).
  *
  * A cutoff never decreases. It is kept even after its cache is removed from the settings, since another node may return with an old disk
@@ -49,12 +49,12 @@ export class CacheCutoffs {
     return this.#caches.map(({ label }) => label);
   }
 
-  /** The prefixes with these names. */
+  /** The prefixes with these labels. */
   prefixesForLabels(labels: readonly string[]): readonly Uint8Array[] {
     return this.#caches.flatMap(({ label, bytes }) => (labels.includes(label) ? [bytes] : []));
   }
 
-  /** The name of the longest known prefix that matches a key; empty if none matches. */
+  /** The label of the longest known prefix that matches a key; empty if none matches. */
   cacheLabel(key: KeyBytes): string {
     // Internal keys, such as the key that stores Redis function libraries, are never evicted.
     for (const { bytes, label } of this.#caches)
@@ -63,14 +63,14 @@ export class CacheCutoffs {
   }
 
   /**
-   * The names of a cache's prefix and of all longer prefixes that start with it, except those marked `isApart`. Empty for an unknown cache.
+   * The labels of a cache's prefix and of all longer prefixes that start with it, except those marked `isApart`. Empty for an unknown cache.
    */
   nestedLabels(prefix: string): readonly string[] {
     const nested = this.#caches.filter((cache) => cache.prefix.startsWith(prefix) && cache.isApart !== true);
     return nested.some((cache) => cache.prefix === prefix) ? nested.map(({ label }) => label) : [];
   }
 
-  /** The cutoff for the prefix with this name; negative if there is none. */
+  /** The cutoff for the prefix with this label; negative if there is none. */
   cutoffForLabel(label: string): number {
     return this.#cutoffsMs.get(label) ?? noCutoff;
   }

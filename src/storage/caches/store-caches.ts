@@ -102,7 +102,7 @@ export class StoreCaches {
   #saveQueue: Promise<unknown> = Promise.resolve();
   #measureQueue: Promise<unknown> = Promise.resolve();
   #labelTask: Promise<void> | undefined;
-  /** The names of the prefixes whose keys have all been labelled in the index. */
+  /** The labels of the prefixes whose keys have all been labelled in the index. */
   #completeLabels: ReadonlySet<string> = new Set();
   /** The tokens of keys that could not be labelled because they were unreadable. */
   #unlabelledTokens: Token[] = [];

@@ -2,8 +2,7 @@
  * Raises the tombstone floors of partitions, and purges the versions below them.
  *
  * A version is collectable if it is a
- * tombstone below the floor, or a value whose expiry time the floor has passed. To purge a version is to remove it from the
- * index.
+ * tombstone below the floor, or a value whose expiry time the floor has passed.
  *
  * The order of these steps makes a raise crash-safe:
  *
@@ -125,7 +124,7 @@ interface SweepOptions {
 }
 
 /**
- * Purges the collectable versions: tombstones below the floor, and values whose expiry time the floor has passed.
+ * Purges the collectable versions.
  *
  * Purging a version removes its index slot. Its log entry stays until compaction has removed all older versions of the key. A sweep visits
  * only the blocks of the index that may contain collectable versions (index/block-times.ts).

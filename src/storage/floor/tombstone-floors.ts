@@ -110,9 +110,9 @@ export class TombstoneFloors {
   /**
    * Decides whether to store a record that would change the store. Records above the floor are always stored. At or below the floor:
    *
-   * - If the key is absent and the record is purgeable (a tombstone or an expired value), returns `forgotten`. The key reads as absent
+   * - If the key is absent and the record is purgeable (a tombstone or an expired value), returns `purged`. The key reads as absent
    *   either way.
-   * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if it comes from a former replica.
+   * - A record that is not purgeable is stored if the node is not authoritative for the partition, or if it comes from a former replica.
    * - For any other record, throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
   admit(record: StoredRecord, isStored: boolean, path: MergePath): 'stored' | 'purged' {

@@ -1,5 +1,5 @@
 /**
- * A dictionary of branches, with a key count for each. A branch is a key's top-level prefix, such as `cart/` (core/keys/key-branch.ts). The
+ * A dictionary of branches, with a key count for each. The
  * dictionary lets prefix scans skip keys without reading them. Each record that the node stores as a replica has a 16-bit branch ordinal in
  * its index slot:
  *

@@ -3,15 +3,15 @@
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter
  *   4 checksum     5 segment ordinal << 16 | actor ordinal          6 offset
- *   7 bit 31 occupied, 30 tombstone, 29 expires, 28 damaged, 27 agreed, 26..0 length
+ *   7 bit 31 occupied, 30 tombstone, 29 expires, 28 corrupt, 27 consensus, 26..0 length
  *   8 expiry >>> 16                9 (expiry & 0xffff) << 16 | branch ordinal (branch-table.ts)
  *
  * Checkpoints of format 2 have the first eight words only. The expiry of such a slot is 0 until its record has been read.
  *
- * `isConsensus` marks a version written through consensus. A write intent (a transaction's provisional write, core/record/write-intent.ts) is
+ * A write intent (core/record/write-intent.ts) is
  * always `isConsensus` and never expires. It is encoded by setting bits 30, 29 and 27 together, a combination that no other version uses.
  *
- * Positions (`at`) are word offsets, not slot numbers. `partition-index.ts` describes how slots are ordered by token and
+ * Positions (`slotStart`) are word offsets, not slot numbers. `partition-index.ts` describes how slots are ordered by token and
  * searched.
  */
 
@@ -23,12 +23,12 @@ import type { RunningHash } from '../../core/merkle/range-hash.ts';
 export interface SlotEntry {
   readonly tokenHigh: number;
   readonly tokenLow: number;
-  /** The timestamp of the version. Together with the actor (its writer), it identifies the version. */
+  /** The timestamp of the version. Together with the actor, it identifies the version. */
   readonly wallMs: number;
   readonly counter: number;
   /** The version's CRC-32. */
   readonly checksum: number;
-  /** 16-bit ordinals into the table of actors (writers) and the table of log segments. */
+  /** 16-bit ordinals into the table of actors and the table of log segments. */
   readonly actorOrdinal: number;
   readonly segmentOrdinal: number;
   /** The log entry's offset in its segment, and its length. The length is below 2^27. */
@@ -323,7 +323,7 @@ export function findMatchingSlot(
 }
 
 /**
- * The lowest tombstone GC watermark at which a slot's version may be purged (core/floor/tombstone-floor.ts). It is `Infinity` for an empty slot, a
+ * The lowest tombstone floor at which a slot's version may be purged (core/floor/tombstone-floor.ts). It is `Infinity` for an empty slot, a
  * write intent, or a value without an expiry.
  */
 export function minPurgeFloorMs(words: Uint32Array, slotStart: number): number {

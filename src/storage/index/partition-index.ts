@@ -1,6 +1,6 @@
 /**
  * The index of one partition, or of the hints for one target node. It maps a token to the newest version of the key. Each slot
- * stores the version's location in the log, and the fields needed for merges, digests and the Merkle tree.
+ * stores the version's location in the log, and the fields needed for merges, fingerprints and the Merkle tree.
  *
  * The table uses ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. A
  * token's *home* slot is found by scaling the token's position in the partition to the table's capacity. So a larger token never has an
@@ -229,7 +229,7 @@ export class PartitionIndex {
     this.#words[slotStart + 6] = location.offset;
   }
 
-  /** Changes only an entry's actor (writer) ordinal, which also identifies the cache that the key belongs to. */
+  /** Changes only an entry's actor ordinal, which also identifies the cache that the key belongs to. */
   setActor(slot: number, actorOrdinal: number): void {
     const slotStart = this.#occupiedOffset(slot);
     this.#words[slotStart + 5] = (this.#word(slotStart + 5) & 0xffff_0000) | actorOrdinal;
@@ -331,7 +331,7 @@ export class PartitionIndex {
     return { hash: subtractHashes(this.#hash, laterHash), slotsVisited };
   }
 
-  /** The first slot in [`from`, `to`) that may be purgeable at the tombstone GC watermark `floorMs`; `to` if there is none. */
+  /** The first slot in [`from`, `to`) that may be purgeable at the floor `floorMs`; `to` if there is none. */
   findCollectable(from: number, to: number, floorMs: number): number {
     return this.#blocks?.findCollectable(this.#words, from, to, floorMs) ?? from;
   }
@@ -413,7 +413,7 @@ export class PartitionIndex {
     return (this.#slotWord(slot, flagsWord) & consensusFlag) !== 0;
   }
 
-  /** Whether the version is a write intent: a provisional write whose value depends on the outcome of its transaction. */
+  /** Whether the version is a write intent. */
   isIntentAt(slot: number): boolean {
     return isIntentSlot(this.#slotWord(slot, flagsWord));
   }

@@ -132,7 +132,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return batchOffset;
   }
 
-  /** Copies consecutive encoded entries (a "run"), and returns their offset in the batch. `checksum` is the run's checksum, if known. */
+  /** Copies a run, and returns their offset in the batch. `checksum` is the run's checksum, if known. */
   appendRun(run: ByteRange, count: number, checksum?: number): number {
     const batchOffset = this.bytes;
     const length = run.end - run.start;
@@ -208,7 +208,7 @@ export interface RunOverflow<Entry, Rows> {
 }
 
 /**
- * Copies selected entries of a run (consecutive encoded entries) into a batch. If the entries exceed the size of a log segment, they are
+ * Copies selected entries of a run into a batch. If the entries exceed the size of a log segment, they are
  * split over several batches. Adjacent entries are copied together.
  *
  * An entry's offset is known before the entry is copied, because nothing else is appended to the batch in the meantime.

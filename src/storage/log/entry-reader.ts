@@ -104,7 +104,7 @@ export class EntryReader {
 
   /**
    * Reads the expiry time of the record at `location`; undefined if the record is unreadable. A large record is not verified, because reading
-   * all of it would block the merge that needs the expiry time. Client reads use `record`, which always verifies.
+   * all of it would block the merge that needs the expiry time. Client reads use `readRecord`, which always verifies.
    */
   readExpirySync(location: EntryLocation, nameLength: number): number | undefined {
     const { segment, offset, length } = location;
@@ -145,7 +145,7 @@ export class EntryReader {
   }
 
   /**
-   * Like `record`, but synchronous, for entries up to `storageLimits.synchronousReadBytesMax`. The returned record's `source` contains only
+   * Like `readRecord`, but synchronous, for entries up to `storageLimits.synchronousReadBytesMax`. The returned record's `source` contains only
    * this entry.
    */
   readRecordSync(location: EntryLocation, nameLength: number): StoredRecord {
@@ -169,7 +169,7 @@ export class EntryReader {
 
   /**
    * Decodes an entry that was fetched in a bulk read; undefined if its checksum does not match. Does not call `onCorruption`, because the
-   * caller then rereads the entry with `record`, which reports the corruption.
+   * caller then rereads the entry with `readRecord`, which reports the corruption.
    */
   decodeIfIntact(bytes: Uint8Array, nameLength: number): StoredRecord | undefined {
     return this.#isIntact(bytes) ? this.#decode(bytes, nameLength) : undefined;

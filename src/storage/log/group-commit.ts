@@ -94,7 +94,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends the entries that `select` selects from `run` (consecutive encoded entries). The entries go to the end of the queue, so that
+   * Appends the entries that `select` selects from `run`. The entries go to the end of the queue, so that
    * they overtake no other entry. Throws `OVERLOADED` like `append`.
    *
    * Returns false, and does nothing, if the last queued batch is large and small entries should overtake it. However, a run with B+tree

@@ -39,7 +39,7 @@ export interface SegmentReadOptions {
 }
 
 /**
- * Yields all entries in log order. Lets the event loop run between parts, so that client requests are not delayed. Sets `segment.damaged`
+ * Yields all entries in log order. Lets the event loop run between parts, so that client requests are not delayed. Sets `segment.isCorrupt`
  * if the segment is corrupt.
  */
 export function readEntryChunks(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {

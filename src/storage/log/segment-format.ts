@@ -85,7 +85,7 @@ export interface EntryView {
   readonly payloadStart: number;
 }
 
-/** A log entry that removes, from this store only, every version of a key up to and including the version id `dot`. */
+/** A log entry that removes, from this store only, every version of a key up to and including `dot`. */
 export interface Drop {
   readonly key: Uint8Array;
   readonly dot: Dot;

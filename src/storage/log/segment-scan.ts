@@ -1,9 +1,6 @@
 /**
  * Scans a log segment batch by batch, and separates valid data from corruption and torn writes.
  *
- * The batch mark is a random number that identifies a segment and starts each of its batches. A "sequence" is a log sequence number: the
- * count of entries appended before a given point.
- *
  * A batch is valid if its mark, sequence and checksum are correct. After an invalid batch, the scan searches for the next valid batch and
  * reports the bytes in between as corrupt. Entries in that range are still recovered if their own checksum is correct. In a recycled file
  * they are not recovered, because they could be left over from the segment that previously used the file.

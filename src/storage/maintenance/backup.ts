@@ -3,7 +3,7 @@
  *
  * The last segment is copied byte for byte, because both the original and the backup may still be appended to. The `beforeFinish` hook lets
  * the backups of several nodes end at the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new
- * writer (actor) id and can't reuse a version id.
+ * actor id and can't reuse a version id.
  */
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
@@ -41,7 +41,7 @@ export interface BackupOptions {
 export async function copyStore(options: BackupOptions): Promise<void> {
   const { disk, path, segments, checkpointNumber, checksum, beforeFinish } = options;
   await checkTarget(disk, path);
-  // Capture the tombstone GC watermarks first. Later values might exceed the timestamps of records that the backup lacks.
+  // Capture the tombstone floors first. Later values might exceed the timestamps of records that the backup lacks.
   const floors = options.floors.range.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cutoffs.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);

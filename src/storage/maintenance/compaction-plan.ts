@@ -1,7 +1,7 @@
 /**
  * Decides which log segments to compact next. Performs no I/O.
  *
- * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index.
+ * A "collected" entry is a tombstone or expired value that garbage collection has removed from the index.
  *
  * Compaction rewrites a "run" of adjacent segments into one file, which preserves the log order. A rewrite is worthwhile if it keeps less
  * than half of the run, because it then frees more bytes than it writes. It is also worthwhile if it merges many small segments, such as
@@ -10,7 +10,7 @@
  * Compaction waits until there are a few segments' worth of dead bytes (like Bitcask's merge triggers). If clients keep overwriting the
  * same keys, most entries are dead by then and never have to be copied.
  *
- * Forgotten entries must stay in the log as long as an older segment may hold the versions that they superseded. Once forgotten entries
+ * Collected entries must stay in the log as long as an older segment may hold the versions that they superseded. Once collected entries
  * make up a tenth of the log, segments are rewritten, oldest first, until those entries can be removed.
  */
 
@@ -23,7 +23,7 @@ export interface CompactionCandidate {
   /** An estimate of the live bytes that compaction frees by dropping expired values (expired-bytes-estimator.ts). Defaults to 0. */
   readonly expiredBytes?: number;
   readonly dropBytes: number;
-  /** Bytes of forgotten entries. */
+  /** Bytes of collected entries. */
   readonly collectedBytes: number;
   /** No log entry before this sequence supersedes a version in this segment. */
   readonly cleanSequence: number;
@@ -43,7 +43,7 @@ export interface CompactionRun {
   readonly to: number;
   /** Whether drops must be kept, because an older segment may hold the entries that they removed. */
   readonly keepsDrops: boolean;
-  /** Forgotten entries before this sequence may be removed, because no older segment holds the versions that they superseded. */
+  /** Collected entries before this sequence may be removed, because no older segment holds the versions that they superseded. */
   readonly cleanSequence: number;
 }
 
@@ -51,7 +51,7 @@ export interface CompactionLimits {
   readonly segmentBytesMax: number;
   /** Minimum number of dead bytes, over all segments, before compaction starts to reclaim them. */
   readonly deadBytesMin: number;
-  /** Whether too many replaced files await deletion. If so, no segment is rewritten just to remove forgotten entries. */
+  /** Whether too many replaced files await deletion. If so, no segment is rewritten just to remove collected entries. */
   readonly isLowOnSpace?: boolean;
 }
 
@@ -67,7 +67,7 @@ const overheadBytes = 128;
 const retainedWeight = 4;
 /** A segment is left out of a mostly dead run if more than this fraction of the segment would be kept. */
 const segmentRetainedRatioMax = 0.75;
-/** When forgotten entries exceed this fraction of the log, old segments are rewritten so that those entries can be removed. */
+/** When collected entries exceed this fraction of the log, old segments are rewritten so that those entries can be removed. */
 const collectedRatioMax = 0.1;
 /** Minimum number of small adjacent segments to merge. Their total size must not exceed half the maximum segment size. */
 const smallSegmentsMin = 8;
@@ -191,7 +191,7 @@ function findSmallRun(segments: readonly CompactionCandidate[], bytesMax: number
 }
 
 /**
- * If forgotten entries take up too much of the log, picks the oldest segment that must be rewritten so that those entries can be removed.
+ * If collected entries take up too much of the log, picks the oldest segment that must be rewritten so that those entries can be removed.
  */
 function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun | undefined {
   const firstIneligible = segments.findIndex((segment) => !segment.isEligible);
@@ -201,7 +201,7 @@ function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun |
   if (collectedBytes <= bytes * collectedRatioMax) return undefined;
   const last = eligibleSegments.findLastIndex((segment) => segment.collectedBytes > 0);
   const endSequence = eligibleSegments[last]?.endSequence ?? 0;
-  // Forgotten entries after this sequence can't be removed until the next checkpoint.
+  // Collected entries after this sequence can't be removed until the next checkpoint.
   let cleanSequence = Number.MAX_SAFE_INTEGER;
   for (const [position, segment] of eligibleSegments.slice(0, last + 1).entries()) {
     if (segment.isPending) {
@@ -215,7 +215,7 @@ function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun |
   return undefined;
 }
 
-/** Builds a run. The segments before the run determine which drops and forgotten entries must be kept. */
+/** Builds a run. The segments before the run determine which drops and collected entries must be kept. */
 export function createRun(segments: readonly CompactionCandidate[], from: number, to: number): CompactionRun {
   return {
     from,

@@ -2,7 +2,7 @@
  * Compacts a "run" of adjacent log segments into one output file, which holds only the entries that are still needed.
  *
  * Compaction copies the live entries (those that the index points to) byte for byte, except that it replaces long-expired versions
- * with stubs (core/record/expired-stub.ts). It also keeps drops and forgotten entries for as long as an
+ * with stubs (core/record/expired-stub.ts). It also keeps drops and collected entries for as long as an
  * older segment may hold the versions that those entries removed. Otherwise a replay would resurrect those versions.
  *
  * The log is fsynced before the output is renamed into place, so that a newer version is durable before the entry that it replaces
@@ -128,7 +128,7 @@ class Compaction {
       const segment = new Segment({ ...header, file, end: output.end });
       index.segments.add(segment);
       await this.#replace(segment);
-      // Some entries were forgotten after they had been copied, so the output contains them too.
+      // Some entries were collected after they had been copied, so the output contains them too.
       const purgedBytes = sumCollectedBytes(run) - initialCollectedBytes;
       const deadCopiedBytes = this.#movedBytes - segment.liveBytes;
       segment.collectedBytes += this.#collectedBytes + Math.min(purgedBytes, deadCopiedBytes);
@@ -149,7 +149,7 @@ class Compaction {
     const liveOffsets = await this.#findLiveOffsets();
     for (const [position, segment] of run.entries()) {
       const isNeededForReplay = this.#isNeededForReplay(position);
-      // Check again that the segment is sparse. An entry that was forgotten during the index scan is missing from `liveOffsets`, but may have to
+      // Check again that the segment is sparse. An entry that was collected during the index scan is missing from `liveOffsets`, but may have to
       // be kept.
       const offsets = this.#isSparse(position) ? liveOffsets.get(segment) : undefined;
       const chunks =
@@ -266,7 +266,7 @@ class Compaction {
 
   /**
    * Whether a dead entry must be kept, because otherwise a replay could resurrect the version that the entry superseded. This applies only
-   * to forgotten entries, and to drops of records that this node holds as a replica.
+   * to collected entries, and to drops of records that this node holds as a replica.
    */
   #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
     if (entry.spaceName !== '') return false;
@@ -324,7 +324,7 @@ class Compaction {
     for (const source of run) index.segments.remove(source);
   }
 
-  /** Points one batch of index slots to the output segment, starting at move number `firstMove`. */
+  /** Points one batch of index slots to the output segment, starting at `firstMove`. */
   #relocateSlots(firstMove: number, segment: Segment): void {
     const { index, run } = this.#options;
     const end = Math.min(firstMove + storageLimits.compactionSlotsPerTick, this.#moves.count);
@@ -361,7 +361,7 @@ function sumCollectedBytes(run: readonly Segment[]): number {
   return run.reduce((sum, segment) => sum + segment.collectedBytes, 0);
 }
 
-/** An entry that was copied from offset `sourceOffset` of an input segment to offset `outputOffset` of the output. */
+/** An entry that was copied from `sourceOffset` of an input segment to `outputOffset` of the output. */
 interface Move {
   readonly token: Token;
   /** Position of the input segment in the run. The next field, `space`, is the position of the key space in `Compaction.#spaces`. */

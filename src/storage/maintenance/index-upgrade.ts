@@ -1,6 +1,5 @@
 /**
- * Fills in index slots that were loaded from a format 2 checkpoint. That format stores neither the expiry nor the top-level key prefix
- * ("branch").
+ * Fills in index slots that were loaded from a format 2 checkpoint. That format stores neither the expiry nor the top-level key prefix.
  *
  * The upgrade reads the key of each such slot once, in the background, using a limited fraction of event loop time. Meanwhile the store
  * serves requests, and reads the missing keys and expiries from the log on demand. The upgrade does not start until checkpoints may be

@@ -3,14 +3,14 @@
  *
  * The file holds:
  *
- * - The latest agreed cluster record. As long as the nodes file defines the membership, the record is stored without its members (`head`).
+ * - The latest chosen cluster record. As long as the nodes file defines the membership, the record is stored without its members (`head`).
  * - The node's Paxos vote on the next record. If a vote were lost, two different records could be chosen for the same version.
- * - The partitions for which the node vouches, provided that its store has lost no data. After a membership change, the node may own new
- *   partitions whose data is still on other nodes. It must not vouch for those partitions until it has fetched that data, even across a
+ * - The partitions for which the node is authoritative, provided that its store has lost no data. After a membership change, the node may own new
+ *   partitions whose data is still on other nodes. It must not be authoritative for those partitions until it has fetched that data, even across a
  *   restart.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
- * These fields are updated atomically, since the cluster record determines the partitions for which the node vouches.
+ * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"vouched":"0-84,90","record":{…},"promised":{…},"ballot":{…},"accepted":{…}}}
  *   {"format":2,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"level":2}}}
@@ -96,7 +96,7 @@ export class ClusterFile {
   }
 
   /**
-   * The saved state; undefined in a new data directory. If the file was corrupt, the node vouches for no partition, so all partitions are
+   * The saved state; undefined in a new data directory. If the file was corrupt, the node is authoritative for no partition, so all partitions are
    * compared with the other replicas again.
    */
   get state(): ClusterState | undefined {

@@ -1,6 +1,6 @@
 /**
- * `known-peers.json`: the latest known incarnation and log length of every other member. A node's incarnation increases each time
- * it starts. This file lets a node detect a peer that restarts on an empty disk or on an old copy of its disk.
+ * `known-peers.json`: the latest known incarnation and log length of every other member.
+ * This file lets a node detect a peer that restarts on an empty disk or on an old copy of its disk.
  *
  * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `persist` before the first frame. A
  * peer acknowledges a write only over such a connection, or after other nodes have acknowledged it. So a node that relies on an
@@ -19,7 +19,7 @@
  *
  * A node that was removed from the nodes file misses all later writes, including deletes. So it is marked as removed, by recording a log
  * length greater than that of any real log. If it is added again, it is treated like a node with a rolled-back disk, and must resync under
- * a new writer id (actor).
+ * a new actor id.
  *
  * If this file is corrupt, the node resets the file and logs an error. The only consequence is that a rolled-back disk may go undetected.
  *

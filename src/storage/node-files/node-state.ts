@@ -1,8 +1,8 @@
 /**
  * `node-state.json`: a small file with the identity and clock state that a node needs before it contacts its peers.
  *
- * The file binds the data directory to one node of one cluster. It also holds the values that must never decrease: the incarnation (the
- * number of starts) and the upper bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the
+ * The file binds the data directory to one node of one cluster. It also holds the values that must never decrease: the incarnation
+ * and the upper bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the
  * directory), so a crash leaves either the old or the new content. A corrupt file is an error and is never treated as a first start,
  * because a node that has lost its identity could issue the same version id twice.
  *
@@ -27,7 +27,7 @@ export interface NodeState {
   readonly clusterName: string;
   readonly partitions: number;
   /**
-   * A random id that is chosen when the data directory is created. It is part of the writer id (actor) in every version that this node
+   * A random id that is chosen when the data directory is created. It is part of the actor id in every version that this node
    * writes.
    */
   readonly generation: string;

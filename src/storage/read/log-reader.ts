@@ -125,8 +125,8 @@ export class LogReader {
   }
 
   /**
-   * The digest of a key's version, for merging. Rejects with `RECORD_CORRUPT` if the version can't be read. If the entry is marked as
-   * corrupt, it is read again. Without this retry, one transient disk error would make the digest unavailable until a client read the whole
+   * The fingerprint of a key's version, for merging. Rejects with `RECORD_CORRUPT` if the version can't be read. If the entry is marked as
+   * corrupt, it is read again. Without this retry, one transient disk error would make the fingerprint unavailable until a client read the whole
    * record.
    */
   fingerprint(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<VersionFingerprint | undefined> {

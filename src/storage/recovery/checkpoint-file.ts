@@ -11,8 +11,6 @@
  * head, and some later entries. Replay is idempotent, so applying those later entries again is harmless. Actors, branches and segments come
  * last, so that they include every ordinal that an index slot refers to. A checkpoint only saves time: if it is inconsistent, the index is
  * rebuilt from the log.
- *
- * A "branch" is a top-level key prefix, which prefix scans use as a filter.
  */
 
 import { freeBytes } from '../../core/bytes/byte-pool.ts';

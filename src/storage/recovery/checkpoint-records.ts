@@ -13,7 +13,7 @@
  *           13  u24  zero               16       space name, slots (index-slot.ts, 40 bytes each; 32 in format 2)
  *   actor    0  u8   length              1       name; actors are stored in ordinal order, from 0
  *   branch   0  u8   length              1       name; stored in ordinal order; absent in format 2
- *   segment  0  u16  ordinal             2  u8   flags: 1 sealed, 2 may hold hints, 4 damaged
+ *   segment  0  u16  ordinal             2  u8   flags: 1 sealed, 2 may hold hints, 4 corrupt
  *            3  u8   file name length    4  u32  batch mark
  *            8  u48  sequence           14  u48  end of its last batch
  *           20  u48  live bytes         26  u48  bytes of drops

@@ -236,7 +236,7 @@ export async function openSegment(
   const size = await file.size();
   const header = await readHeader(file, size, checksum);
   const validHeader = header !== undefined && matchesName(header, name) ? header : undefined;
-  // A checkpoint stores 0 if the segment's batch mark (the random id in its batch headers) is unknown.
+  // A checkpoint stores 0 if the segment's batch mark is unknown.
   const checkpointBatchMark =
     checkpointEntry === undefined || checkpointEntry.batchMark === 0 ? undefined : checkpointEntry.batchMark;
   const segment = new Segment({

@@ -1,5 +1,5 @@
 /**
- * Removes "strays": versions that are older than the floor and that no other replica still has.
+ * Removes strays.
  *
  * For each stray, a removal entry is appended to the log, so that a log replay also removes the stray. The removal entry stays in the log
  * while an older segment may hold the stray. Unreadable versions are not removed here; they are repaired from other replicas.

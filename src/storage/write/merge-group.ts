@@ -1,5 +1,5 @@
 /**
- * Delivers the outcomes of merges (writes to the store) to their callers. `SingleMerge` serves a single merge, and `MergeGroup` serves
+ * Delivers the outcomes of merges to their callers. `SingleMerge` serves a single merge, and `MergeGroup` serves
  * several merges that share one `Promise`.
  */
 
@@ -36,7 +36,7 @@ export class MergeGroup implements MergeWaiter {
     this.markChanged(1);
   }
 
-  /** Marks `count` more merges as finished, without changing their recorded outcome (`markChanged` by default). */
+  /** Marks `count` more merges as finished, without changing their recorded outcome (`changed` by default). */
   markChanged(count: number): void {
     this.#pendingCount -= count;
     if (this.#pendingCount === 0) this.#resolve(this.#outcomes);

@@ -43,7 +43,7 @@ export async function replaceCorrupt(
   const slot = findCorruptSlot(table, corrupt);
   if (slot < 0 || index.recoveries !== corrupt.recoveries) return false;
   const floorMs = floors.tokenFloor(token);
-  // A tombstone or expired value below the GC watermark reads like an absent key, so it need not be restored.
+  // A tombstone or expired value below the floor reads like an absent key, so it need not be restored.
   const candidates = records.filter(
     (record) => compareTokens(record.token, token) === 0 && !isCollectable(record.version, floorMs),
   );

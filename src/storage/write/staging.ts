@@ -219,7 +219,7 @@ export class StagedRows {
     return this.#runs;
   }
 
-  /** The run to which the row at offset `rowStart` belongs. */
+  /** The run to which the row at `rowStart` belongs. */
   runAt(rowStart: number): StagedRun | undefined {
     return this.#runs[this.words[rowStart + 13] ?? outOfRange()];
   }

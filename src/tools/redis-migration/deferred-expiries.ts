@@ -2,9 +2,9 @@
  * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. A key's expiry time in the file may have long passed, but
  * later commands may still depend on the key, for example to extend a session or increment a counter.
  *
- * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. A held expiry is still an
+ * To defer an expiry, the import moves it far into the future, and moves it back after the last command. A deferred expiry is still an
  * ordinary expiry, so `RENAME`, `PERSIST` and other commands handle it correctly. It also survives an interrupted import. All expiries of
- * hash fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
+ * hash fields are deferred, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
  */
 
 import { toKeyword } from '../../frontends/redis/command/command-args.ts';
@@ -13,10 +13,10 @@ import { fieldArgs, groupByExpiry } from './field-args.ts';
 import type { RedisReply, Arg } from './resp.ts';
 import { isStorable, encodeKeyId, type RedisKey } from './store-keys.ts';
 
-/** How far a held expiry is moved: a thousand years, which is beyond any expiry that an application sets. */
+/** How far a deferred expiry is moved: a thousand years, which is beyond any expiry that an application sets. */
 const deferralMs = 1_000 * 365 * 24 * 3_600_000;
 /**
- * A key's expiry is held only if it is less than this far in the future. Most imports finish before a more distant expiry, so holding it
+ * A key's expiry is deferred only if it is less than this far in the future. Most imports finish before a more distant expiry, so deferring it
  * would only cost extra commands.
  */
 const deferWithinMs = 3_600_000;
@@ -26,9 +26,9 @@ const fieldsPerScan = 1_000;
 type Send = (database: number, ...args: readonly Arg[]) => Promise<RedisReply>;
 
 export class DeferredExpiries {
-  /** Keys that may have a held expiry, indexed by `encodeKeyId`. */
+  /** Keys that may have a deferred expiry, indexed by `encodeKeyId`. */
   readonly #keys = new Map<string, RedisKey>();
-  /** Keys that may have fields with a held expiry. */
+  /** Keys that may have fields with a deferred expiry. */
   readonly #hashes = new Map<string, RedisKey>();
   #hasCommands = false;
 
@@ -36,7 +36,7 @@ export class DeferredExpiries {
     return this.#keys.size + this.#hashes.size === 0;
   }
 
-  /** The expiry to store for a key from an RDB snapshot. The expiry is held only if an earlier pass over the file found AOF commands. */
+  /** The expiry to store for a key from an RDB snapshot. The expiry is deferred only if an earlier pass over the file found AOF commands. */
   deferKeyExpiry(key: RedisKey, expiresAtMs: number): number {
     return this.#hasCommands ? this.#defer(key, expiresAtMs) : expiresAtMs;
   }
@@ -46,7 +46,7 @@ export class DeferredExpiries {
     return this.#hasCommands ? this.#deferField(key, expiresAtMs) : expiresAtMs;
   }
 
-  /** Returns the command to send, with its expiry time moved if that expiry must be held. */
+  /** Returns the command to send, with its expiry time moved if that expiry must be deferred. */
   rewriteCommand(args: readonly Buffer[], database: number): readonly Buffer[] {
     this.#hasCommands = true;
     const [, key] = args;
@@ -77,7 +77,7 @@ export class DeferredExpiries {
   }
 
   /**
-   * Returns the expiry time to store. Once a key's expiry has been held, all expiries set on it afterwards are held too, so that `GT` and
+   * Returns the expiry time to store. Once a key's expiry has been deferred, all expiries set on it afterwards are deferred too, so that `GT` and
    * `LT` compare two moved times.
    */
   #defer(key: RedisKey, expiresAtMs: number): number {

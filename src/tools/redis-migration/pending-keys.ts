@@ -55,7 +55,7 @@ export class PendingKeys {
     this.#merge({ name: encodeKeyId(key), key, elements, position, queuedAtMs: performance.now() });
   }
 
-  /** Dequeues the next key that is ready to be copied. The caller must then call `done` or `requeue`. */
+  /** Dequeues the next key that is ready to be copied. The caller must then call `markCopied` or `requeue`. */
   take(nowMs: number): PendingKey | undefined {
     for (const pending of this.#queued.values()) {
       const { name } = pending;

@@ -27,7 +27,7 @@ import type { ReplyRecorder } from '../kv/reply-recorder.ts';
 export interface PipelineLimits {
   /** Maximum unfinished requests per connection. A request counts from when it starts until its reply is flushed. */
   readonly pipelineMax: number;
-  /** Maximum held (queued) requests per connection. */
+  /** Maximum queued requests per connection. */
   readonly queuedMax: number;
   readonly outputBytesMax: number;
   /** Maximum running and held requests across all connections. */

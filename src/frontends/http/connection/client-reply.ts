@@ -18,8 +18,8 @@ import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { ServerResponse } from './node-http.ts';
 
 /**
- * The phase of a request and its reply. `held`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket,
- * but not flushed. `onReplyClosed`: flushed, or the connection has closed.
+ * The phase of a request and its reply. `queued`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket,
+ * but not flushed. `closed`: flushed, or the connection has closed.
  */
 export type ReplyPhase = 'queued' | 'running' | 'answered' | 'closed';
 

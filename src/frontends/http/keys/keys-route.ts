@@ -1,7 +1,7 @@
 /**
  * `GET /keys`: lists the keys of the cluster, a page at a time, in hash order.
  *
- * Like a read, a page needs R replicas of each partition that it covers. Its `cursor` is the token (key hash) at which the next page
+ * Like a read, a page needs R replicas of each partition that it covers. Its `cursor` is the token at which the next page
  * begins. The keys of a key group share a token, so if a page ends inside a group, the cursor also holds the last listed key. A cursor
  * needs no server state, so it is valid on every node and never expires.
  *

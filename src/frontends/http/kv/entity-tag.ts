@@ -1,5 +1,5 @@
 /**
- * Converts a version id (dot) to an HTTP entity tag (RFC 9110, §8.8.3) and back.
+ * Converts a version id to an HTTP entity tag (RFC 9110, §8.8.3) and back.
  *
  * The tag is strong: a version id identifies exactly one version, and a version's bytes never change. If a write sends a tag back as
  * `X-Causal-Context`, the write wins over that version.

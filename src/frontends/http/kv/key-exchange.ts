@@ -44,7 +44,7 @@ export interface IncomingBody {
 export interface KeyExchange {
   /** The authenticated user; undefined if authentication is disabled. */
   user?: User | undefined;
-  /** The key's ring token (its hash), cached so that it is computed only once. */
+  /** The key's ring token, cached so that it is computed only once. */
   token?: Token | undefined;
   /** The trace span, if the request is traced. */
   readonly span?: Span | undefined;

@@ -38,7 +38,7 @@ import { pagesUnavailableError } from '../../values/load-full-value.ts';
 type FoundRead = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
 /**
- * The outcome of an append. `there`: the items were already appended. `other`: the key does not hold the earlier parts of the collection.
+ * The outcome of an append. `duplicate`: the items were already appended. `mismatch`: the key does not hold the earlier parts of the collection.
  */
 type AppendResult = 'added' | 'duplicate' | 'mismatch';
 

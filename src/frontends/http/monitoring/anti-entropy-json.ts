@@ -1,6 +1,6 @@
 /**
  * `/debug/ae`: anti-entropy status. The first fields are kept for compatibility with this project's predecessor, a demo written in Go. The
- * rest show the sync state of each peer replica (`peers`), and whether this node may have lost acknowledged writes (`evidence`).
+ * rest show the sync state of each peer replica (`owners`), and whether this node may have lost acknowledged writes (`evidence`).
  */
 
 import { formatToken } from '../../../core/ring/token.ts';

@@ -14,10 +14,10 @@ export interface TakeResult {
 }
 
 export interface TakeRequest {
-  /** The keys to try, in order. Only the first key with data is used, unless `join` is set. */
+  /** The keys to try, in order. Only the first key with data is used, unless `merge` is set. */
   readonly keys: readonly Buffer[];
   /**
-   * Takes data from `keys[keyIndex]`; returns undefined if the key has no data. `attempt` is `first` for the initial attempt, and `later` once the
+   * Takes data from `keys[keyIndex]`; returns undefined if the key has no data. `attempt` is `first` for the initial attempt, and `retry` once the
    * client is blocked. Throws `CommandError` if the key has the wrong type, and `UnblockingError` if there will never be data.
    */
   readonly take: (cell: KeyCell, keyIndex: number, attempt: 'first' | 'retry') => TakeResult | undefined;

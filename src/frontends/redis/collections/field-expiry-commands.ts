@@ -24,7 +24,7 @@ import { prefetchFields } from './hash-commands.ts';
 
 /** The per-field result codes. */
 const resultCodes = { missing: -2, noExpiry: -1, conditionNotMet: 0, set: 1, deleted: 2 } as const;
-/** The expiry that a command sets: wall-clock milliseconds, or `passed` for a time in the past, which deletes the field. */
+/** The expiry that a command sets: wall-clock milliseconds, or `expired` for a time in the past, which deletes the field. */
 type NewExpiry = number | 'expired';
 
 const fieldList = 'FIELDS numfields field [field ...]';

@@ -94,7 +94,7 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
   argumentMemory: Reservation | undefined = undefined;
   /** Whether the request is a plain read or write that was passed straight to the store. */
   isBatched = false;
-  /** For a gathered read: the size of a value that was not fetched, because there was no memory for it. */
+  /** For a batched read: the size of a value that was not fetched, because there was no memory for it. */
   refusedBytes = 0;
   /** Called once the request is at the head of the queue, and the client is reading. */
   onHeadOfQueue: (() => void) | undefined = undefined;

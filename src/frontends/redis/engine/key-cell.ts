@@ -3,8 +3,6 @@
  *
  * A cell is loaded from the stored value. The commands of one operation modify the cell in order, and then the store writes the result
  * once. The cell is then discarded, so a retry gets a fresh cell.
- *
- * An operation is one command, script, transaction or batch that runs against the store.
  */
 
 import { append } from '../../../core/append.ts';

@@ -1,5 +1,5 @@
 /**
- * One run (attempt) of an operation (`operation.ts`). An operation is a command, a script or a transaction. The run holds a cell
+ * One run (attempt) of an operation (`operation.ts`). The run holds a cell
  * for each key that it accesses. The changes to all cells take effect together.
  */
 

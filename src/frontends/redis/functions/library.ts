@@ -56,7 +56,7 @@ export function findFunction(libraries: Libraries, name: string): LibraryFunctio
 }
 
 /**
- * Merges the `newLibraries` libraries into a copy of `current`. An added library replaces a library of the same name only if `allowsReplace` is set.
+ * Merges the `newLibraries` into a copy of `current`. An added library replaces a library of the same name only if `allowsReplace` is set.
  * Throws `CommandError` for a name conflict.
  */
 export function mergeLibraries(

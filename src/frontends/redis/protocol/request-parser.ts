@@ -24,7 +24,7 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const emptyBuffer: Buffer = Buffer.alloc(0);
 
-/** A request with at most this many arguments is parsed without asking `admits`. */
+/** A request with at most this many arguments is parsed without asking `tryAdmit`. */
 const unmeteredArgumentsMax = 64;
 
 export class RequestParser {

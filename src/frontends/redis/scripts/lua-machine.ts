@@ -181,7 +181,7 @@ export class LuaMachine {
     return this.hasGrown ? undefined : this.#takeSnapshot();
   }
 
-  /** Starts a run from the initial snapshot, or from a snapshot that `keep` returned. Returns the main Lua stack. */
+  /** Starts a run from the initial snapshot, or from a snapshot that `snapshotAfter` returned. Returns the main Lua stack. */
   start(memory: MemorySnapshot = this.#snapshot): LuaStack {
     for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);
     this.#lua.stackRestore(this.#stackStart);

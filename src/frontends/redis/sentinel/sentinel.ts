@@ -1,6 +1,6 @@
 /**
  * Makes this node act as a Redis Sentinel. The cluster picks one healthy node to present as the master (the "named node", see
- * `replica/naming`). This class tells clients which node that is, and announces a failover when another node is picked.
+ * `replica/advertised-node`). This class tells clients which node that is, and announces a failover when another node is picked.
  *
  * Events go only to this node's subscribers. Each subscriber is given node addresses that it can reach. Many clients do not subscribe, and
  * look up the master again only after a disconnect. A node that can't serve requests therefore closes its client connections, as Sentinel

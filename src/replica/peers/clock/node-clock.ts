@@ -65,7 +65,7 @@ export interface ClockProblem {
 export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>> {
   readonly clock: Clock;
   readonly clockSkewMsMax: number;
-  /** The cluster size, including this node, to assume until `follow` is called. */
+  /** The cluster size, including this node, to assume until `applyConfig` is called. */
   readonly members?: number;
   readonly boundAtStartMs: number;
   /** The upper bound on the timestamps of ballots that this node may have promised before the restart. */
@@ -335,7 +335,7 @@ export class NodeClock {
     );
   }
 
-  /** True if this node's clock is too far ahead of the other members, so `issue` would fail. */
+  /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
   get isAheadOfMembers(): boolean {
     return this.isTooFarAhead({ wallMs: this.#hybridClock.lastMs });
   }

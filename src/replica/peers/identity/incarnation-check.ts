@@ -1,17 +1,16 @@
 /**
- * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A `IncarnationId` identifies one incarnation of a node,
- * from process start to exit (`core/ring/incarnation.ts`).
+ * Admits peers, and detects that this node's own disk was lost, rolled back or copied.
  *
  * - A connecting peer is checked against its latest known incarnation, and against the greatest log length reported by that incarnation.
  * - If a peer rejects this node's incarnation without ever having accepted it, the peer has seen an incarnation unknown to this disk. This
- *   means that the disk was rolled back. The node must restart with a new incarnation and actor id (the writer id in its versions), and
+ *   means that the disk was rolled back. The node must restart with a new incarnation and actor id, and
  *   assume that every partition may have lost writes (`onRolledBack`).
  * - If a peer rejects this node's incarnation after accepting it, a second process is using this node's id. The same holds if, for longer
  *   than `idInUseGraceMs`, the peer reports that another incarnation is alive. Two such processes would reject each other for ever, so the
  *   rejected process exits (`onIdInUse`).
  *
  * The restarts can't loop. The new incarnation number exceeds both the previous number and the number that the peer knows. The node also
- * gets a new disk generation (a random id), so peers discard the log length that they remember. If peers remember different incarnations,
+ * gets a new disk generation, so peers discard the log length that they remember. If peers remember different incarnations,
  * the node restarts at most once for each remembered incarnation.
  */
 

@@ -149,7 +149,7 @@ export class NodeIdentity {
  * another node or cluster, or has a different partition count.
  *
  * Must run before anything in the directory is modified, because opening the store with the wrong partition count discards its checkpoints
- * and tombstone GC watermarks.
+ * and tombstone floors.
  */
 export async function loadVerifiedState(disk: Disk, config: NodeConfig): Promise<NodeState | undefined> {
   const state = await loadNodeState(disk);

@@ -2,7 +2,7 @@
  * Batches RPCs, so that each peer receives one message even if the keys belong to different replica sets.
  *
  * Quorums, hints and hedging are tracked per replica set, so callers make one call per set. A nine-node cluster already has 84 sets. Calls
- * made inside `together` are queued, and are merged per peer when `together` returns (joined-request.ts). Each caller receives its part of
+ * made inside `batch` are queued, and are merged per peer when `batch` returns (joined-request.ts). Each caller receives its part of
  * the reply. No call is delayed to wait for further calls. A call that is not merged is encoded once for all its peers.
  */
 
@@ -37,7 +37,7 @@ interface Batch {
 export class BatchedCalls implements PeerCalls {
   readonly #calls: DirectCalls;
   readonly #options: JoinOptions;
-  /** The calls queued by the running `together`; undefined outside it. */
+  /** The calls queued by the running `batch`; undefined outside it. */
   #queuedCalls: Call[] | undefined;
 
   constructor(calls: DirectCalls, options: JoinOptions) {

@@ -107,7 +107,7 @@ export type ReadOutcome =
   | {
       /** The R replicas that replied have no version of the key, or their newest version is a tombstone or has expired. */
       readonly kind: 'missing';
-      /** The digest of the tombstone or expired version, if there is one. */
+      /** The fingerprint of the tombstone or expired version, if there is one. */
       readonly fingerprint: VersionFingerprint | undefined;
       /** The stored record of the tombstone or expired version, if available. */
       readonly record?: StoredRecord | undefined;
@@ -129,10 +129,10 @@ export function newestVersionOf(read: ReadOutcome): VersionFingerprint | undefin
 
 export interface KeyEntry {
   readonly key: Uint8Array;
-  /** The version digest of the record that contains the key. All keys of a key group share one version. */
+  /** The version fingerprint of the record that contains the key. All keys of a key group share one version. */
   readonly fingerprint: VersionFingerprint;
   /**
-   * For a key in a key group: the group's token (key hash), which determines the key's position in a scan. Absent for other keys, which are
+   * For a key in a key group: the group's token, which determines the key's position in a scan. Absent for other keys, which are
    * ordered by their own tokens.
    */
   readonly groupToken?: Token;
@@ -161,7 +161,7 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly expiringFromMs?: number | undefined;
   /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
   readonly filter?: KeyFilter | undefined;
-  /** True if a page may end inside a key group; `next.behind` then says where to resume. Otherwise each group is listed in full. */
+  /** True if a page may end inside a key group; `next.afterKey` then says where to resume. Otherwise each group is listed in full. */
   readonly splitsGroups?: boolean;
   /** A key group with more keys than this is returned as one entry with its key count. */
   readonly summarizesGroupsAbove?: number;

@@ -104,7 +104,7 @@ export function toPutMutation(
   return trees === undefined ? { kind: 'put', value, ...fields } : { kind: 'put-trees', trees, ...fields };
 }
 
-/** The `Mutation` that is equivalent to a blind write (a write without Paxos). */
+/** The `Mutation` that is equivalent to a blind write. */
 export function writeToMutation(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Mutation {
@@ -167,7 +167,7 @@ export interface KeyMutation {
 /**
  * A snapshot of the values of several keys.
  *
- * Attach its methods with `Object.assign`. With `stored.keysAfter = () => …`, V8 allocates the closure in the old generation, and the closure
+ * Attach its methods with `Object.assign`. With `values.keysAfter = () => …`, V8 allocates the closure in the old generation, and the closure
  * then keeps the whole request alive until a full garbage collection.
  */
 export interface KeyValues {

@@ -3,7 +3,7 @@
  *
  * One node returns the full records: this node, if it is a replica. The other nodes return a fingerprint of a few bytes per key, like a
  * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes report the same version, or all report that the
- * key is absent. A node that may have lost acknowledged writes of the key replies "unsure". If the replies differ or a node is unsure, the
+ * key is absent. A node that may have lost acknowledged writes of the key replies "unknown". If the replies differ or one is unknown, the
  * versions are fetched and merged (reconcile-read.ts).
  *
  * For a large record, the node returns only its size. Once the client's request has reserved that much memory, the key is read again alone.
@@ -245,7 +245,7 @@ class CoordinatedReads {
     return new FoundRecord(record, answered, required);
   }
 
-  /** Repairs a node that replied late with an older version. If the node replied "unsure", anti-entropy repairs it instead. */
+  /** Repairs a node that replied late with an older version. If the node replied "unknown", anti-entropy repairs it instead. */
   #repairIfBehind(node: NodeId, fingerprints: Fingerprints, index: number): void {
     const record = this.#records?.[index];
     // A reconciled read has no common version to compare a late reply with.

@@ -1,6 +1,5 @@
 /**
- * Reads one page of a cluster-wide scan, which lists live keys in token order. Each partition is read from R authoritative replicas. A
- * replica is authoritative if it has lost no acknowledged write in the partition.
+ * Reads one page of a cluster-wide scan, which lists live keys in token order. Each partition is read from R authoritative replicas.
  *
  * 1. Replicas return the Merkle root hashes of many partitions in one reply. If R replicas return the same hash as this node, they
  *    hold the same versions, so this node lists the partition from its own store.
@@ -67,7 +66,7 @@ interface Listing {
 interface ListedToken {
   readonly token: Token;
   readonly replicaIds: readonly NodeId[];
-  /** True if all holders have the same version. */
+  /** True if all these replicas have the same version. */
   readonly isEqual: boolean;
 }
 
@@ -179,7 +178,7 @@ class PageScan {
   }
 
   /**
-   * Replaces each write intent (the provisional version of a transaction) with the key's actual value: the new value if the transaction
+   * Replaces each write intent with the key's actual value: the new value if the transaction
    * committed, and otherwise the old value.
    */
   async #resolveIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
@@ -265,7 +264,7 @@ class PageScan {
     return states;
   }
 
-  /** The authoritative replicas of a partition: they still hold every write that they acknowledged in it. */
+  /** The authoritative replicas of a partition. */
   #authoritativeReplicas(partition: number, states: ReplicaStates): readonly NodeId[] {
     const replicaIds = currentReplicas(this.#nodeContext.placement, partition);
     return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.authority === 'yes');
@@ -451,7 +450,7 @@ function newestPerKey(records: readonly StoredRecord[], next: Token | undefined)
   return newest;
 }
 
-/** Copies the key and the digest, so that a listing does not keep the values in memory. */
+/** Copies the key and the fingerprint, so that a listing does not keep the values in memory. */
 function toKeyEntry({ key, version: { dot, tombstone, expiresAtMs, checksum } }: StoredRecord): KeyEntry {
   return { key: copyKey(key), fingerprint: { dot, tombstone, expiresAtMs, checksum } };
 }

@@ -1,6 +1,6 @@
 /**
- * Reads one key by fetching and merging the versions that R replicas hold. Used when the replicas differ, or when a replica reports that it
- * is "unsure" because it may have lost writes.
+ * Reads one key by fetching and merging the versions that R replicas hold. Used when the replicas differ, or when a replica reports that it is not authoritative because
+ * it may have lost writes.
  *
  * Reads are monotonic (P5 in docs/internals/consensus.md). If fewer than R of the replying nodes hold the newest version, that version is
  * written back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired
@@ -107,8 +107,8 @@ class ReconciledRead {
   /**
    * Resolves to the read's outcome, or to a reason to retry:
    *
-   * - `promised`: a replica refused the write-back because it has promised a higher ballot.
-   * - `past`: a replica refused a version as stale, so the replies with that version were discarded, and too few replies remain.
+   * - `blocked-by-promise`: a replica refused the write-back because it has promised a higher ballot.
+   * - `stale`: a replica refused a version as stale, so the replies with that version were discarded, and too few replies remain.
    */
   async run(): Promise<ReadOutcome | 'blocked-by-promise' | 'stale'> {
     const { r, replicaSet } = this.#request;
@@ -147,7 +147,7 @@ class ReconciledRead {
     this.#wake();
   }
 
-  /** Adds a reply to the tally. Returns true if it is valid and not marked as unsure. */
+  /** Adds a reply to the tally. Returns true if it is valid and authoritative. */
   #accept(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): boolean {
     if (reply === undefined || reply instanceof Fingerprints) return false;
     const { nodeClock, observer, config } = this.#nodeContext;
