@@ -20,7 +20,7 @@ const root = path.join(import.meta.dirname, '../..');
 const source = path.join(root, 'src');
 const commonJs = '{ "type": "commonjs" }\n';
 /** The entry points of processes and threads. */
-const programs = ['cli/main', 'cli/simulate/seed-worker', 'testing/keeper'];
+const programs = ['cli/main', 'cli/simulate/seed-worker', 'testing/sidecar'];
 /** The modules behind the package's exports. */
 const exportEntries = ['client/client', 'testing/test-cluster', 'server/start-node', 'sim/simulation-api'];
 /** All entry points, relative to `src`. */

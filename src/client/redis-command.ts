@@ -44,7 +44,7 @@ const transientErrorCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
 /** Splits the arguments of `command` into the Redis command and the options, which are an optional trailing plain object. */
 export function splitOptions(
   parameters: readonly unknown[],
-): [words: readonly unknown[], options: CommandOptions] {
+): [args: readonly unknown[], options: CommandOptions] {
   const last = parameters.at(-1);
   if (Object.prototype.toString.call(last) !== '[object Object]') return [parameters, {}];
   const names = Object.keys(last as object);

@@ -288,7 +288,7 @@ class Sidecar {
   #lastRequest: Promise<unknown> = Promise.resolve();
 
   constructor() {
-    const file = join(import.meta.dirname, `keeper${extname(import.meta.filename)}`);
+    const file = join(import.meta.dirname, `sidecar${extname(import.meta.filename)}`);
     this.#child = fork(file, { detached: true, execArgv: [], stdio: 'ignore' });
     // The sidecar must not keep the test run alive.
     this.#child.unref();

@@ -102,11 +102,11 @@ function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
   for (let machines = workers > 1 ? 2 : 1; machines < nodes / workers; machines++) {
     const clamp = (count: number): number => Math.min(count, machines);
     const { n, r, w } = quorum;
-    const less = { n: clamp(n), r: clamp(r), w: clamp(w) };
+    const smallerQuorum = { n: clamp(n), r: clamp(r), w: clamp(w) };
     // Fewer replicas tolerate fewer frail nodes. Skip this cluster size if the plan has too many frail
     // nodes for it.
-    if (plan.frailNodes > unreliableNodesMax(less)) continue;
-    add(`nodes ${machines * workers}`, { nodes: machines * workers, quorum: less });
+    if (plan.frailNodes > unreliableNodesMax(smallerQuorum)) continue;
+    add(`nodes ${machines * workers}`, { nodes: machines * workers, quorum: smallerQuorum });
   }
   for (const mixedKeys of [0, 6, 18])
     if (mixedKeys < plan.mixedKeys) add(`mixedKeys ${mixedKeys}`, { mixedKeys });
@@ -114,20 +114,22 @@ function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
   if (plan.hintBytesMax !== undefined) add('no small limit on hints', { hintBytesMax: undefined });
   if (plan.transactionBursts > 0) add('no marking transactions', { transactionBursts: 0 });
   if (plan.zones > 1) add('one zone', { zones: 1 });
-  const less = (field: keyof Workload, value: number): void => {
+  const reduceField = (field: keyof Workload, value: number): void => {
     if (value < workload[field]) add(`${field} ${value}`, { workload: { ...workload, [field]: value } });
   };
   for (const field of ['clients', 'operationsPerClient', 'keys'] as const) {
-    for (const divisor of [8, 4, 2, 1.25]) less(field, Math.max(1, Math.floor(workload[field] / divisor)));
+    for (const divisor of [8, 4, 2, 1.25])
+      reduceField(field, Math.max(1, Math.floor(workload[field] / divisor)));
   }
-  less('deletePerMillion', 0);
-  less('contextPerMillion', 0);
-  less('expiryPerMillion', 0);
-  less('pipelinePerMillion', 0);
-  less('zipfExponent', 0);
-  less('burstMax', 1);
-  less('valueBytesMax', workload.valueBytesMin);
-  for (const divisor of [Infinity, 4]) less('pauseMicrosMax', Math.floor(workload.pauseMicrosMax / divisor));
+  reduceField('deletePerMillion', 0);
+  reduceField('contextPerMillion', 0);
+  reduceField('expiryPerMillion', 0);
+  reduceField('pipelinePerMillion', 0);
+  reduceField('zipfExponent', 0);
+  reduceField('burstMax', 1);
+  reduceField('valueBytesMax', workload.valueBytesMin);
+  for (const divisor of [Infinity, 4])
+    reduceField('pauseMicrosMax', Math.floor(workload.pauseMicrosMax / divisor));
   if (plan.frailNodes > 0)
     add('no frail nodes', {
       frailNodes: 0,

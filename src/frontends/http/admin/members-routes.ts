@@ -80,7 +80,7 @@ const joinBody = z.strictObject({
   has_nodes_file: z.boolean().exactOptional(),
 });
 
-const wish = z
+const stagedChangeSchema = z
   .strictObject({
     id,
     go: z.enum(['leave', 'remove']).exactOptional(),
@@ -89,8 +89,10 @@ const wish = z
     zone,
   })
   .refine((fields) => Object.keys(fields).length > 1, 'must have a field besides id');
-const stagedChangesBody = z.strictObject({ wishes: z.array(wish).min(1).max(limits.membersMax) });
-type StagedChangeFields = z.infer<typeof wish>;
+const stagedChangesBody = z.strictObject({
+  wishes: z.array(stagedChangeSchema).min(1).max(limits.membersMax),
+});
+type StagedChangeFields = z.infer<typeof stagedChangeSchema>;
 
 const settingsBody = z
   .strictObject({
