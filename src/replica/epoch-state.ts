@@ -221,8 +221,7 @@ export class EpochState {
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
     const merkle = (this.merkle = createMerkleResponder(services, epochConfig, authority));
-    const silentMs = (peer: NodeConfig['id']): number | undefined =>
-      health.silentMs(peer, clock.monotonicNow());
+    const silentMs = (peer: NodeId): number | undefined => health.silentMs(peer, clock.monotonicNow());
     this.floor = new FloorAdvancer({
       ...services,
       nodeContext,

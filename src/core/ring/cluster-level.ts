@@ -5,7 +5,7 @@
  * member can read it. The level is stored in the cluster record. A node uses exactly one version of that
  * record in each epoch, so all members enable the features of a new level in the same epoch.
  *
- *   if (placement.level >= levelFor.removedMembers) …
+ *   if (placement.level >= featureLevels.removedMembers) …
  *
  * Level 1 stands for the releases that predate compatibility levels.
  */

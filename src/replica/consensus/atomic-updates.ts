@@ -56,7 +56,7 @@ import {
   type UpdatePurpose,
   type UpdateOptions,
 } from './pending-update.ts';
-import type { RoundOptions } from './round.ts';
+import type { RoundOptions } from './round-types.ts';
 import { BatchRounds } from './batch-rounds.ts';
 
 /** The fraction of its timeout that a request may spend waiting for admission. */

@@ -6,7 +6,8 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { Batch } from './key-queues.ts';
 import type { Leases } from './key-leases.ts';
 import { collectRecords, type NamedKey, type PendingUpdate } from './pending-update.ts';
-import { Round, type RoundResult, type RoundListener, type RoundOptions } from './round.ts';
+import { Round } from './round.ts';
+import type { RoundResult, RoundListener, RoundOptions } from './round-types.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
 const failuresBeforeBackoff = 2;

@@ -31,7 +31,7 @@ import { KeyQueues } from './key-queues.ts';
 import { KeyLeases } from './key-leases.ts';
 import type { PrepareResult, PaxosPhases, AcceptRequest } from './paxos-phases.ts';
 import { PendingUpdate, type UpdateOptions } from './pending-update.ts';
-import type { RoundOptions } from './round.ts';
+import type { RoundOptions } from './round-types.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 

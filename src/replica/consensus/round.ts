@@ -26,25 +26,16 @@
 import { append } from '../../core/append.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
-import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
+import { countJointly } from '../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
-import type { Token } from '../../core/ring/token.ts';
 import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { ReplicaRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
-import {
-  createClockAheadRefusal,
-  siblingsRefusal,
-  toRefusal,
-  type Refusal,
-} from '../requests/api/write-validation.ts';
-import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
+import { createClockAheadRefusal, siblingsRefusal, toRefusal } from '../requests/api/write-validation.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import {
   assertProposal,
@@ -59,61 +50,20 @@ import {
 import type { Batch } from './key-queues.ts';
 import { createUnreadableError } from './key-state.ts';
 import { createCutoffTombstone, applyLateWrite } from './late-writes.ts';
-import type { KeyLeases } from './key-leases.ts';
 import type { PrepareResult, PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
-import {
-  isRewrite,
-  collectRecords,
-  type NamedKey,
-  type PendingUpdate,
-  type UpdateContext,
-} from './pending-update.ts';
-
-export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
-  /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
-  readonly phases: () => PaxosPhases;
-  readonly replicaSetOf: (token: Token) => ReplicaSet;
-  readonly actor: string;
-  readonly ledgers: TransactionLedgers;
-  readonly leases: KeyLeases;
-  /** Reads a record from a majority of its replicas. */
-  readonly read: (key: NamedKey) => Promise<ReadOutcome>;
-  /** Returns an error if clients can't update this record in this region. */
-  readonly validateHome: (key: NamedKey) => Refusal | undefined;
-}
-
-/**
- * The result of a round. In every case, some updates of the batch may still be pending.
- *
- * - `done`: the updates that the round applied have their outcomes.
- * - `needs prepare`: nothing was sent, because the local copies can't be used. A round with a prepare phase must follow.
- * - `unfinished`: nothing was written, because an update function needs more time.
- * - `failed`: the records are contended, or too few replicas replied.
- */
-export type RoundResult = 'done' | 'needs prepare' | 'unfinished' | 'failed';
-
-/** The result of a stage: the end of the round, or `accepting` if the accept's callback will end it. */
-type StageResult = MaybePromise<RoundResult | 'accepting'>;
-
-export interface RoundListener {
-  /** Called exactly once, possibly before `Round.start` returns. */
-  onRoundEnd(end: RoundResult): void;
-}
+import { isRewrite, collectRecords, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import type {
+  Ballot,
+  Proposal,
+  RoundListener,
+  RoundOptions,
+  RoundResult,
+  StageResult,
+} from './round-types.ts';
 
 /** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */
 const localDiskTimeoutMs = 50;
-
-interface Ballot {
-  readonly dot: Dot;
-  /** The time at which the ballot was created, on the monotonic clock. */
-  readonly atMs: number;
-  /**
-   * The source of the base. `prepared`: a prepare quorum. `fast`: the local copies, with a local promise. `read-only`: the local copies,
-   * without a promise.
-   */
-  readonly mode: 'prepared' | 'fast' | 'read-only';
-}
 
 export class Round {
   readonly #options: RoundOptions;
@@ -720,18 +670,6 @@ export class Round {
 }
 
 type Records = readonly NamedKey[];
-
-/** For each record, the pages that are sent with its accept. */
-type PagesByRecord = readonly (readonly RunPage[])[];
-
-interface Proposal {
-  readonly proposal: RoundProposal;
-  readonly ballot: Ballot;
-  /** The key of the ledger, if the round is a transaction. */
-  readonly ledger: Uint8Array | undefined;
-  /** Undefined if no page was sent ahead. */
-  readonly pages: PagesByRecord | undefined;
-}
 
 const commitUnconfirmedRefusal = {
   code: 'QUORUM_NOT_MET',

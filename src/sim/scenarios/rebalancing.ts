@@ -132,12 +132,8 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   // Update each key through Paxos first, since blind writes have weaker guarantees on a key that Paxos has never updated.
   for (const key of listKeys)
     await new ListClient(listRun, world.random.fork('first change')).performUntilDone(key, 'append');
-  const transfers = new TransferWorkload({
-    world,
-    cluster,
-    history,
-    coordinators: createCoordinatorMap(world),
-  });
+  const coordinators = createCoordinatorMap(world);
+  const transfers = new TransferWorkload({ world, cluster, history, coordinators });
   if (hasTransfers) await transfers.open();
   const injector = new FaultInjector({ world, cluster, plan });
   injector.start();
