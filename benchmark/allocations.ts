@@ -2,8 +2,8 @@
  * Measures the JavaScript heap that one Redis command allocates on its coordinator, in a cluster of three nodes. The commands use random
  * keys that already exist.
  *
- * Work per tick is shared by the commands of that tick. So that the result does not depend on the speed of the machine, the coordinator is
- * paused while each connection sends one command, and background tasks are listed separately.
+ * Work per tick is shared by the commands of that tick, so the coordinator is paused while each connection sends one command. Repair and
+ * operator tasks are listed separately. Other periodic work is included, so a busy machine adds a few hundred bytes.
  *
  *   node benchmark/allocations.ts [../other] [--only INCR] [--per-tick 8] [--functions 40]
  */
