@@ -34,6 +34,7 @@ const sessionPrefix = 'session:';
 const sessionCount = 30;
 const attemptsMax = 40;
 const retryMicros = second / 2;
+const finalReadAttemptsMax = 10;
 const convergeTimeoutMicros = 60 * second;
 
 export const partialFailover: Scenario = { name: 'partial-failover', rarePaths, adaptPlan, play };
@@ -176,7 +177,11 @@ class ListWriter {
 
   async check(cluster: MixedCluster): Promise<readonly Violation[]> {
     const { key } = this.#list;
-    const reply = await cluster.redis([['LRANGE', key, '0', '-1']]);
+    let reply: unknown;
+    // The plan may make memory scarce, which can refuse this read too.
+    for (let attempt = 0; attempt < finalReadAttemptsMax && !Array.isArray(reply); attempt++) {
+      reply = await cluster.redis([['LRANGE', key, '0', '-1']]);
+    }
     const ids = Array.isArray(reply) ? reply.map(Number) : [];
     if (ids.filter((id) => this.acknowledgedIds.includes(id)).join() === this.acknowledgedIds.join())
       return [];
