@@ -15,7 +15,7 @@ begin-put n1 cart/1 pears
 sleep 50ms
 kill n1
 heal
-sleep 1s
+sleep 500ms
 held cart/1
     n1: (down)
     n2: -

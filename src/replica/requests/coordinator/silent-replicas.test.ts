@@ -44,6 +44,8 @@ for (const nodes of [3, 5, 9]) {
   test(`an atomic update that times out says so, within one and a half times its timeout (${nodes} nodes)`, () =>
     withSimCluster({ nodes }, async (stage) => {
       const { key, others } = isolate(stage);
+      // Let the messages arrive that were in flight when the link failed.
+      await stage.world.sleep(10_000);
       const mutations = [{ key, mutation: { kind: 'put', value: someValue } }] as const;
       const tookMs = await stage.timeMs(async () => {
         const outcome = await stage
