@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -27,4 +27,17 @@ test('a node is found by its data folder alone, where its own machine reaches it
   await removePidFile(folder, workersPidFileName);
   await writeFile(join(folder, pidFileName), '{"pid":4');
   assert.equal(readNodeAddress(folder), undefined, 'a power cut has torn the file');
+});
+
+test('the client certificate is stored under the name that earlier releases use', async (context) => {
+  const folder = await mkdtemp(join(tmpdir(), 'own-address-'));
+  context.after(() => rm(folder, { recursive: true }));
+  const address = {
+    host: '10.0.0.1',
+    port: 9001,
+    tls: { clientCertificate: { cert: 'n1.crt', key: 'n1.key' } },
+  };
+  await writePidFile(folder, address);
+  assert.match(await readFile(join(folder, pidFileName), 'utf8'), /"tls":\{"shown":\{"cert":"n1.crt"/);
+  assert.deepEqual(readNodeAddress(folder), address);
 });

@@ -16,13 +16,25 @@ export function readNodeAddress(folder: string): Address | undefined {
   for (const name of ['workers.pid', 'node.pid']) {
     const pidFile = readPidAddress(join(folder, name));
     const listen = parseListenAddress(pidFile?.address ?? '');
-    if (listen.ok) return toLocalAddress({ ...listen.address, ...(pidFile?.tls && { tls: pidFile.tls }) });
+    if (listen.ok)
+      return toLocalAddress({ ...listen.address, ...(pidFile?.tls && { tls: decodeTls(pidFile.tls) }) });
   }
   return undefined;
 }
 
+/** The TLS settings in a pid file, which the commands of other releases read too. */
+type StoredTls = Omit<AddressTls, 'clientCertificate'> & { readonly shown?: AddressTls['clientCertificate'] };
+
+export function encodeTls({ clientCertificate, ...tls }: AddressTls): StoredTls {
+  return { ...tls, ...(clientCertificate && { shown: clientCertificate }) };
+}
+
+function decodeTls({ shown: clientCertificate, ...tls }: StoredTls): AddressTls {
+  return { ...tls, ...(clientCertificate && { clientCertificate }) };
+}
+
 /** Reads the address from a pid file. Returns undefined if the file is missing, or was left incomplete by a power failure. */
-function readPidAddress(path: string): { readonly address: string; readonly tls?: AddressTls } | undefined {
+function readPidAddress(path: string): { readonly address: string; readonly tls?: StoredTls } | undefined {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as { readonly address: string };
   } catch (error) {

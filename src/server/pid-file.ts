@@ -27,6 +27,7 @@ import {
 } from '../platform/disk/process-identity.ts';
 import { withReserve } from '../storage/node-files/reserve.ts';
 import { formatAddress, type Address } from '../program/address.ts';
+import { encodeTls } from './node-address.ts';
 
 export const pidFileName = 'node.pid';
 /** The pid file of the main process that starts a node's workers. Each worker also has its own `node.pid`. */
@@ -58,12 +59,12 @@ export async function writePidFile(
   name = pidFileName,
 ): Promise<void> {
   await mkdir(dataDirectory, { recursive: true });
-  const content: RunningProcess & Pick<Address, 'tls'> = {
+  const content: RunningProcess & { readonly tls?: object } = {
     ...currentProcessIdentity(),
     startMark: await readStartMark(process.pid),
     folder: await readFolderId(dataDirectory),
     address: formatAddress(address),
-    ...(address.tls && { tls: address.tls }),
+    ...(address.tls && { tls: encodeTls(address.tls) }),
     startedAtMs: Date.now(),
   };
   const path = join(dataDirectory, name);
