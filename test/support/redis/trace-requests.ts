@@ -84,12 +84,17 @@ for (const args of requests) {
   // Warm up, so that one-time initialisation is excluded from the trace.
   await send();
   await send();
-  trace = [];
-  await send();
-  const files = trace.map((name) => name.split(':', 1)[0]);
+  // On a busy machine, a time slice or a timer may end within a request and lengthen its trace. So keep the shortest trace.
+  let shortest: readonly string[] | undefined;
+  for (let attempt = 0; attempt < 5; attempt++) {
+    trace = [];
+    await send();
+    if (trace.length < (shortest?.length ?? Infinity)) shortest = trace;
+    trace = undefined;
+  }
+  const files = (shortest ?? []).map((name) => name.split(':', 1)[0]);
   const [name = ''] = args;
-  if (process.argv[2] === name) console.log(trace.join('\n'));
-  trace = undefined;
+  if (process.argv[2] === name) console.log(shortest?.join('\n'));
   const steps = files.filter((file, at) => at > 0 && file !== files[at - 1]).length;
   counts[name] = { files: new Set(files).size, steps };
 }
