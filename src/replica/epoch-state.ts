@@ -290,7 +290,7 @@ export class EpochState {
 
   /** Stops serving peers, and cancels all RPCs to them. Later replies are ignored. */
   stopServing(): void {
-    this.handler.stopServing();
+    this.handler.endEpoch();
     this.#calls.stop();
   }
 

@@ -67,7 +67,7 @@ export interface PartitionAuthorityOptions {
  */
 type RemoteReplicas = (partition: number) => readonly (readonly NodeId[])[] | undefined;
 
-interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNew'> {
+interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNewReplica'> {
   /** The number of authoritative replicas that this node must be compared with. Together they hold all acknowledged writes. */
   readonly sourcesRequired: number;
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
@@ -108,21 +108,23 @@ export class PartitionAuthority {
     const inFlightMsMax = this.#lossReason === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
     this.#comparisonsValidFromMs = incarnationStartMs + inFlightMsMax;
     const savedPartitions = clusterFile.state?.vouched;
-    for (const { partition, peers, replicaCount, isNew } of owned) {
+    for (const { partition, peers, replicaCount, isNewReplica } of owned) {
       const isGained = savedPartitions?.has(partition) !== true;
       if (isGained) this.#gainedCount++;
       const isIntact = this.#lossReason === undefined || previous?.isAuthoritative(partition) === true;
       // A partition gained in an online rebalance must be fetched, even if anti-entropy is disabled.
-      const mustFetch = isNew || remoteReplicas !== undefined || config.antiEntropy !== false;
+      const mustFetch = isNewReplica || remoteReplicas !== undefined || config.antiEntropy !== false;
       if (isIntact && !(isGained && mustFetch)) {
         this.#authorityFlags[partition] = 1;
         continue;
       }
-      const sourcesRequired = isNew ? requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w + 1;
-      const isFromFile = !isNew && (isGained || this.#lossReason === 'fresh');
+      const sourcesRequired = isNewReplica
+        ? requiredSourceCount(replicaCount, quorum)
+        : quorum.n - quorum.w + 1;
+      const isFromFile = !isNewReplica && (isGained || this.#lossReason === 'fresh');
       this.#syncingPartitions.set(partition, {
         peers,
-        isNew,
+        isNewReplica,
         sourcesRequired,
         isFromFile,
         comparisons: new Map(),
@@ -148,7 +150,7 @@ export class PartitionAuthority {
   get isFullyAuthoritative(): boolean {
     if (this.#options.isRemoved && this.#lossReason !== undefined && this.#lossReason !== 'fresh')
       return false;
-    return [...this.#syncingPartitions.values()].every(({ isNew }) => isNew);
+    return [...this.#syncingPartitions.values()].every(({ isNewReplica }) => isNewReplica);
   }
 
   /** The number of partitions in doubt, and the cause; undefined if this node is authoritative for all its partitions. */
@@ -167,7 +169,7 @@ export class PartitionAuthority {
    * node started on an empty disk, and is in doubt only because it restarted before it could become authoritative for all of its partitions.
    */
   hasIntactPromises(partition: number): boolean {
-    return this.#lossReason === 'fresh' && this.#syncingPartitions.get(partition)?.isNew === false;
+    return this.#lossReason === 'fresh' && this.#syncingPartitions.get(partition)?.isNewReplica === false;
   }
 
   /** True if a comparison with this peer would help this node to become authoritative for the partition. */
@@ -305,8 +307,8 @@ export function initialAuthority(
   placement: PlacementTable,
   self: NodeId,
 ): ReadonlySet<number> {
-  const owned = ownedPartitions(placement, self).filter(({ partition, isNew }) =>
-    authoritativePartitions === undefined ? !isNew : authoritativePartitions.has(partition),
+  const owned = ownedPartitions(placement, self).filter(({ partition, isNewReplica }) =>
+    authoritativePartitions === undefined ? !isNewReplica : authoritativePartitions.has(partition),
   );
   return new Set(owned.map(({ partition }) => partition));
 }
@@ -321,7 +323,7 @@ export function retainAuthority(
   self: NodeId,
 ): ReadonlySet<number> {
   const retained = ownedPartitions(placement, self).filter(
-    ({ partition, isNew }) => !isNew && authoritativePartitions.has(partition),
+    ({ partition, isNewReplica }) => !isNewReplica && authoritativePartitions.has(partition),
   );
   return new Set(retained.map(({ partition }) => partition));
 }

@@ -35,7 +35,7 @@ export const replicaLimits = {
    */
   masterAnnounceMs: 10,
   /** How long the advertised node waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
-  handOverMsMax: 3_000,
+  successorWaitMsMax: 3_000,
   /**
    * When the advertised node becomes unable to serve, it keeps disconnecting Sentinel clients for this multiple of
    * `timing.peerDownAfterMs`. After that time, no peer advertises it any more.
@@ -201,7 +201,7 @@ export const replicaLimits = {
   /** A peer is never suspected of being slow at a latency below this. A garbage collection or a short burst of load can take this long. */
   suspectAfterMsMin: 20,
   /** How often a peer that is suspected of being slow is sent an extra read, to check whether it has recovered. */
-  probeMs: 250,
+  slowPeerProbeMs: 250,
   /** The minimum delay before a read is hedged. A timer and a round trip take about this long. */
   hedgeAfterMsMin: 3,
   /** The number of hedged reads allowed in a burst. Beyond this, hedges are limited to a fraction of all reads. */
@@ -292,7 +292,7 @@ export const replicaLimits = {
    * How often the replicas of a watched key are polled again, in case a reply was lost. If very many keys are watched, the interval grows,
    * so that at most `watchesPerSecond` keys are polled per second.
    */
-  watchMsMin: 10_000,
+  rewatchMsMin: 10_000,
   /** How often a watching client re-reads the key if a replica does not support watch requests. */
   watchPollMs: 1_000,
   watchesPerSecond: 50,

@@ -22,7 +22,7 @@ import type { Store } from '../storage/store.ts';
 const noIndexes: ReadonlySet<number> = new Set();
 
 /** A bounded read returns only the size of a record that is larger than this. */
-const boundedRecordBytesMax = 64 * 1024;
+const largeRecordBytes = 64 * 1024;
 
 export interface ReplicaReadsOptions {
   readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'cutoffFor'>;
@@ -34,7 +34,7 @@ export interface ReplicaReadsOptions {
   readonly onRefused: (error: unknown) => void;
 }
 
-export type ReadBounds = Pick<GetRequest, 'isBounded'>;
+export type ReadOptions = Pick<GetRequest, 'isBounded'>;
 
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
@@ -48,9 +48,9 @@ export class ReplicaReads {
    * Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. A bounded read
    * reports the size of a large record instead of reading it.
    */
-  records(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<ReplicaRecords> {
+  records(keys: readonly TokenKey[], readOptions?: ReadOptions): MaybePromise<ReplicaRecords> {
     const { store } = this.#options;
-    const buildResult: GatheredRecords = {
+    const result: RecordsBuilder = {
       records: new Array<undefined>(keys.length).fill(undefined),
       nonAuthoritativeIndexes: noIndexes,
     };
@@ -58,28 +58,28 @@ export class ReplicaReads {
     let index = 0;
     for (const key of keys) {
       const position = index++;
-      const bytes = bounds?.isBounded === true ? store.recordBytes(key.token) : 0;
-      if (bytes > boundedRecordBytesMax) {
-        (buildResult.oversized ??= new Map()).set(position, bytes);
-        markUnsure(buildResult, position);
+      const bytes = readOptions?.isBounded === true ? store.recordBytes(key.token) : 0;
+      if (bytes > largeRecordBytes) {
+        (result.oversized ??= new Map()).set(position, bytes);
+        markNonAuthoritative(result, position);
         continue;
       }
-      const record = this.#readOne(key, position, buildResult);
-      if (record instanceof Promise) (pending ??= []).push(this.#addWhenRead(record, position, buildResult));
-      else buildResult.records[position] = record;
+      const record = this.#readOne(key, position, result);
+      if (record instanceof Promise) (pending ??= []).push(this.#addWhenRead(record, position, result));
+      else result.records[position] = record;
     }
-    return pending === undefined ? buildResult : afterAll(pending, buildResult);
+    return pending === undefined ? result : resolveAfter(pending, result);
   }
 
   async #addWhenRead(
-    reading: Promise<StoredRecord | undefined>,
+    pendingRead: Promise<StoredRecord | undefined>,
     position: number,
-    stored: GatheredRecords,
+    result: RecordsBuilder,
   ): Promise<void> {
     try {
-      stored.records[position] = await reading;
+      result.records[position] = await pendingRead;
     } catch (error) {
-      markUnsure(stored, position);
+      markNonAuthoritative(result, position);
       this.#options.onRefused(error);
     }
   }
@@ -88,8 +88,8 @@ export class ReplicaReads {
    * Reads records for a peer. Records that don't fit in one reply are omitted and marked as non-authoritative, and the peer then requests each of them
    * separately.
    */
-  recordsForPeer(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<ReplicaRecords> {
-    const stored = this.records(keys, bounds);
+  recordsForPeer(keys: readonly TokenKey[], readOptions?: ReadOptions): MaybePromise<ReplicaRecords> {
+    const stored = this.records(keys, readOptions);
     return stored instanceof Promise ? stored.then(truncateToMessage) : truncateToMessage(stored);
   }
 
@@ -128,50 +128,53 @@ export class ReplicaReads {
   }
 
   /** Reads one key, and calls `doubt` if the answer is not authoritative. */
-  #readOne(key: TokenKey, position: number, stored: GatheredRecords): MaybePromise<StoredRecord | undefined> {
+  #readOne(key: TokenKey, position: number, result: RecordsBuilder): MaybePromise<StoredRecord | undefined> {
     const { store, partitions, owns, isAuthoritative } = this.#options;
     const { token } = key;
     const partition = partitionOfHighBits(token.high, partitions);
-    if (!owns(partition)) return this.#hintedRecord(key, position, stored);
-    if (!isAuthoritative(partition)) markUnsure(stored, position);
+    if (!owns(partition)) return this.#readHint(key, position, result);
+    if (!isAuthoritative(partition)) markNonAuthoritative(result, position);
     const record = store.get(this.#keyBuffers.borrow(key), token);
     if (record instanceof Promise) this.#keyBuffers.detach(key);
     return record;
   }
 
-  async #hintedRecord(
+  async #readHint(
     key: TokenKey,
     position: number,
-    stored: GatheredRecords,
+    result: RecordsBuilder,
   ): Promise<StoredRecord | undefined> {
     const { store } = this.#options;
     const hint = await store.findHint(keyView(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
     if (hint !== undefined && hint.wallMs > store.cutoffFor(hint)) return hint;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
-    markUnsure(stored, position);
+    markNonAuthoritative(result, position);
     return undefined;
   }
 }
 
 /** The result of `records` while it is being built. */
-interface GatheredRecords extends ReplicaRecords {
+interface RecordsBuilder extends ReplicaRecords {
   readonly records: (StoredRecord | undefined)[];
   nonAuthoritativeIndexes: ReadonlySet<number>;
   oversized?: Map<number, number>;
 }
 
-function markUnsure(stored: GatheredRecords, position: number): void {
-  stored.nonAuthoritativeIndexes = (
-    stored.nonAuthoritativeIndexes === noIndexes
+function markNonAuthoritative(result: RecordsBuilder, position: number): void {
+  result.nonAuthoritativeIndexes = (
+    result.nonAuthoritativeIndexes === noIndexes
       ? new Set<number>()
-      : (stored.nonAuthoritativeIndexes as Set<number>)
+      : (result.nonAuthoritativeIndexes as Set<number>)
   ).add(position);
 }
 
-async function afterAll(pending: readonly Promise<void>[], stored: ReplicaRecords): Promise<ReplicaRecords> {
+async function resolveAfter(
+  pending: readonly Promise<void>[],
+  result: ReplicaRecords,
+): Promise<ReplicaRecords> {
   await Promise.all(pending);
-  return stored;
+  return result;
 }
 
 /** Omits the records that don't fit in one reply, and marks them as non-authoritative. If only one key was requested, its record is always sent. */

@@ -141,7 +141,7 @@ export class RequestHandler {
   }
 
   /** Refuses all requests of this epoch from now on. */
-  stopServing(): void {
+  endEpoch(): void {
     this.#isEpochEnded = true;
   }
 

@@ -44,7 +44,7 @@ export class ServingGate {
   readonly #deferredRequests: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
   #gate: Pick<AdmissionGate, 'open' | 'close'> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
-  #hasEnoughPeers = false;
+  #isReady = false;
   #isWaitingForPeers = false;
   readonly #firstContact = createDeferred<void>();
 
@@ -56,7 +56,7 @@ export class ServingGate {
   start(gate: Pick<AdmissionGate, 'open' | 'close'>): void {
     this.#gate = gate;
     this.#reevaluate();
-    if (this.#hasEnoughPeers) return;
+    if (this.#isReady) return;
     this.#isWaitingForPeers = true;
     gate.close();
     this.#cancelTimer = this.#options.clock.startTimer(replicaLimits.firstContactMsMax, () => this.#open());
@@ -64,20 +64,20 @@ export class ServingGate {
 
   /** Called when a peer replies to a heartbeat. */
   onPeerReply(peer: NodeId): void {
-    if (this.#hasEnoughPeers) return;
+    if (this.#isReady) return;
     this.#reachedPeers.add(peer);
     this.#reevaluate();
   }
 
   /** True if a quorum of this size needs peers that this node has not reached since it started. */
   isQuorumUnreachable(quorum: number): boolean {
-    if (this.#hasEnoughPeers || this.#isWaitingForPeers) return false;
+    if (this.#isReady || this.#isWaitingForPeers) return false;
     return this.#options.liveMemberCount() < quorum || !this.#options.hasVoterReading();
   }
 
   /** See `NodeApi.confirmLevel`. */
   confirmLevel(): Promise<void> | undefined {
-    if (this.#hasEnoughPeers) return undefined;
+    if (this.#isReady) return undefined;
     const { config, isEpochStale } = this.#options;
     const check = (): void => {
       if (!isEpochStale() && (this.#reachedPeers.size > 0 || config().quorum.w === 1)) return;
@@ -99,7 +99,7 @@ export class ServingGate {
 
   /** Called when this node has entered the next epoch. Admits the waiting clients, and passes the queued peer requests to `onFrame`. */
   resume(onFrame: (from: PeerIdentity, frame: Uint8Array) => void): void {
-    if (!this.#hasEnoughPeers) this.#reevaluate();
+    if (!this.#isReady) this.#reevaluate();
     this.#gate?.open();
     for (const { from, frame } of this.#deferredRequests.splice(0)) onFrame(from, frame);
   }
@@ -121,10 +121,13 @@ export class ServingGate {
   #reevaluate(): void {
     const { config, liveMemberCount, hasVoterReading, isEpochStale, awaitsGroups } = this.#options;
     const { members, quorum } = config();
-    const isMajority = this.#reachedPeers.size + 1 > members.length / 2 && hasVoterReading();
-    this.#hasEnoughPeers =
-      isMajority && liveMemberCount() >= Math.max(quorum.r, quorum.w) && !isEpochStale() && !awaitsGroups();
-    if (this.#hasEnoughPeers) this.#open();
+    const hasReachedMajority = this.#reachedPeers.size + 1 > members.length / 2 && hasVoterReading();
+    this.#isReady =
+      hasReachedMajority &&
+      liveMemberCount() >= Math.max(quorum.r, quorum.w) &&
+      !isEpochStale() &&
+      !awaitsGroups();
+    if (this.#isReady) this.#open();
   }
 
   #open(): void {

@@ -17,8 +17,8 @@ export const batchMutations: readonly Mutation[] = [
     name: 'together-waits-for-w',
     guarantee: 'a batched write is acknowledged by W durable copies, not by the first',
     file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: 'const isMet = this.#tallies.isMet(index);',
-    replace: 'const isMet = this.#tallies.acks(index) > 0;',
+    find: 'const isQuorumMet = this.#tallies.isMet(index);',
+    replace: 'const isQuorumMet = this.#tallies.acks(index) > 0;',
     tests: [together],
   },
   {
@@ -41,8 +41,8 @@ export const batchMutations: readonly Mutation[] = [
     name: 'together-hints',
     guarantee: 'an owner that misses many writes at once gets a hint for each',
     file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: 'groups.get(name)?.indexes.push(index) === undefined',
-    replace: '!groups.has(name)',
+    find: 'targets.get(targetKey)?.indexes.push(index) === undefined',
+    replace: '!targets.has(targetKey)',
     tests: [together],
   },
   {

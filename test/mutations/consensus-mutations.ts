@@ -114,7 +114,7 @@ export const consensusMutations: readonly Mutation[] = [
     guarantee: 'a read does not return a version that a later round may still discard',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: "this.#isBlockedByPromise ||= refusal?.code === 'CLAIMED';",
-    replace: `if (refusal?.code === 'CLAIMED') this.#tally.confirm(from, record.version);`,
+    replace: "if (refusal?.code === 'CLAIMED') this.#tally.recordAck(from, record.version);",
     tests: [agreement],
   },
   {

@@ -100,7 +100,7 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'transactions-wait-for-the-level',
     guarantee: 'a node with an empty disk does not run a transaction command by command',
     file: 'src/replica/serving-gate.ts',
-    find: 'if (this.#hasEnoughPeers) return undefined;',
+    find: 'if (this.#isReady) return undefined;',
     replace: 'if (this.#reachedPeers.size >= 0) return undefined;',
     tests: ['src/frontends/redis/transactions/aborted-operations.test.ts'],
   },

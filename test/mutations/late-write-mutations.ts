@@ -80,7 +80,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-w1-has-a-hint',
     guarantee: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
     file: copies,
-    find: 'hintCount === 0 && this.#w >= this.#quorum',
+    find: 'hintCount === 0 && this.#w >= this.#plainWriteQuorum',
     replace: 'hintCount === 0',
     tests: ofReplay,
   },

@@ -23,7 +23,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'large-record-is-admitted',
     guarantee: 'a coordinator fetches a large record only once its client has memory for it',
     file: 'src/replica/replica-reads.ts',
-    find: 'if (bytes > boundedRecordBytesMax) {',
+    find: 'if (bytes > largeRecordBytes) {',
     replace: 'if (bytes < 0) {',
     tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
   },

@@ -15,8 +15,8 @@ export const repairMutations: readonly Mutation[] = [
     name: 'gained-until-vouched-for',
     guarantee: 'a restart does not make a node vouch for what it is still fetching',
     file: 'src/replica/partition-authority.ts',
-    find: 'authoritativePartitions === undefined ? !isNew : authoritativePartitions.has(partition),',
-    replace: '!isNew,',
+    find: 'authoritativePartitions === undefined ? !isNewReplica : authoritativePartitions.has(partition),',
+    replace: '!isNewReplica,',
     tests: ['src/replica/partition-authority.test.ts'],
   },
   {
@@ -24,7 +24,7 @@ export const repairMutations: readonly Mutation[] = [
     guarantee:
       'a node that lost data vouches only after comparing with replicas that must hold its acknowledged writes',
     file: 'src/replica/partition-authority.ts',
-    find: 'requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w + 1;',
+    find: 'requiredSourceCount(replicaCount, quorum)\n        : quorum.n - quorum.w + 1;',
     replace: 'requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w;',
     tests: ['src/replica/partition-authority.test.ts'],
   },
@@ -196,7 +196,7 @@ export const repairMutations: readonly Mutation[] = [
     name: 'lost-against-damage-not-acknowledged',
     guarantee: 'a write that loses against an unreadable version is not acknowledged',
     file: 'src/replica/replica.ts',
-    find: 'if (result.isCorrupt === true && !this.arrivals.isFetched(origin)) throw this.#createCorruptWinnerError();',
+    find: 'if (result.isCorrupt === true && !this.arrivals.isFetched(origin)) throw this.#lostToCorruptError();',
     replace: '',
     tests: ['src/replica/replica-corruption.test.ts'],
   },

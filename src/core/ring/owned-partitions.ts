@@ -14,7 +14,7 @@ export interface OwnedPartition {
   readonly replicaCount: number;
   readonly isMoving: boolean;
   /** True if the node becomes an owner through the current move. */
-  readonly isNew: boolean;
+  readonly isNewReplica: boolean;
 }
 
 /** Returns the partitions that `self` owns, in ascending order, each with its other owners. */
@@ -28,7 +28,7 @@ export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedP
       peers: sources.filter((replica) => replica !== self),
       replicaCount: before.length,
       isMoving,
-      isNew: !before.includes(self),
+      isNewReplica: !before.includes(self),
     });
   }
   return owned;

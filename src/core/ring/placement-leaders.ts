@@ -16,9 +16,9 @@ export interface LeaderOptions {
   readonly replicaSets: readonly (readonly number[])[];
   readonly replicas: number;
   /** Number of partition replicas that each member owns. */
-  readonly slots: readonly number[];
+  readonly replicaCounts: readonly number[];
   /** The previous lead of each partition, or -1 if there is none. */
-  readonly previous: readonly number[];
+  readonly previousLeaders: readonly number[];
   readonly rank: (partition: number, member: number) => number;
 }
 
@@ -41,12 +41,12 @@ class LeaderAssignment {
   constructor(options: LeaderOptions) {
     this.#options = options;
     this.leaders = options.replicaSets.map(() => -1);
-    this.#ledPartitions = options.slots.map(() => new Set());
+    this.#ledPartitions = options.replicaCounts.map(() => new Set());
   }
 
   keepPrevious(): void {
     this.#options.replicaSets.forEach((replicaSet, partition) => {
-      const previousLeader = this.#options.previous[partition] ?? -1;
+      const previousLeader = this.#options.previousLeaders[partition] ?? -1;
       if (replicaSet.includes(previousLeader)) this.#setLeader(partition, previousLeader);
     });
   }
@@ -108,7 +108,7 @@ class LeaderAssignment {
   /** How many more partitions the member should lead; negative if it leads too many. */
   #deficit(member: number): number {
     return (
-      (this.#options.slots[member] ?? outOfRange()) / this.#options.replicas -
+      (this.#options.replicaCounts[member] ?? outOfRange()) / this.#options.replicas -
       (this.#ledPartitions[member]?.size ?? 0)
     );
   }

@@ -37,10 +37,10 @@ export function spreadOverMachines(
     node,
     zone,
     weight,
-    owned: 0,
+    ownedCount: 0,
   }));
   const assignments = replicaSets.map((indexes) => indexes.flatMap((index) => candidates[index] ?? []));
-  for (const member of assignments.flat()) member.owned++;
+  for (const member of assignments.flat()) member.ownedCount++;
   return assignments.map((replicaSet, partition) => {
     const wasReplica = ({ index }: (typeof candidates)[number]): number =>
       Number(previous[partition]?.includes(index));
@@ -52,10 +52,10 @@ export function spreadOverMachines(
           (left, right) =>
             Number(right.zone === replica.zone) - Number(left.zone === replica.zone) ||
             wasReplica(right) - wasReplica(left) ||
-            left.owned / left.weight - right.owned / right.weight,
+            left.ownedCount / left.weight - right.ownedCount / right.weight,
         );
-      replica.owned--;
-      best.owned++;
+      replica.ownedCount--;
+      best.ownedCount++;
       replicaSet[position] = best;
     }
     return replicaSet.map(({ index }) => index);

@@ -45,7 +45,7 @@ class ReplicaAssignment {
   /** How many more slots each zone needs. */
   readonly #zoneDeficits: number[];
   /** The partitions of each member; the last entry holds the partitions with a vacant slot. */
-  readonly #partitions: readonly Set<number>[];
+  readonly #partitionsByMember: readonly Set<number>[];
   /** The index of a pseudo-member that holds all vacant slots, so that a chain can start from a vacant slot. */
   readonly #vacantMember: number;
 
@@ -55,7 +55,7 @@ class ReplicaAssignment {
     this.#vacantMember = options.slots.length;
     this.#deficits = [...options.slots, -options.previous.length * options.replicas];
     this.#zoneDeficits = options.zones.replicasMax.map(() => 0);
-    this.#partitions = this.#deficits.map(() => new Set());
+    this.#partitionsByMember = this.#deficits.map(() => new Set());
     options.slots.forEach((slots, member) => this.#adjustZoneDeficit(member, slots));
     options.previous.forEach((_, partition) => this.#updateVacancy(partition));
   }
@@ -68,9 +68,9 @@ class ReplicaAssignment {
     this.#options.previous.forEach((previous, partition) => {
       for (const member of previous) this.#add(partition, member);
     });
-    this.replicaSets.forEach((replicaSets, partition) => {
+    this.replicaSets.forEach((replicaSet, partition) => {
       for (;;) {
-        const surplus = replicaSets.filter((member) => this.#isOverLimit(replicaSets, member));
+        const surplus = replicaSet.filter((member) => this.#isOverLimit(replicaSet, member));
         if (surplus.length === 0) break;
         this.#remove(partition, this.#findLowestDeficit(surplus));
         hasDropped = true;
@@ -86,13 +86,13 @@ class ReplicaAssignment {
   moveDirectly(): boolean {
     let hasMoved = false;
     for (const partition of this.#options.order) {
-      const replicaSets = this.replicaSets[partition] ?? [];
-      while (replicaSets.length < this.#options.replicas) {
+      const replicaSet = this.replicaSets[partition] ?? [];
+      while (replicaSet.length < this.#options.replicas) {
         const to = this.#findBestRecipient(partition, this.#vacantMember);
         if (to < 0) break;
         this.#add(partition, to);
       }
-      const surplus = replicaSets.filter((member) => this.#deficit(member) < 0);
+      const surplus = replicaSet.filter((member) => this.#deficit(member) < 0);
       for (const from of surplus.sort((left, right) => this.#deficit(left) - this.#deficit(right))) {
         const to = this.#findBestRecipient(partition, from);
         if (to < 0) continue;
@@ -123,43 +123,43 @@ class ReplicaAssignment {
 
   #forEachEdge(from: number, visit: EdgeVisitor): void {
     const { previous, slots } = this.#options;
-    for (const partition of this.#partitions[from] ?? []) {
-      const replicaSets = this.replicaSets[partition] ?? [];
+    for (const partition of this.#partitionsByMember[from] ?? []) {
+      const replicaSet = this.replicaSets[partition] ?? [];
       const previousReplicas = previous[partition] ?? [];
       const refund = from === this.#vacantMember || previousReplicas.includes(from) ? 0 : 1;
       for (let to = 0; to < slots.length; to++) {
-        if (this.#canReplace(replicaSets, from, to))
+        if (this.#canReplace(replicaSet, from, to))
           visit(to, partition, (previousReplicas.includes(to) ? 0 : 1) - refund);
       }
     }
   }
 
   /** Whether `to` may replace `from`, or fill a vacant slot, among these owners. */
-  #canReplace(replicaSets: readonly number[], from: number, to: number): boolean {
-    if (replicaSets.includes(to)) return false;
+  #canReplace(replicaSet: readonly number[], from: number, to: number): boolean {
+    if (replicaSet.includes(to)) return false;
     const { zoneByMember, replicasMax } = this.#options.zones;
     const zone = zoneByMember[to] ?? outOfRange();
     let zoneReplicaCount = zoneByMember[from] === zone ? 0 : 1;
-    for (const replica of replicaSets) if (zoneByMember[replica] === zone) zoneReplicaCount++;
+    for (const replica of replicaSet) if (zoneByMember[replica] === zone) zoneReplicaCount++;
     return zoneReplicaCount <= (replicasMax[zone] ?? outOfRange());
   }
 
-  #isOverLimit(replicaSets: readonly number[], member: number): boolean {
+  #isOverLimit(replicaSet: readonly number[], member: number): boolean {
     const { zoneByMember, replicasMax } = this.#options.zones;
     const zone = zoneByMember[member] ?? outOfRange();
-    const zoneReplicaCount = replicaSets.filter((replica) => zoneByMember[replica] === zone).length;
+    const zoneReplicaCount = replicaSet.filter((replica) => zoneByMember[replica] === zone).length;
     return (
-      replicaSets.length > this.#options.replicas || zoneReplicaCount > (replicasMax[zone] ?? outOfRange())
+      replicaSet.length > this.#options.replicas || zoneReplicaCount > (replicasMax[zone] ?? outOfRange())
     );
   }
 
   /** Returns the member that most urgently needs a slot, among those that may replace `from` in this partition; -1 if there is none. */
   #findBestRecipient(partition: number, from: number): number {
     const { slots } = this.#options;
-    const replicaSets = this.replicaSets[partition] ?? [];
+    const replicaSet = this.replicaSets[partition] ?? [];
     let best = -1;
     for (let member = 0; member < slots.length; member++) {
-      if (this.#deficit(member) <= 0 || !this.#canReplace(replicaSets, from, member)) continue;
+      if (this.#deficit(member) <= 0 || !this.#canReplace(replicaSet, from, member)) continue;
       if (best < 0 || this.#compareDeficits(partition, member, best) > 0) best = member;
     }
     return best;
@@ -196,23 +196,23 @@ class ReplicaAssignment {
 
   #add(partition: number, member: number): void {
     this.replicaSets[partition]?.push(member);
-    this.#partitions[member]?.add(partition);
+    this.#partitionsByMember[member]?.add(partition);
     this.#updateVacancy(partition);
     this.#adjustDeficit(member, -1);
   }
 
   #remove(partition: number, member: number): void {
-    const replicaSets = this.replicaSets[partition] ?? [];
-    replicaSets.splice(replicaSets.indexOf(member), 1);
-    this.#partitions[member]?.delete(partition);
+    const replicaSet = this.replicaSets[partition] ?? [];
+    replicaSet.splice(replicaSet.indexOf(member), 1);
+    this.#partitionsByMember[member]?.delete(partition);
     this.#updateVacancy(partition);
     this.#adjustDeficit(member, 1);
   }
 
   #updateVacancy(partition: number): void {
     const isVacant = (this.replicaSets[partition]?.length ?? 0) < this.#options.replicas;
-    if (isVacant) this.#partitions[this.#vacantMember]?.add(partition);
-    else this.#partitions[this.#vacantMember]?.delete(partition);
+    if (isVacant) this.#partitionsByMember[this.#vacantMember]?.add(partition);
+    else this.#partitionsByMember[this.#vacantMember]?.delete(partition);
   }
 
   #adjustDeficit(member: number, delta: number): void {

@@ -99,7 +99,7 @@ export function roundShares(options: ShareOptions, currentSlots: readonly number
   const shouldRoundUp = zoneMembers.map((members, zone) => {
     const overShare = members.filter(
       (index) =>
-        isFraction(shares[index] ?? outOfRange()) &&
+        hasFraction(shares[index] ?? outOfRange()) &&
         (currentSlots[index] ?? outOfRange()) > (shares[index] ?? outOfRange()),
     );
     const roundedDown = sum(members.map((index) => Math.floor(shares[index] ?? outOfRange())));
@@ -158,7 +158,7 @@ function roundToTotal(options: {
 }): number[] {
   const { shares, roundUpFirst } = options;
   const rounded = shares.map(Math.floor);
-  const candidates = indexesWhere(shares, isFraction).sort(
+  const candidates = indexesWhere(shares, hasFraction).sort(
     (left, right) =>
       Number(roundUpFirst[right]) - Number(roundUpFirst[left]) ||
       ((shares[right] ?? outOfRange()) % 1) - ((shares[left] ?? outOfRange()) % 1) ||
@@ -174,7 +174,7 @@ function snapToInteger(share: number): number {
   return Math.abs(share - nearest) < epsilon ? nearest : share;
 }
 
-function isFraction(share: number): boolean {
+function hasFraction(share: number): boolean {
   return share % 1 !== 0;
 }
 

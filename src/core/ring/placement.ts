@@ -102,22 +102,22 @@ export function computePlacement(options: {
   const members = options.members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
   validateMembers(members, partitions, previous);
   const replicationFactor = Math.min(options.replicationFactor, members.length);
-  const indexes = new Map(members.map((member, index) => [member.id, index]));
+  const indexById = new Map(members.map((member, index) => [member.id, index]));
   const previousReplicaSets = Array.from({ length: partitions }, (_, partition) =>
-    (previous?.replicaIds(partition) ?? []).flatMap((replica) => indexes.get(replica) ?? []),
+    (previous?.replicaIds(partition) ?? []).flatMap((replica) => indexById.get(replica) ?? []),
   );
   const currentSlots = members.map(() => 0);
   for (const replicaSets of previousReplicaSets)
     for (const replica of replicaSets) currentSlots[replica] = (currentSlots[replica] ?? 0) + 1;
 
   const rank = createRanking(members);
-  const slots = roundShares({ members, partitions, replicas: replicationFactor }, currentSlots);
+  const replicaCounts = roundShares({ members, partitions, replicas: replicationFactor }, currentSlots);
   const zones = computeZones(members, replicationFactor);
   const order = Array.from({ length: partitions }, (_, partition) => partition);
   order.sort((left, right) => mix(left) - mix(right));
   const initialReplicaSets = assignReplicas({
     replicas: replicationFactor,
-    slots,
+    slots: replicaCounts,
     zones,
     previous: previousReplicaSets,
     rank,
@@ -130,13 +130,13 @@ export function computePlacement(options: {
   });
   const previousLeaders = previousReplicaSets.map((_, partition) => {
     const [first] = previous?.replicaIds(partition) ?? [];
-    return (first === undefined ? undefined : indexes.get(first)) ?? -1;
+    return (first === undefined ? undefined : indexById.get(first)) ?? -1;
   });
   const leaders = assignLeaders({
     replicaSets,
     replicas: replicationFactor,
-    slots,
-    previous: previousLeaders,
+    replicaCounts,
+    previousLeaders,
     rank,
   });
   const preferenceLists = replicaSets.map((replicaSet, partition) => {
@@ -216,7 +216,7 @@ class StaticPlacementTable implements PlacementTable {
   readonly zones: ReadonlyMap<NodeId, string> | undefined;
   readonly machines: Machines | undefined;
   readonly moves: ReadonlyMap<number, PartitionReplicas> | undefined;
-  readonly #ids: readonly NodeId[];
+  readonly #memberIds: readonly NodeId[];
   readonly #replicaIds: readonly (readonly NodeId[])[];
   readonly #fallbacks = new Map<number, readonly NodeId[]>();
   readonly #rank: Ranking;
@@ -239,7 +239,7 @@ class StaticPlacementTable implements PlacementTable {
     this.zones = hasSharedZones ? new Map(options.members.map(({ id, zone }) => [id, zone])) : undefined;
     this.machines = mapMachines(options.members, options.replicationFactor);
     this.moves = options.moves;
-    this.#ids = options.members.map((member) => member.id);
+    this.#memberIds = options.members.map((member) => member.id);
     this.#rank = createRanking(options.members);
     this.#replicaIds = options.replicaIds;
   }
@@ -253,13 +253,14 @@ class StaticPlacementTable implements PlacementTable {
     if (cached !== undefined) return cached;
     const replicaIds = this.replicaIds(partition);
     const ranks: number[] = [];
-    this.#ids.forEach((id, member) => {
+    this.#memberIds.forEach((id, member) => {
       if (!replicaIds.includes(id)) ranks.push(this.#rank(partition, member));
     });
     const fallbacks = [...Float64Array.from(ranks).sort()].flatMap(
-      (rank) => this.#ids[rankToMemberIndex(rank)] ?? [],
+      (rank) => this.#memberIds[rankToMemberIndex(rank)] ?? [],
     );
-    if (this.partitions * this.#ids.length <= fallbackCacheMax) this.#fallbacks.set(partition, fallbacks);
+    if (this.partitions * this.#memberIds.length <= fallbackCacheMax)
+      this.#fallbacks.set(partition, fallbacks);
     return fallbacks;
   }
 }

@@ -40,11 +40,11 @@ test('each request has its own quorum', () => {
 test('a request is over once every replica asked has replied, and continues when another is asked', () => {
   const tallies = new AckTallies(stable, 2);
   for (const isYes of [true, false]) tallies.add(jointVote, isYes);
-  assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [false, false]);
+  assert.deepEqual([tallies.isDecided(), tallies.hasAllReplies()], [false, false]);
   tallies.add(jointVote, false);
-  assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [true, true]);
+  assert.deepEqual([tallies.isDecided(), tallies.hasAllReplies()], [true, true]);
   tallies.addPending(jointVote);
-  assert.deepEqual([tallies.isSettled(), tallies.isFinished()], [false, false]);
+  assert.deepEqual([tallies.isDecided(), tallies.hasAllReplies()], [false, false]);
   tallies.add(jointVote, true);
   assert.equal(tallies.isMet(), true);
 });
@@ -79,7 +79,7 @@ test('the quorum is met, or unreachable, exactly when the replies of both replic
             sets.every((set) => yes(set) + unheard(set) >= required),
           );
         }
-        assert.equal(tallies.isFinished(), true);
+        assert.equal(tallies.hasAllReplies(), true);
       },
     ),
   );
@@ -93,7 +93,7 @@ test('a hint counts in the same sets as the replica that it is for', () => {
   assert.equal(tallies.canBeMet(), true);
   tallies.addPending(voteWeight(moving, b));
   tallies.add(newSetVote, false);
-  assert.equal(tallies.isSettled(), false);
+  assert.equal(tallies.isDecided(), false);
   tallies.add(voteWeight(moving, b), true);
   assert.equal(tallies.isMet(), true);
 });
@@ -148,11 +148,11 @@ test('an acknowledged older version does not replace a newer version that the re
   const tally = tallyOf();
   tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(1) });
   tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(3) });
-  tally.confirm(a, fingerprint(2));
-  tally.confirm(b, fingerprint(2));
+  tally.recordAck(a, fingerprint(2));
+  tally.recordAck(b, fingerprint(2));
   assert.deepEqual(tally.newest, fingerprint(3));
   assert.deepEqual(tally.staleReplicas(), [a]);
-  tally.confirm(a, fingerprint(3));
+  tally.recordAck(a, fingerprint(3));
   assert.equal(tally.upToDateCount, 2);
 });
 
@@ -172,8 +172,8 @@ test('a pending owner that stores a version does not count for a former owner', 
   const tally = tallyOf(jointReplicaSet([a, b, c], [b, c, y]));
   tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(4) });
   tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(5) });
-  tally.confirm(y, fingerprint(5));
+  tally.recordAck(y, fingerprint(5));
   assert.deepEqual([tally.hasQuorum, tally.upToDateCount], [true, 1]);
-  tally.confirm(c, fingerprint(5));
+  tally.recordAck(c, fingerprint(5));
   assert.equal(tally.upToDateCount, 2);
 });

@@ -42,22 +42,22 @@ export type JointCount = number;
 
 export const [oldSetVote, newSetVote, jointVote] = [1, 0x1_0000, 0x1_0001];
 
-function oldSetCount(counts: JointCount): number {
-  return counts & 0xffff;
+function oldSetCount(votes: JointCount): number {
+  return votes & 0xffff;
 }
 
 /** The smaller of the two counts. If it reaches the quorum, both sets have a quorum. */
-function minCount(counts: JointCount): number {
-  return Math.min(counts & 0xffff, counts >>> 16);
+function minCount(votes: JointCount): number {
+  return Math.min(votes & 0xffff, votes >>> 16);
 }
 
-/** A node's contribution to the counts: 1 for each set that contains it. If `strict` is false, a fallback counts in both sets. */
+/** A node's contribution to the counts: 1 for each set that contains it. If `isStrictQuorum` is false, a fallback counts in both sets. */
 export function voteWeight(
   { replicaIds, before, after }: ReplicaSet,
   node: NodeId,
-  strict = true,
+  isStrictQuorum = true,
 ): JointCount {
-  if (!strict && !replicaIds.includes(node)) return jointVote;
+  if (!isStrictQuorum && !replicaIds.includes(node)) return jointVote;
   return (before.includes(node) ? oldSetVote : 0) + (after.includes(node) ? newSetVote : 0);
 }
 
@@ -77,10 +77,12 @@ export class AckTallies {
   readonly #pending: JointCount[];
 
   /** Assumes that each request is sent to all owners. A quorum is `required` acknowledgements from each set. */
-  constructor({ before, after }: ReplicaSet, required: number, requests = 1) {
+  constructor({ before, after }: ReplicaSet, required: number, requestCount = 1) {
     this.#required = required;
-    this.#acks = new Array<number>(requests).fill(0);
-    this.#pending = new Array<number>(requests).fill(before.length * oldSetVote + after.length * newSetVote);
+    this.#acks = new Array<number>(requestCount).fill(0);
+    this.#pending = new Array<number>(requestCount).fill(
+      before.length * oldSetVote + after.length * newSetVote,
+    );
   }
 
   /** The number of acknowledgements from `before` or from `after`, whichever is smaller. */
@@ -88,20 +90,20 @@ export class AckTallies {
     return minCount(this.#acks[index] ?? 0);
   }
 
-  /** Records that the request was sent to an additional node. `counts` is the node's result from `voteWeight`. */
-  addPending(counts: JointCount, index = 0): void {
-    this.#pending[index] = (this.#pending[index] ?? 0) + counts;
+  /** Records that the request was sent to an additional node. `votes` is the node's result from `voteWeight`. */
+  addPending(votes: JointCount, index = 0): void {
+    this.#pending[index] = (this.#pending[index] ?? 0) + votes;
   }
 
-  /** Records a node's reply, or that the node will never reply. `counts` is the node's result from `voteWeight`. */
-  add(counts: JointCount, isAck: boolean, index = 0): void {
+  /** Records a node's reply, or that the node will never reply. `votes` is the node's result from `voteWeight`. */
+  add(votes: JointCount, isAck: boolean, index = 0): void {
     const [pending = -1, acks = 0] = [this.#pending[index], this.#acks[index]];
     assert(
-      pending >= counts && oldSetCount(pending) >= oldSetCount(counts),
+      pending >= votes && oldSetCount(pending) >= oldSetCount(votes),
       'a reply must belong to an outstanding request',
     );
-    this.#pending[index] = pending - counts;
-    if (isAck) this.#acks[index] = acks + counts;
+    this.#pending[index] = pending - votes;
+    if (isAck) this.#acks[index] = acks + votes;
   }
 
   isMet(index = 0): boolean {
@@ -114,12 +116,12 @@ export class AckTallies {
   }
 
   /** Whether the outcome is decided: the quorum has been met, or can no longer be met. */
-  isSettled(index = 0): boolean {
+  isDecided(index = 0): boolean {
     return this.isMet(index) || !this.canBeMet(index);
   }
 
   /** Whether no replies are outstanding, so that `acks` can no longer change. */
-  isFinished(index = 0): boolean {
+  hasAllReplies(index = 0): boolean {
     return this.#pending[index] === 0;
   }
 }
@@ -140,20 +142,20 @@ export interface ReadReply {
 export class ReadTally {
   readonly required: number;
   readonly #replicaSet: ReplicaSet;
-  readonly #strict: boolean;
+  readonly #isStrictQuorum: boolean;
   readonly #replies = new Map<NodeId, ReadReply>();
   #newest: VersionFingerprint | undefined;
 
-  /** If `strict` is true, replies from fallbacks do not count. */
-  constructor(required: number, replicaSet: ReplicaSet, strict: boolean) {
+  /** If `isStrictQuorum` is true, replies from fallbacks do not count. */
+  constructor(required: number, replicaSet: ReplicaSet, isStrictQuorum: boolean) {
     this.required = required;
     this.#replicaSet = replicaSet;
-    this.#strict = strict;
+    this.#isStrictQuorum = isStrictQuorum;
   }
 
   /** Number of authoritative replies. */
   get authoritativeCount(): number {
-    return oldSetCount(this.#count([...this.#replies.values()]));
+    return oldSetCount(this.#sumVotes([...this.#replies.values()]));
   }
 
   get newest(): VersionFingerprint | undefined {
@@ -164,7 +166,7 @@ export class ReadTally {
   add(reply: ReadReply): boolean {
     this.#replies.set(reply.from, reply);
     if (reply.fingerprint !== undefined) this.observe(reply.fingerprint);
-    return oldSetCount(this.#count([reply])) > 0;
+    return oldSetCount(this.#sumVotes([reply])) > 0;
   }
 
   /**
@@ -178,7 +180,7 @@ export class ReadTally {
   /**
    * Records that a replica has acknowledged a version. The replica now counts as holding that version, unless it had reported a newer one.
    */
-  confirm(from: NodeId, version: VersionFingerprint): void {
+  recordAck(from: NodeId, version: VersionFingerprint): void {
     const reportedVersion = this.#replies.get(from)?.fingerprint;
     const isNewer = reportedVersion !== undefined && compareVersions(reportedVersion, version) > 0;
     this.add({ from, isAuthoritative: true, fingerprint: isNewer ? reportedVersion : version });
@@ -204,7 +206,7 @@ export class ReadTally {
   /** Number of authoritative replies with the newest version. If no node holds a version, all authoritative replies count. */
   get upToDateCount(): number {
     if (this.#newest === undefined) return this.authoritativeCount;
-    return minCount(this.#count([...this.#replies.values()].filter((reply) => this.#isNewest(reply))));
+    return minCount(this.#sumVotes([...this.#replies.values()].filter((reply) => this.#isNewest(reply))));
   }
 
   /** Nodes that replied with an older version, or with none. */
@@ -213,11 +215,11 @@ export class ReadTally {
   }
 
   /** Counts replies per set. A non-authoritative reply still counts in `after`, because it shows which version the node holds. */
-  #count(replies: readonly ReadReply[]): JointCount {
+  #sumVotes(replies: readonly ReadReply[]): JointCount {
     let sum = 0;
     for (const { from, isAuthoritative } of replies) {
-      const counts = voteWeight(this.#replicaSet, from, this.#strict);
-      sum += isAuthoritative ? counts : counts & newSetVote;
+      const votes = voteWeight(this.#replicaSet, from, this.#isStrictQuorum);
+      sum += isAuthoritative ? votes : votes & newSetVote;
     }
     return sum;
   }

@@ -238,7 +238,7 @@ export class MasterTracker implements MasterApi {
   }
 
   /**
-   * Gives up the role of named node. Resolves once no node advertises this one, or after `handOverMsMax`. This node keeps serving in the
+   * Gives up the role of named node. Resolves once no node advertises this one, or after `successorWaitMsMax`. This node keeps serving in the
    * meantime.
    */
   async handOver(): Promise<void> {
@@ -248,7 +248,7 @@ export class MasterTracker implements MasterApi {
     this.recompute();
     if (!this.#localState.isQueried || isDone()) return;
     await new Promise<void>((resolve) => {
-      const cancel = services.clock.startTimer(replicaLimits.handOverMsMax, resolve);
+      const cancel = services.clock.startTimer(replicaLimits.successorWaitMsMax, resolve);
       this.#onRecomputed = () => {
         if (!isDone()) return;
         cancel();

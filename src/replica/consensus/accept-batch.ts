@@ -219,7 +219,7 @@ export class AcceptBatch {
   }
 
   #settle(index: number): void {
-    if (this.#isSettled[index] === true || !this.#tallies.isSettled(index)) return;
+    if (this.#isSettled[index] === true || !this.#tallies.isDecided(index)) return;
     if (!this.#tallies.isMet(index)) return this.#onNoQuorum(index);
     this.#isSettled[index] = true;
     const { proposals, nodeContext } = this.#options;

@@ -225,9 +225,17 @@ export class AtomicUpdates implements Consensus {
       case 'repeated':
         return { kind: 'stored', dot: outcome.attempt, acknowledged: required, required };
       case 'unknown': {
-        const { message, attempts, silence } = outcome;
+        const { message, attempts, silence: quorumFailure } = outcome;
         const dot = earlierAttempt ?? attempts.at(-1) ?? noDot;
-        return { kind: 'unknown', code: 'QUORUM_NOT_MET', dot, acknowledged: 0, required, message, silence };
+        return {
+          kind: 'unknown',
+          code: 'QUORUM_NOT_MET',
+          dot,
+          acknowledged: 0,
+          required,
+          message,
+          silence: quorumFailure,
+        };
       }
       case 'refused':
         return groupKeys.has(write) ? undefined : outcome;

@@ -103,7 +103,7 @@ export class PaxosPhases {
     let cutoffMs = 0;
     return new Promise((resolve) => {
       const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, isRefused: boolean): void => {
-        if (readablePromises.isSettled() && promises.isSettled()) return;
+        if (readablePromises.isDecided() && promises.isDecided()) return;
         pendingReplicas.delete(replicaId);
         wasRefused ||= isRefused;
         if (wasRefused)
@@ -133,7 +133,7 @@ export class PaxosPhases {
         const weight = voteWeight(replicaSet, replicaId);
         promises.add(weight, promise !== undefined);
         readablePromises.add(weight, promise !== undefined && promise.isUnreadable !== true);
-        if (!readablePromises.isMet() && !(readablePromises.isSettled() && promises.isSettled())) return;
+        if (!readablePromises.isMet() && !(readablePromises.isDecided() && promises.isDecided())) return;
         // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted

@@ -23,7 +23,7 @@ import {
   type KeyMutation,
 } from '../requests/api/update-request.ts';
 import { withWriteCallback, type WriteRequest } from '../requests/api/client-request.ts';
-import { validateVersion, toRefusal } from '../requests/api/write-validation.ts';
+import { validateValue, toRefusal } from '../requests/api/write-validation.ts';
 
 /** Measures how long writes are queued, and counts the writes that time out in the queue. */
 export interface QueueClock {
@@ -59,7 +59,7 @@ export class GroupWrites {
     const queues = this.#queues.get(name) ?? new Map<object, QueuedWrite[]>();
     const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
-      const problem = validateVersion({ valueBytesMax: this.#options.valueBytesMax() }, write);
+      const problem = validateValue({ valueBytesMax: this.#options.valueBytesMax() }, write);
       if (problem !== undefined) {
         write.onOutcome({ kind: 'refused', ...problem });
         continue;

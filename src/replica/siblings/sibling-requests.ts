@@ -33,7 +33,7 @@ import { createWrite } from '../requests/api/client-request.ts';
 import { LastWrites } from './last-writes.ts';
 import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblings-api.ts';
 
-type WriteRequest = Parameters<SiblingsApi['write']>[0];
+type SiblingWrite = Parameters<SiblingsApi['write']>[0];
 
 /** A placeholder for the version id of a sibling that is being written. The real id is in the enclosing record. */
 const placeholderDot = { wallMs: 0, counter: 0, actor: '' };
@@ -75,7 +75,7 @@ export class SiblingRequests implements SiblingsApi {
     return { kind: 'found', siblings: liveSiblings, context, isLarge: record.isTree, answered, required };
   }
 
-  async write(request: WriteRequest): Promise<SiblingWriteOutcome> {
+  async write(request: SiblingWrite): Promise<SiblingWriteOutcome> {
     const causalContext = this.#parseContext(request);
     if ('kind' in causalContext) return causalContext;
     if (request.value.length > this.#valueBytesMax) {
@@ -101,7 +101,7 @@ export class SiblingRequests implements SiblingsApi {
   #parseContext({
     key,
     context,
-  }: WriteRequest): CausalContext | Extract<WriteOutcome, { readonly kind: 'refused' }> {
+  }: SiblingWrite): CausalContext | Extract<WriteOutcome, { readonly kind: 'refused' }> {
     if (context === undefined || context.trim() === '') return emptyContext;
     const causalContext =
       parseContextToken(key, context.trim(), this.#checksum) ?? this.#parseEtags(key, context);
@@ -132,7 +132,7 @@ export class SiblingRequests implements SiblingsApi {
   }
 
   async #write(
-    request: WriteRequest,
+    request: SiblingWrite,
     causalContext: CausalContext,
     isDelete: boolean,
   ): Promise<SiblingWriteOutcome> {

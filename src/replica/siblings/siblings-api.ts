@@ -30,18 +30,19 @@ export type SiblingsOutcome =
 /** The outcome of a sibling write, with the causal context for the same client's next write. */
 export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 
-type Options = Omit<RequestOptions, 'context' | 'writtenAs' | 'onDotAssigned'>;
+type SiblingOptions = Omit<RequestOptions, 'context' | 'writtenAs' | 'onDotAssigned'>;
 
 export interface SiblingsApi {
   /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */
   readonly keys: SiblingKeys;
-  read(request: Options & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
+  read(request: SiblingOptions & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context covers. All other siblings are kept alongside the new value. */
   write(
-    request: Options & Omit<PutRequest, keyof RequestOptions> & { readonly context?: string | undefined },
+    request: SiblingOptions &
+      Omit<PutRequest, keyof RequestOptions> & { readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;
   /** Deletes the siblings that the context covers. Without a context, reads the key first and deletes the siblings that it finds. */
   delete(
-    request: Options & { readonly key: Uint8Array; readonly context?: string | undefined },
+    request: SiblingOptions & { readonly key: Uint8Array; readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;
 }

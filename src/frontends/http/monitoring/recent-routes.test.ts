@@ -250,8 +250,8 @@ test('the recorded outcome of a request matches the reply to its client', async 
     code: 'QUORUM_NOT_MET',
     message: '1 of the required 2 replicas acknowledged it',
   } as const;
-  const silence = { isTimeout: true, replicas: ['n2' as never] };
-  node.updateKeys = async () => ({ kind: 'refused', ...failure, silence });
+  const quorumFailure = { isTimeout: true, replicas: ['n2' as never] };
+  node.updateKeys = async () => ({ kind: 'refused', ...failure, silence: quorumFailure });
   const refused = JSON.parse(
     String((await http.request('POST', '/kv/c?add=1', authAs('ops'))).body),
   ) as unknown;

@@ -151,7 +151,7 @@ test('a suspect is probed at most once per interval, and other peers never', () 
     if (suspicion.tryProbe(n3, nowMs)) probes++;
     assert.equal(suspicion.tryProbe(n2, nowMs), false);
   }
-  assert.equal(probes, 1_000 / replicaLimits.probeMs);
+  assert.equal(probes, 1_000 / replicaLimits.slowPeerProbeMs);
 });
 
 test('a new connection starts without suspicion', () => {

@@ -152,11 +152,11 @@ export class PeerSuspicion {
 
   /**
    * True if a read should probe this suspect peer. A probe is an extra query, on top of those that the read needs. Returns true at most
-   * once per `probeMs`.
+   * once per `slowPeerProbeMs`.
    */
   tryProbe(peer: NodeId, nowMs: number): boolean {
     const stats = this.#peers.get(peer);
-    if (stats === undefined || !stats.isSuspect || nowMs - stats.lastProbeMs < replicaLimits.probeMs)
+    if (stats === undefined || !stats.isSuspect || nowMs - stats.lastProbeMs < replicaLimits.slowPeerProbeMs)
       return false;
     stats.lastProbeMs = nowMs;
     return true;

@@ -22,7 +22,7 @@ export function validateKey(key: KeyBytes): Refusal | undefined {
 }
 
 /** Validates the size of a value, its content type and its expiry. Returns the refusal, or undefined if they are valid. */
-export function validateVersion(
+export function validateValue(
   { valueBytesMax }: { readonly valueBytesMax: number },
   version: {
     readonly value: Uint8Array;
@@ -44,13 +44,13 @@ export function validateVersion(
   }
 }
 
-/** Like `validateVersion`, for the value that a change would write. */
+/** Like `validateValue`, for the value that a change would write. */
 export function validateMutation(
   config: { readonly valueBytesMax: number },
   mutation: Mutation,
 ): Refusal | undefined {
   if (mutation.kind === 'keep' || mutation.kind === 'delete') return undefined;
-  return validateVersion(config, mutation.kind === 'put' ? mutation : { ...mutation, value: emptyValue });
+  return validateValue(config, mutation.kind === 'put' ? mutation : { ...mutation, value: emptyValue });
 }
 
 const emptyValue = new Uint8Array(0);

@@ -41,9 +41,9 @@ export async function coordinateBranches(
 export function mergeBranches(lists: readonly BranchList[]): BranchList {
   const totals = new Map<string, { readonly name: Uint8Array; keys: number }>();
   for (const { name, keys } of lists.flatMap(({ branches }) => branches)) {
-    const text = keyToString(keyBytes(name));
-    const total = totals.get(text);
-    if (total === undefined) totals.set(text, { name, keys });
+    const prefix = keyToString(keyBytes(name));
+    const total = totals.get(prefix);
+    if (total === undefined) totals.set(prefix, { name, keys });
     else total.keys += keys;
   }
   return { branches: [...totals.values()], isComplete: lists.every(({ isComplete }) => isComplete) };

@@ -98,7 +98,7 @@ class CoordinatedReads {
       keys: batch.reads,
       nodes: batch.nodes,
       // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
-      isMinimal: batch.replicaSet.isMoving,
+      queriesQuorumOnly: batch.replicaSet.isMoving,
       recordSize: batch.isLarge === true ? 'large' : 'small',
       deadlineMs: this.#deadlineMs,
       // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.

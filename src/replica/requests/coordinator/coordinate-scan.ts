@@ -56,7 +56,7 @@ interface QuoratePartition {
 }
 
 /** The versions that one replica lists. */
-interface Listing {
+interface ReplicaListing {
   readonly replicaId: NodeId;
   readonly versions: readonly HashedVersion[];
   readonly next: Token | undefined;
@@ -67,10 +67,10 @@ interface ListedToken {
   readonly token: Token;
   readonly replicaIds: readonly NodeId[];
   /** True if all these replicas have the same version. */
-  readonly isEqual: boolean;
+  readonly hasSameVersion: boolean;
 }
 
-interface ListedTokens {
+interface TokenPage {
   readonly tokens: readonly ListedToken[];
   /** The first token that the list does not cover; undefined if it covers all requested ranges. */
   readonly next: Token | undefined;
@@ -145,7 +145,7 @@ class PageScan {
     const first = partitionOf(from, placement.partitions);
     const end = Math.min(first + request.partitions, placement.partitions);
     const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
-    const states = await this.#fetchStates(first, end);
+    const states = await this.#fetchPartitionStates(first, end);
     const quoratePartitions: QuoratePartition[] = [];
     let next = nextToken(this.#rangeOf(end - 1).last);
     for (let partition = first; partition < end; partition++) {
@@ -170,7 +170,7 @@ class PageScan {
       .filter(({ token }) => next === undefined || compareTokens(token, next) < 0);
     next = listedTokens[limit]?.token ?? next;
     listedTokens = listedTokens.slice(0, limit);
-    const read = await this.#readAll(listedTokens);
+    const read = await this.#fetchRecords(listedTokens);
     if (this.#failedReplicas.size > previousFailedCount) return await this.read(request);
     next = minToken(next, read.next);
     const resolved = await this.#resolveIntents(newestPerKey(read.records, next));
@@ -239,7 +239,7 @@ class PageScan {
   /**
    * Requests the Merkle root hashes of the partitions from `first` (inclusive) to `end` (exclusive). Omits replicas that don't reply.
    */
-  async #fetchStates(first: number, end: number): Promise<ReplicaStates> {
+  async #fetchPartitionStates(first: number, end: number): Promise<ReplicaStates> {
     const timeoutMs = this.#timeoutMs;
     const partitions = Array.from({ length: end - first }, (_, index) => first + index);
     const states = new Map<NodeId, ReadonlyMap<number, PartitionState>>();
@@ -288,7 +288,7 @@ class PageScan {
     from: Token,
     quoratePartitions: readonly QuoratePartition[],
     limit: number,
-  ): Promise<ListedTokens> {
+  ): Promise<TokenPage> {
     const { placement } = this.#nodeContext;
     const inSyncReplicas = new Map(
       quoratePartitions.map(({ partition, inSyncReplicas: replicaIds }) => [partition, replicaIds]),
@@ -305,7 +305,7 @@ class PageScan {
     const listedTokens = tokens.map((token) => ({
       token,
       replicaIds: inSyncReplicas.get(partitionOf(token, placement.partitions)) ?? [],
-      isEqual: true,
+      hasSameVersion: true,
     }));
     return { tokens: listedTokens, next };
   }
@@ -315,7 +315,7 @@ class PageScan {
     from: Token,
     quoratePartitions: readonly QuoratePartition[],
     endToken: Token | undefined,
-  ): Promise<ListedTokens> {
+  ): Promise<TokenPage> {
     const partitions = quoratePartitions
       .filter(({ inSyncReplicas }) => inSyncReplicas === undefined)
       .map(({ partition }) => partition)
@@ -328,7 +328,7 @@ class PageScan {
     const queryReplica = async ([replicaId, ownedPartitions]: readonly [
       NodeId,
       readonly number[],
-    ]): Promise<Listing> => {
+    ]): Promise<ReplicaListing> => {
       const ranges = ownedPartitions.map((partition) => this.#remainingRange(partition, from));
       const reply = await this.#call(
         replicaId,
@@ -346,10 +346,10 @@ class PageScan {
   }
 
   /** Fetches the records for the listed tokens. */
-  async #readAll(listedTokens: readonly ListedToken[]): Promise<FetchedRecords> {
+  async #fetchRecords(listedTokens: readonly ListedToken[]): Promise<FetchedRecords> {
     const self = this.#nodeContext.config.id;
-    const firstPass = await this.#readFrom(listedTokens, ({ replicaIds, isEqual }) => {
-      if (!isEqual) return replicaIds;
+    const firstPass = await this.#readFrom(listedTokens, ({ replicaIds, hasSameVersion }) => {
+      if (!hasSameVersion) return replicaIds;
       return replicaIds.includes(self) ? [self] : replicaIds.slice(0, 1);
     });
     // If no record was returned for a token, ask every replica that listed the token. The first replica may have failed to read its copy.
@@ -411,7 +411,7 @@ class PageScan {
 }
 
 /** Merges the replicas' version lists into one sequence of tokens, in token order. */
-function* mergeListings(listings: readonly Listing[]): Generator<ListedToken> {
+function* mergeListings(listings: readonly ReplicaListing[]): Generator<ListedToken> {
   const positions = listings.map(() => 0);
   for (;;) {
     const heads = listings.map(({ versions }, index) => versions[positions[index] ?? 0]?.token);
@@ -432,7 +432,7 @@ function* mergeListings(listings: readonly Listing[]): Generator<ListedToken> {
       replicaIds.push(replicaId);
       signatures.add(signature);
     }
-    yield { token, replicaIds, isEqual: signatures.size === 1 };
+    yield { token, replicaIds, hasSameVersion: signatures.size === 1 };
   }
 }
 

@@ -122,9 +122,9 @@ class CoordinatedWrites {
   /** Replicas that refused at least one write. */
   #refusingReplicas: Set<NodeId> | undefined;
   /** Replicas that did not store at least one write. */
-  #missingReplicas: Set<NodeId> | undefined;
+  #failedReplicas: Set<NodeId> | undefined;
   /** The pairs of fallback and replica for which a hint was refused because the hint store is full. */
-  #fullStores: Set<string> | undefined;
+  #fullHintStores: Set<string> | undefined;
   /** True once an RPC has timed out. That may happen just before the writes' own deadline fires. */
   #hasTimedOut = false;
   /** Writes that were refused because a disk is full. */
@@ -194,14 +194,14 @@ class CoordinatedWrites {
     const { hintFor, indexes } = request;
     const { run } = this.#batch;
     const isFullBatch = indexes.length === run.records.length;
-    const records = isFullBatch ? run : buildRun(pick(run.records, indexes), checksum);
+    const sentRun = isFullBatch ? run : buildRun(pick(run.records, indexes), checksum);
     // A short client timeout does not shorten the RPC timeout.
     const timeoutMs = Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);
     const ageMs = this.#batch.timestampAgeMs + clock.monotonicNow() - this.#startMs;
     this.#inFlight += nodeIds.length;
     const isSmall = run.end - run.start <= replicaLimits.lateReplyRecordBytesMax;
     sendRecords(this.#nodeContext, {
-      run: records,
+      run: sentRun,
       nodeIds,
       hintFor,
       path: 'write',
@@ -268,8 +268,8 @@ class CoordinatedWrites {
   /** Decides the next action for a write from the replies so far. Returns true if this call acknowledged the write to its client. */
   #advance(index: number): boolean {
     if (this.#isAnswered[index] === true) return false;
-    const isMet = this.#tallies.isMet(index);
-    if (isMet && this.#isSafe(index)) {
+    const isQuorumMet = this.#tallies.isMet(index);
+    if (isQuorumMet && this.#isSafe(index)) {
       const { regionSender } = this.#nodeContext;
       const { w: required, run } = this.#batch;
       this.#resolve(index, { kind: 'stored', dot: this.#dotOf(index), acknowledged: required, required });
@@ -277,10 +277,10 @@ class CoordinatedWrites {
       if (record !== undefined) regionSender?.send(record);
       return true;
     }
-    if (this.#consensusIndexes?.has(index) === true && this.#tallies.isSettled(index))
+    if (this.#consensusIndexes?.has(index) === true && this.#tallies.isDecided(index))
       this.#completeByConsensus(index);
-    else if (isMet && this.#unsafeWrites?.get(index) !== 'hinted') this.#scheduleSafetyHints(index);
-    else if (this.#tallies.isFinished(index)) this.#fail(index, 'missed');
+    else if (isQuorumMet && this.#unsafeWrites?.get(index) !== 'hinted') this.#scheduleSafetyHints(index);
+    else if (this.#tallies.hasAllReplies(index)) this.#fail(index, 'missed');
     return false;
   }
 
@@ -296,7 +296,7 @@ class CoordinatedWrites {
    */
   #scheduleSafetyHints(index: number): void {
     const { clock, config } = this.#nodeContext;
-    const canWait = !this.#tallies.isFinished(index) && this.#batch.w >= plainWriteQuorum(config.quorum);
+    const canWait = !this.#tallies.hasAllReplies(index) && this.#batch.w >= plainWriteQuorum(config.quorum);
     this.#unsafeWrites ??= new Map();
     if (!canWait) return this.#requestSafetyHints([index]);
     const hasTimer = [...this.#unsafeWrites.values()].includes('waiting');
@@ -342,7 +342,7 @@ class CoordinatedWrites {
     });
     // Request the hints before counting the failure; otherwise the write would be failed too early.
     if (this.#nodeContext.config.hintedHandoff !== false) this.#requestHints(target, indexesToHint);
-    if (target.hintFor === undefined) (this.#missingReplicas ??= new Set()).add(target.nodeId);
+    if (target.hintFor === undefined) (this.#failedReplicas ??= new Set()).add(target.nodeId);
     else if (target.weight !== 0)
       this.#readdressHints(
         target,
@@ -383,16 +383,16 @@ class CoordinatedWrites {
    */
   #readdressHints({ nodeId, hintFor }: WriteTarget, indexes: readonly number[]): void {
     if (indexes.length === 0) return;
-    const fullStores = (this.#fullStores ??= new Set()).add(`${nodeId} ${hintFor}`);
+    const fullHintStores = (this.#fullHintStores ??= new Set()).add(`${nodeId} ${hintFor}`);
     const hints = indexes.flatMap((index) => {
       const hasHintSpace = (replicaId: NodeId): boolean =>
-        !fullStores.has(`${nodeId} ${replicaId}`) && !this.#copies.isStoredOn(index, replicaId);
-      const replicaId = [...(this.#missingReplicas ?? [])].find(hasHintSpace);
-      const isNeeded =
+        !fullHintStores.has(`${nodeId} ${replicaId}`) && !this.#copies.isStoredOn(index, replicaId);
+      const replicaId = [...(this.#failedReplicas ?? [])].find(hasHintSpace);
+      const needsHint =
         this.#isAnswered[index] !== true &&
         !this.#isClockBehind &&
         !this.#batch.replicaSet.replicaIds.includes(nodeId);
-      return replicaId === undefined || !isNeeded
+      return replicaId === undefined || !needsHint
         ? []
         : [{ nodeId, hintFor: replicaId, weight: this.#voteWeightOf(replicaId), index }];
     });
@@ -401,13 +401,13 @@ class CoordinatedWrites {
   }
 
   #sendHints(hints: readonly (Omit<WriteTarget, 'indexes'> & { readonly index: number })[]): void {
-    const groups = new Map<string, WriteTarget & { readonly indexes: number[] }>();
+    const targets = new Map<string, WriteTarget & { readonly indexes: number[] }>();
     for (const { index, ...hint } of hints) {
-      const name = `${hint.nodeId} ${hint.hintFor} ${hint.weight}`;
-      if (groups.get(name)?.indexes.push(index) === undefined)
-        groups.set(name, { ...hint, indexes: [index] });
+      const targetKey = `${hint.nodeId} ${hint.hintFor} ${hint.weight}`;
+      if (targets.get(targetKey)?.indexes.push(index) === undefined)
+        targets.set(targetKey, { ...hint, indexes: [index] });
     }
-    for (const { nodeId, ...request } of groups.values()) this.#send([nodeId], request);
+    for (const { nodeId, ...request } of targets.values()) this.#send([nodeId], request);
   }
 
   /**
@@ -442,8 +442,8 @@ class CoordinatedWrites {
     const weight = isSeparateCopy
       ? this.#voteWeightOf(replicaId)
       : this.#substituteWeight(index, replicaId, nodeId);
-    const isNeeded = weight !== 0 && !this.#tallies.isMet(index);
-    if (!isNeeded && isUp(replicaId) && !hintAdmission.admit(replicaId, clock.monotonicNow())) {
+    const isNeededForQuorum = weight !== 0 && !this.#tallies.isMet(index);
+    if (!isNeededForQuorum && isUp(replicaId) && !hintAdmission.admit(replicaId, clock.monotonicNow())) {
       observer.count('hints.left-out');
       observer.log(
         'warn',
@@ -463,19 +463,19 @@ class CoordinatedWrites {
    * owner: its copy counts only among the new owners, so its hint can still stand in for one former owner.
    */
   #substituteWeight(index: number, replicaId: NodeId, nodeId: NodeId): JointCount {
-    const name = `${index} ${nodeId}`;
+    const pairKey = `${index} ${nodeId}`;
     const { machines } = this.#nodeContext.placement;
     const sharesMachine = this.#batch.replicaSet.before.some(
       (other) => machines !== undefined && machines.get(other) === machines.get(nodeId),
     );
-    const isPossible = !this.#batch.strict && this.#voteWeightOf(nodeId) === newSetVote && !sharesMachine;
+    const canSubstitute = !this.#batch.strict && this.#voteWeightOf(nodeId) === newSetVote && !sharesMachine;
     if (
-      !isPossible ||
+      !canSubstitute ||
       this.#voteWeightOf(replicaId) === newSetVote ||
-      this.#countedSubstitutes?.has(name) === true
+      this.#countedSubstitutes?.has(pairKey) === true
     )
       return 0;
-    (this.#countedSubstitutes ??= new Set()).add(name);
+    (this.#countedSubstitutes ??= new Set()).add(pairKey);
     return oldSetVote;
   }
 

@@ -30,10 +30,10 @@ import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
-import { validateKey, validateVersion, toRefusal, type Refusal } from '../api/write-validation.ts';
+import { validateKey, validateValue, toRefusal, type Refusal } from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
-const typicalValueBytesMax = limits.sampledReplyBytesMax;
+const sampledValueBytesMax = limits.sampledReplyBytesMax;
 const { keyBytesMax } = limits;
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
@@ -171,12 +171,12 @@ export class Coordinator implements ClientRequests {
 
   #checkAfterStall(client: WaitingClient | undefined): MaybePromise<Refusal | undefined> {
     return (
-      this.stallDetector.waitForPendingEofs()?.then(this.#refuseIfGone.bind(this, client)) ??
-      this.#refuseIfGone(client)
+      this.stallDetector.waitForPendingEofs()?.then(this.#refuseIfAbandoned.bind(this, client)) ??
+      this.#refuseIfAbandoned(client)
     );
   }
 
-  #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {
+  #refuseIfAbandoned(client: WaitingClient | undefined): Refusal | undefined {
     if (!this.stallDetector.isAbandoned(client)) return undefined;
     this.gate.leave(notSampled, false);
     return this.#refusals['client-gone'];
@@ -246,7 +246,7 @@ export class Coordinator implements ClientRequests {
   #admitWrite(write: WriteRequest): boolean {
     const { config } = this.#nodeContext;
     const w = write.options?.w ?? config.quorum.w;
-    const problem = this.validate(write, w, 'w') ?? validateKey(write) ?? validateVersion(config, write);
+    const problem = this.validate(write, w, 'w') ?? validateKey(write) ?? validateValue(config, write);
     const isLarge = LargeWriteLimiter.isLarge(write);
     if (problem === undefined && !isLarge && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void => write.onOutcome({ kind: 'refused', ...reason });
@@ -348,7 +348,7 @@ export class Coordinator implements ClientRequests {
 
   #startReads(reads: readonly ReadRequest[], waitedMs: number): void {
     if (reads.length === 0) return;
-    const finish = this.#createCompletionCallback(isTypicalRead, this.durations.forRead, waitedMs);
+    const finish = this.#createCompletionCallback(readReflectsLoad, this.durations.forRead, waitedMs);
     this.#sender.sendReads(reads, waitedMs, (read, outcome) => {
       finish(read, outcome && this.#chooseSibling(outcome));
       if (outcome === undefined) this.#groupRequests().get([read]);
@@ -369,7 +369,7 @@ export class Coordinator implements ClientRequests {
 
   #startWrites(writes: readonly WriteRequest[], waitedMs: number): void {
     if (writes.length === 0) return;
-    const finish = this.#createCompletionCallback(isTypicalWrite, this.durations.forWrite, waitedMs);
+    const finish = this.#createCompletionCallback(writeReflectsLoad, this.durations.forWrite, waitedMs);
     const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
       const largeBytes = LargeWriteLimiter.isLarge(write) ? write.value.length : 0;
       finish(write, outcome);
@@ -448,13 +448,13 @@ function createAdmissionRefusals(
 }
 
 /** True if the latency of this outcome reflects the load. */
-function isTypicalWrite(outcome: WriteOutcome): boolean {
+function writeReflectsLoad(outcome: WriteOutcome): boolean {
   return outcome.kind === 'stored';
 }
 
-function isTypicalRead(outcome: ReadOutcome): boolean {
+function readReflectsLoad(outcome: ReadOutcome): boolean {
   if (outcome.kind !== 'found') return outcome.kind === 'missing';
   const { record } = outcome;
   const valueBytes = record === undefined ? outcome.version.value.length : valueByteLength(record);
-  return valueBytes <= typicalValueBytesMax;
+  return valueBytes <= sampledValueBytesMax;
 }

@@ -16,9 +16,9 @@ import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../../node-context.ts';
 
 /** On average, one in this many batches queries all N nodes, so that replicas outside the quorum are compared too. */
-const queryAllInterval = 32;
+const queryAllOneIn = 32;
 
-const boundedReadOptions = { isBounded: true } as const;
+const omitLargeValues = { isBounded: true } as const;
 
 export type ReadKind = 'records' | 'fingerprints';
 
@@ -26,7 +26,7 @@ interface QueriedNode {
   readonly node: NodeId;
   readonly sentAtMs: number;
   /** False for a probe, which only tests whether a slow or suspect node has recovered. No read waits for a probe. */
-  readonly isNeeded: boolean;
+  readonly isAwaited: boolean;
 }
 
 export interface FanOutOptions {
@@ -34,7 +34,7 @@ export interface FanOutOptions {
   /** The nodes to query, in order of preference. */
   readonly nodes: readonly NodeId[];
   /** If true, the batch queries only as many nodes as the quorum needs, plus replacements for nodes that fail or are late. */
-  readonly isMinimal?: boolean;
+  readonly queriesQuorumOnly?: boolean;
   /**
    * `small`: nodes return only the size of a large record. `large`: the only key has a large record, which needs a message of its own. By
    * default, nodes return as many records as fit in their reply.
@@ -72,12 +72,12 @@ export class ReadFanOut {
 
   /**
    * Queries `required` nodes. The first is asked for full records, and the others for `kindForOthers`. Occasionally queries all nodes,
-   * unless `isMinimal` is set. Also probes a suspect node if a probe is due.
+   * unless `queriesQuorumOnly` is set. Also probes a suspect node if a probe is due.
    */
   start(required: number, kindForOthers: ReadKind): void {
     const { random, suspicion, clock, hedgePolicy } = this.#nodeContext;
-    const { nodes, isMinimal = false } = this.#options;
-    const queriesAll = !isMinimal && random.below(queryAllInterval) === 0;
+    const { nodes, queriesQuorumOnly = false } = this.#options;
+    const queriesAll = !queriesQuorumOnly && random.below(queryAllOneIn) === 0;
     const queriedNodes = queriesAll ? nodes : nodes.slice(0, required);
     this.#unqueriedNodes = nodes.slice(queriedNodes.length);
     this.#scheduleCheck(hedgePolicy.startRead());
@@ -110,9 +110,9 @@ export class ReadFanOut {
     this.#cancelTimer();
   }
 
-  #register(nodes: readonly NodeId[], isNeeded: boolean): void {
+  #register(nodes: readonly NodeId[], isAwaited: boolean): void {
     const sentAtMs = this.#nodeContext.clock.monotonicNow();
-    const queries = nodes.map((node) => ({ node, sentAtMs, isNeeded }));
+    const queries = nodes.map((node) => ({ node, sentAtMs, isAwaited }));
     this.#pendingQueries =
       this.#pendingQueries.length === 0 ? queries : [...this.#pendingQueries, ...queries];
   }
@@ -137,7 +137,7 @@ export class ReadFanOut {
     if (peers.length === nodes.length) return;
     const localReply =
       kind === 'records'
-        ? replica.reads.records(keys, recordSize === 'small' ? boundedReadOptions : undefined)
+        ? replica.reads.records(keys, recordSize === 'small' ? omitLargeValues : undefined)
         : replica.reads.fingerprints(tokens);
     if (localReply instanceof Promise)
       void localReply.then((resolved) => this.#onCallDone(config.id, resolved));
@@ -194,7 +194,7 @@ export class ReadFanOut {
     // A node that is suspect or down is unlikely to reply soon, so replacing it does not use the hedge budget.
     if (
       this.#pendingQueries.some(
-        ({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)),
+        ({ node, isAwaited }) => isAwaited && (suspicion.isSuspect(node) || !isUp(node)),
       )
     ) {
       return true;

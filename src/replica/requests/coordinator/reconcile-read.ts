@@ -74,11 +74,11 @@ class ReconciledRead {
   #newest: StoredRecord | undefined;
   /** The number of replies so far, including failures. */
   #replyCount = 0;
-  #isExpired = false;
+  #hasTimedOut = false;
   #isBlockedByPromise = false;
   /** True if a replica has refused a write-back as stale. */
   #hasStaleVersion = false;
-  #isSettled = false;
+  #isFinished = false;
   #wake: () => void = () => undefined;
 
   constructor(nodeContext: NodeContext, readRepair: ReadRepair, request: ReconcileRequest) {
@@ -98,7 +98,7 @@ class ReconciledRead {
       nextKind: () => 'records',
       onReply: (from, reply) => this.#onReply(from, reply),
       onDeadline: () => {
-        this.#isExpired = true;
+        this.#hasTimedOut = true;
         this.#wake();
       },
     });
@@ -116,7 +116,7 @@ class ReconciledRead {
     // nodes rarely provide both.
     this.#fanOut.start(replicaSet.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
     const outcome = await this.#resolveQuorum();
-    this.#isSettled = true;
+    this.#isFinished = true;
     this.#fanOut.stop();
     if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());
     if (outcome === 'blocked-by-promise' || outcome === 'stale') return outcome;
@@ -128,9 +128,10 @@ class ReconciledRead {
   /** Collects replies and writes the newest version back to lagging replicas, until R nodes hold it or the deadline passes. */
   async #resolveQuorum(): Promise<ReadOutcome | 'blocked-by-promise' | 'stale'> {
     for (;;) {
-      while (!this.#tally.hasQuorum && !this.#fanOut.isExhausted && !this.#isExpired) await this.#nextReply();
+      while (!this.#tally.hasQuorum && !this.#fanOut.isExhausted && !this.#hasTimedOut)
+        await this.#nextReply();
       if (!this.#tally.hasQuorum)
-        return this.#hasStaleVersion && !this.#isExpired ? 'stale' : this.#toUnavailable();
+        return this.#hasStaleVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();
       if (this.#tally.upToDateCount >= this.#tally.required) return this.#toOutcome();
       if (!(await this.#writeBack()))
         return this.#isBlockedByPromise ? 'blocked-by-promise' : this.#toUnavailable();
@@ -139,16 +140,16 @@ class ReconciledRead {
 
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
     this.#replyCount++;
-    if (!this.#accept(from, reply)) {
-      if (!this.#isSettled) this.#fanOut.queryNext();
-    } else if (this.#isSettled && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
+    if (!this.#tallyReply(from, reply)) {
+      if (!this.#isFinished) this.#fanOut.queryNext();
+    } else if (this.#isFinished && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
       this.#readRepair.repair(this.#newest, [from]);
     }
     this.#wake();
   }
 
   /** Adds a reply to the tally. Returns true if it is valid and authoritative. */
-  #accept(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): boolean {
+  #tallyReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): boolean {
     if (reply === undefined || reply instanceof Fingerprints) return false;
     const { nodeClock, observer, config } = this.#nodeContext;
     const { key } = this.#request;
@@ -201,7 +202,7 @@ class ReconciledRead {
       onResult: (from, result) => {
         pendingCount--;
         const refusal = result.kind === 'stored' ? result.refusals[0] : undefined;
-        if (result.kind === 'stored' && refusal === undefined) this.#tally.confirm(from, record.version);
+        if (result.kind === 'stored' && refusal === undefined) this.#tally.recordAck(from, record.version);
         isStale ||= refusal?.code === 'STALE_VERSION';
         this.#isBlockedByPromise ||= refusal?.code === 'CLAIMED';
         this.#wake();
@@ -215,7 +216,7 @@ class ReconciledRead {
       return true;
     }
     if (this.#tally.upToDateCount >= this.#tally.required) return true;
-    if (this.#isExpired || this.#isBlockedByPromise) return false;
+    if (this.#hasTimedOut || this.#isBlockedByPromise) return false;
     // Try again if another node has replied in the meantime. That node may already hold this version or a newer one. If it does not, it
     // gets the next write-back.
     if (this.#replyCount > replyCountBefore) return true;
@@ -245,7 +246,7 @@ class ReconciledRead {
 
   /** Waits until a condition holds or the deadline passes. Checks the condition after every reply. */
   async #waitUntil(condition: () => boolean): Promise<void> {
-    while (!condition() && !this.#isExpired) await this.#nextReply();
+    while (!condition() && !this.#hasTimedOut) await this.#nextReply();
   }
 
   /** Resolves at the next reply, or at the deadline. */
@@ -275,7 +276,7 @@ class ReconciledRead {
     return createUnavailableOutcome({
       answered: authoritativeCount,
       required,
-      timeoutMs: this.#isExpired ? this.#request.timeoutMs : undefined,
+      timeoutMs: this.#hasTimedOut ? this.#request.timeoutMs : undefined,
     });
   }
 }

@@ -61,7 +61,7 @@ export class RequestRoutes {
   readonly #routesByView = new Map<string, RouteTable>();
   /** The replicas of each partition. Equal sets share one object. */
   readonly #replicaSets: ReplicaSet[] = [];
-  readonly #replicaSetsByName = new Map<string, ReplicaSet>();
+  readonly #replicaSetsByIds = new Map<string, ReplicaSet>();
 
   constructor(context: RoutingContext) {
     this.#context = context;
@@ -88,7 +88,7 @@ export class RequestRoutes {
   /** The route of a key, by the rules of routing.ts. The first N nodes include all live replicas. */
   routeOf(token: Token): Route {
     const partition = partitionOf(token, this.#context.placement.partitions);
-    return (this.#currentRoutes.byPartition[partition] ??= this.#plan(partition));
+    return (this.#currentRoutes.byPartition[partition] ??= this.#planRoute(partition));
   }
 
   /** The replicas of a key. Keys with the same replicas share one object. */
@@ -107,10 +107,10 @@ export class RequestRoutes {
    * orders could not share a batch, and would need separate RPCs.
    */
   #replicaSetOf(partition: number): ReplicaSet {
-    return (this.#replicaSets[partition] ??= this.#findHolders(partition));
+    return (this.#replicaSets[partition] ??= this.#internReplicaSet(partition));
   }
 
-  #findHolders(partition: number): ReplicaSet {
+  #internReplicaSet(partition: number): ReplicaSet {
     const { placement } = this.#context;
     const sortByMember = (nodes: readonly NodeId[]): NodeId[] =>
       this.#members.filter((member) => nodes.includes(member));
@@ -121,13 +121,13 @@ export class RequestRoutes {
       after: sortByMember(after),
       isMoving,
     };
-    const name = `${canonical.before.join(' ')}/${canonical.after.join(' ')}`;
-    const replicaSet = this.#replicaSetsByName.get(name) ?? canonical;
-    this.#replicaSetsByName.set(name, replicaSet);
+    const idsKey = `${canonical.before.join(' ')}/${canonical.after.join(' ')}`;
+    const replicaSet = this.#replicaSetsByIds.get(idsKey) ?? canonical;
+    this.#replicaSetsByIds.set(idsKey, replicaSet);
     return replicaSet;
   }
 
-  #plan(partition: number): Route {
+  #planRoute(partition: number): Route {
     const { config, placement, isUp, suspicion } = this.#context;
     const replicaSet = this.#replicaSetOf(partition);
     const replicaIds = queryOrder(replicaSet);
@@ -138,12 +138,12 @@ export class RequestRoutes {
       isUp,
       rank,
     });
-    const name = `${nodes.join(' ')}/${replicaIds.join(' ')}/${replicaSet.after.join(' ')}`;
+    const routeKey = `${nodes.join(' ')}/${replicaIds.join(' ')}/${replicaSet.after.join(' ')}`;
     const { byNodes } = this.#currentRoutes;
-    let route = byNodes.get(name);
+    let route = byNodes.get(routeKey);
     if (route === undefined) {
       route = { orders: this.#buildOrders(nodes, replicaIds, rank), rotation: 0, replicaSet };
-      byNodes.set(name, route);
+      byNodes.set(routeKey, route);
     }
     return route;
   }

@@ -252,8 +252,8 @@ export class RequestSender {
         return;
       }
       if (originalDot === undefined) batch[0]?.options?.onDotAssigned?.(dot);
-      const isPlain = ({ contentType }: WriteRequest): boolean => contentType !== siblingsContentType;
-      if (batch.some((write) => siblingKeys.has(write) && isPlain(write))) siblingKeys.recordLwwWrite();
+      const isLww = ({ contentType }: WriteRequest): boolean => contentType !== siblingsContentType;
+      if (batch.some((write) => siblingKeys.has(write) && isLww(write))) siblingKeys.recordLwwWrite();
       coordinateWrites(withSpan(nodeContext, batch[0]?.span), {
         run: encodeRun(batch, dot, checksum),
         writes: batch,
@@ -269,16 +269,16 @@ export class RequestSender {
       });
     };
     const batches = new RouteBatches(startBatch);
-    const isLate = ({ client }: WriteRequest): boolean =>
+    const isPastDeadline = ({ client }: WriteRequest): boolean =>
       client?.clientDeadlineMs !== undefined && nodeClock.nextMs > client.clientDeadlineMs;
     for (const write of writes) {
       if (this.#isInGroup(write)) {
         onDone(write, undefined);
         continue;
       }
-      const problem = originalDot === undefined ? validateHome(homes?.getHome(write)) : undefined;
-      if (problem !== undefined) {
-        onOutcome(write, { kind: 'refused', ...problem });
+      const refusal = originalDot === undefined ? validateHome(homes?.getHome(write)) : undefined;
+      if (refusal !== undefined) {
+        onOutcome(write, { kind: 'refused', ...refusal });
         continue;
       }
       const context = write.options?.context;
@@ -286,7 +286,7 @@ export class RequestSender {
       if (context !== undefined && !nodeClock.observe(context)) {
         const message = `the causal context's timestamp is more than ${config.timing.clockSkewMsMax} ms ahead of this node's clock`;
         onOutcome(write, { kind: 'refused', code: 'CLOCK_SKEW', message });
-      } else if (originalDot === undefined && isLate(write)) {
+      } else if (originalDot === undefined && isPastDeadline(write)) {
         onOutcome(write, { kind: 'refused', ...deadlineRefusal });
       } else if (needsOwnBatch(write)) {
         startBatch(replicaSet, [write]);

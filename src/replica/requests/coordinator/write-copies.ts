@@ -16,7 +16,7 @@ import type { Machines } from '../../../core/ring/placement-machines.ts';
 export class WriteCopies {
   readonly #replicaSet: ReplicaSet;
   readonly #w: number;
-  readonly #quorum: number;
+  readonly #plainWriteQuorum: number;
   readonly #machines: Machines | undefined;
   /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
   readonly #replicas: NodeId[] = [];
@@ -35,7 +35,7 @@ export class WriteCopies {
   ) {
     this.#replicaSet = replicaSet;
     this.#w = w;
-    this.#quorum = quorum;
+    this.#plainWriteQuorum = quorum;
     this.#machines = machines;
   }
 
@@ -63,14 +63,19 @@ export class WriteCopies {
   }
 
   hasQuorum(index: number): boolean {
-    return countJointly(this.#replicaSet, (replicaId) => this.isStoredOn(index, replicaId)) >= this.#quorum;
+    return (
+      countJointly(this.#replicaSet, (replicaId) => this.isStoredOn(index, replicaId)) >=
+      this.#plainWriteQuorum
+    );
   }
 
   /** Whether the write would survive a Paxos round that misses it. Call this only after W nodes have stored the write. */
   isSafe(index: number): boolean {
     const hintCount = this.#hintMachines?.get(index)?.size ?? 0;
     // If there are no hints, all W nodes that hold the write are replicas.
-    return (hintCount === 0 && this.#w >= this.#quorum) || hintCount >= this.#w || this.hasQuorum(index);
+    return (
+      (hintCount === 0 && this.#w >= this.#plainWriteQuorum) || hintCount >= this.#w || this.hasQuorum(index)
+    );
   }
 
   /**
