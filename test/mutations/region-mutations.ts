@@ -9,7 +9,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'adopted-collection-keeps-its-tree',
     guarantee: 'a partial failover applies a collection of any size',
     file: 'src/replica/consensus/key-state.ts',
-    find: "if (mutation.kind === 'put-trees') this.#treeOrigin = mutation.createdBy ?? this.#treeOrigin;",
+    find: "if (mutation.kind === 'put-trees') this.#treeCreatedBy = mutation.createdBy ?? this.#treeCreatedBy;",
     replace: '',
     tests: ['src/replica/regions/partial-failover.test.ts'],
   },

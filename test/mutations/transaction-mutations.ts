@@ -149,8 +149,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-remember-wanted-keys',
     guarantee: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/consensus/decide.ts',
-    find: '    const applying: ApplyContext =',
-    replace: '    update.missingKeys = [];\n    const applying: ApplyContext =',
+    find: '    const applyContext: ApplyContext =',
+    replace: '    update.missingKeys = [];\n    const applyContext: ApplyContext =',
     tests: [steps],
   },
   {
@@ -174,7 +174,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-wait-in-line',
     guarantee: 'a transaction on several busy keys runs before later ones',
     file: keyQueues,
-    find: 'if (!this.#isFirstInOthers(update, queues, queue, nowMs)) break;',
+    find: 'if (!this.#headsOtherQueues(update, queues, queue, nowMs)) break;',
     replace:
       'if (queues.some(({ batch }) => batch?.isStarted)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],

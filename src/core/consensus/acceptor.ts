@@ -95,7 +95,7 @@ export function checkFastAccept(
   if (stored !== undefined && compareDots(ballot, stored.dot) === 0) return undefined;
   const promise = activePromise(state);
   const isForeignPromise =
-    promise !== undefined && compareDots(ballot, promise) !== 0 && !isIntentMarker(promise, stored);
+    promise !== undefined && compareDots(ballot, promise) !== 0 && !isRecoveryPromise(promise, stored);
   if (isForeignPromise) return preempted(promise);
   if (stored !== undefined && !isAtOrBeforeBase(stored.dot, base)) return preempted(stored.dot);
   if (base !== undefined && mayBePurged(state, base)) return preempted(ballot);
@@ -143,7 +143,9 @@ export function checkWriteBack(state: AcceptorState, version: BallotVersion): Na
 export function canProposeFast({ stored, promised }: AcceptorState, base: Dot | undefined): boolean {
   if (stored === undefined || base === undefined) return stored === base && promised === undefined;
   if (compareDots(stored.dot, base) !== 0) return false;
-  return promised === undefined || compareDots(promised, stored.dot) <= 0 || isIntentMarker(promised, stored);
+  return (
+    promised === undefined || compareDots(promised, stored.dot) <= 0 || isRecoveryPromise(promised, stored)
+  );
 }
 
 /** The state that decides whether a replica may vote in consensus on a partition. */
@@ -218,7 +220,7 @@ function findReservedBallot(stored: StoredVersion | undefined, dot: Dot): Dot | 
 }
 
 /** Whether the promise exists only to trigger the recovery of an intent (see `dotAfter`). No proposer relies on such a promise. */
-function isIntentMarker(promise: Dot, stored: StoredVersion | undefined): boolean {
+function isRecoveryPromise(promise: Dot, stored: StoredVersion | undefined): boolean {
   return stored?.isIntent === true && compareDots(promise, dotAfter(stored.dot)) === 0;
 }
 

@@ -157,15 +157,16 @@ export class AtomicUpdates implements Consensus {
     timeoutMs: number,
   ): Promise<UpdateOutcome<Result>> {
     return new Promise((resolve) => {
-      if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, startedAtMs));
+      if (refusal !== undefined)
+        return resolve(this.#recordStats({ kind: 'refused', ...refusal }, startedAtMs));
       this.#enqueue(request, 'request', timeoutMs, (outcome) => {
         this.#coordinator.gate.leave(notSampled, false);
-        resolve(this.#measure(outcome, startedAtMs));
+        resolve(this.#recordStats(outcome, startedAtMs));
       });
     });
   }
 
-  #measure<Result>(outcome: UpdateOutcome<Result>, startedAtMs: number): UpdateOutcome<Result> {
+  #recordStats<Result>(outcome: UpdateOutcome<Result>, startedAtMs: number): UpdateOutcome<Result> {
     const { clock, observer } = this.#nodeContext;
     this.#coordinator.durations.forUpdate(outcome).add(clock.monotonicNow() - startedAtMs);
     if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
@@ -307,11 +308,11 @@ export class AtomicUpdates implements Consensus {
         : createAdoption(record, pages.pagesOf(record), clock.wallNow());
     const decide: MultiKeyUpdateRequest<boolean>['decide'] = (getValue) => {
       const writeTime = getValue.writeTimesOf?.(key)?.written ?? noDot;
-      const isSame =
+      const isUnchanged =
         base === undefined
           ? getValue(key) === undefined && writeTime.wallMs <= failover.sinceMs
           : compareTimes(writeTime, lastWriteTime(base)) === 0;
-      return { mutations: isSame ? [{ key, mutation }] : [], result: isSame };
+      return { mutations: isUnchanged ? [{ key, mutation }] : [], result: isUnchanged };
     };
     const outcome = await this.#propose({ key, decide }, 'settle');
     // A value above this region's size limit can never be adopted, and must not hold up the reconciliation of the other keys.
@@ -383,10 +384,10 @@ const adoptionAttemptsMax = 3;
 
 /** Returns the `Mutation` that sets a key to the value of another region's record. A large collection keeps its B+tree. */
 function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowMs: number): Mutation {
-  const [value, written] = [toCurrentValue(record, nowMs, pages), lastWriteTime(record)];
-  if (value === undefined) return { kind: 'delete', written };
-  const change = toPutMutation(value, written);
-  return change.kind === 'put-trees' ? { ...change, createdBy: pages?.value.createdBy } : change;
+  const [value, writeTime] = [toCurrentValue(record, nowMs, pages), lastWriteTime(record)];
+  if (value === undefined) return { kind: 'delete', written: writeTime };
+  const put = toPutMutation(value, writeTime);
+  return put.kind === 'put-trees' ? { ...put, createdBy: pages?.value.createdBy } : put;
 }
 
 /**

@@ -29,12 +29,12 @@ export class BatchRounds implements RoundListener {
 
   start(): void {
     const isContended = this.#records.some(this.#options.leases.isContended);
-    if (isContended && !this.#batch.pending.some(isUrgent)) void this.#startWithLeases();
+    if (isContended && !this.#batch.pending.some(mayBeChosen)) void this.#startWithLeases();
     else this.#startRound();
   }
 
   async #startWithLeases(): Promise<void> {
-    await this.#takeLeases();
+    await this.#acquireLeases();
     this.#batch.addQueued();
     // Leases on several records last for one round only, since other nodes may be waiting for any of them.
     if (this.#records.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseReuseMs;
@@ -55,7 +55,7 @@ export class BatchRounds implements RoundListener {
       if (result === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
     }
     if (this.#leases !== undefined) for (const release of this.#leases.values()) release();
-    if (result === 'failed') void this.#endAfterPause();
+    if (result === 'failed') void this.#backOffAndFinish();
     else batch.finish();
   }
 
@@ -74,18 +74,18 @@ export class BatchRounds implements RoundListener {
    */
   async #resumeWithLeases(): Promise<void> {
     for (const key of this.#records) this.#options.leases.markContended(key);
-    await this.#takeLeases();
-    await this.#takeLeases();
+    await this.#acquireLeases();
+    await this.#acquireLeases();
     this.#startRound();
   }
 
-  #takeLeases(): Promise<void> {
+  #acquireLeases(): Promise<void> {
     return this.#options.leases.acquire(this.#records, (this.#leases ??= new Map()), () =>
       this.#batch.onSlow(),
     );
   }
 
-  async #endAfterPause(): Promise<void> {
+  async #backOffAndFinish(): Promise<void> {
     await backOff(this.#batch.pending, this.#options.phases().nodeContext);
     this.#batch.finish();
   }
@@ -116,7 +116,7 @@ async function backOff(
   const { proposerBackoffMsMin, proposerBackoffMsMax } = replicaLimits;
   const delayMsMax = Math.min(
     proposerBackoffMsMax,
-    proposerBackoffMsMin * 2 ** (failedUpdates.some(isUrgent) ? 0 : failures),
+    proposerBackoffMsMin * 2 ** (failedUpdates.some(mayBeChosen) ? 0 : failures),
   );
   await sleep(clock, 1 + random.below(delayMsMax));
 }
@@ -125,6 +125,6 @@ async function backOff(
  * True if the update's last attempt may have been chosen. The update must then retry soon to learn the outcome, because a key remembers
  * only a few recent versions (rule P4 in docs/internals/consensus.md).
  */
-function isUrgent({ attempts }: PendingUpdate): boolean {
+function mayBeChosen({ attempts }: PendingUpdate): boolean {
   return attempts.at(-1)?.isRefused === false;
 }

@@ -107,29 +107,29 @@ export function decide(
   // Each update copies the value, so with large values fewer updates share a round.
   const count = Math.ceil(replicaLimits.updatedBytesPerRound / maxValueBytes(roundRecords));
   const decider = new Decider(context, trackPages(updates, combinePages(roundRecords)));
-  return decider.decision(count < updates.length ? updates.slice(0, count) : updates);
+  return decider.run(count < updates.length ? updates.slice(0, count) : updates);
 }
 
 /** Applies updates again and again, until they have their pages, have finished, and fit in the round. */
 class Decider {
-  readonly #deciding: DecideContext;
+  readonly #context: DecideContext;
   readonly #pages: PageLoader | undefined;
   readonly #startedAtMs: number;
 
   constructor(context: DecideContext, pages: PageLoader | undefined) {
-    this.#deciding = context;
+    this.#context = context;
     this.#pages = pages;
     this.#startedAtMs = context.nodeContext.clock.monotonicNow();
   }
 
-  get #tookMs(): number {
-    return this.#deciding.nodeContext.clock.monotonicNow() - this.#startedAtMs;
+  get #elapsedMs(): number {
+    return this.#context.nodeContext.clock.monotonicNow() - this.#startedAtMs;
   }
 
-  decision(updates: readonly PendingUpdate[]): MaybePromise<DecideResult> {
+  run(updates: readonly PendingUpdate[]): MaybePromise<DecideResult> {
     let evaluation;
     try {
-      evaluation = withPages(this.#pages, () => decideOnce(updates, this.#deciding));
+      evaluation = withPages(this.#pages, () => decideOnce(updates, this.#context));
     } catch (error) {
       return this.#onError(updates, error);
     }
@@ -140,22 +140,22 @@ class Decider {
     );
   }
 
-  #onResult(updates: readonly PendingUpdate[], decided: DecideResult): MaybePromise<DecideResult> {
-    const { nodeContext, batch } = this.#deciding;
+  #onResult(updates: readonly PendingUpdate[], proposal: DecideResult): MaybePromise<DecideResult> {
+    const { nodeContext, batch } = this.#context;
     const { valueBytesMax } = nodeContext.config;
-    if (decided === 'unfinished' || this.#tookMs >= slowMsMin) batch.onSlow();
-    if (decided === undefined) return undefined;
-    if (decided === 'unfinished') return this.#resume(updates);
-    const problem = validateSize(decided, valueBytesMax);
+    if (proposal === 'unfinished' || this.#elapsedMs >= slowMsMin) batch.onSlow();
+    if (proposal === undefined) return undefined;
+    if (proposal === 'unfinished') return this.#resume(updates);
+    const problem = validateSize(proposal, valueBytesMax);
     // Updates whose pages need several RPCs are split over several rounds, unless they are a transaction.
-    const isWhole = updates.length === 1 || decided.isTransaction;
-    const fits = problem === undefined && (isWhole || pagesFitInAccepts(decided, valueBytesMax));
-    return fits ? decided : this.#runHalf(updates, problem);
+    const isIndivisible = updates.length === 1 || proposal.isTransaction;
+    const fits = problem === undefined && (isIndivisible || pagesFitInAccepts(proposal, valueBytesMax));
+    return fits ? proposal : this.#retryFirstHalf(updates, problem);
   }
 
   async #resume(updates: readonly PendingUpdate[]): Promise<DecideResult> {
-    await yieldToEventLoop(this.#deciding.nodeContext.clock);
-    return this.#tookMs > roundMsMax ? 'unfinished' : await this.decision(updates);
+    await yieldToEventLoop(this.#context.nodeContext.clock);
+    return this.#elapsedMs > roundMsMax ? 'unfinished' : await this.run(updates);
   }
 
   #onError(updates: readonly PendingUpdate[], error: unknown): MaybePromise<DecideResult> {
@@ -163,12 +163,14 @@ class Decider {
     if (error instanceof MissingPagesError) return undefined;
     // The updates write more B+tree pages than a single version may add.
     if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
-    return this.#runHalf(updates, toRefusal(error));
+    return this.#retryFirstHalf(updates, toRefusal(error));
   }
 
-  #runHalf(updates: readonly PendingUpdate[], problem: Refusal | undefined): MaybePromise<DecideResult> {
-    if (updates.length > 1 || problem === undefined)
-      return this.decision(updates.slice(0, updates.length >>> 1));
+  #retryFirstHalf(
+    updates: readonly PendingUpdate[],
+    problem: Refusal | undefined,
+  ): MaybePromise<DecideResult> {
+    if (updates.length > 1 || problem === undefined) return this.run(updates.slice(0, updates.length >>> 1));
     updates[0]?.fail(problem);
     return { updates: [], roundRecords: [], isTransaction: false };
   }
@@ -214,13 +216,13 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
   let missingPagesError: MissingPagesError | undefined;
   for (const update of updates) {
     const updateDot = ++counter === dot.counter ? dot : { wallMs: dot.wallMs, counter, actor: dot.actor };
-    const applying: ApplyContext = { states, time, dot: updateDot, writtenKeys: [] };
+    const applyContext: ApplyContext = { states, time, dot: updateDot, writtenKeys: [] };
     let outcome: ReturnType<typeof apply> = update.wasAttempted
       ? findEarlierOutcome(update, states)
       : undefined;
     try {
       if (outcome !== undefined) update.missingKeys = [];
-      outcome ??= apply(update, applying, context);
+      outcome ??= apply(update, applyContext, context);
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
       if (error instanceof MissingPagesError) missingPagesError ??= error;
@@ -234,7 +236,7 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
       return outcome;
     }
     for (const key of update.records) states.get(key).isUsed = true;
-    decidedUpdates = append(decidedUpdates, { update, outcome, writtenKeys: applying.writtenKeys });
+    decidedUpdates = append(decidedUpdates, { update, outcome, writtenKeys: applyContext.writtenKeys });
   }
   if (missingPagesError !== undefined) throw missingPagesError;
   return buildProposal(decidedUpdates, states, context);
@@ -307,23 +309,23 @@ interface ApplyContext {
 /** Runs one update function and applies its result. Returns undefined if the function needs records that are not in this round. */
 function apply(
   update: PendingUpdate,
-  applying: ApplyContext,
+  applyContext: ApplyContext,
   { nodeContext, required }: DecideContext,
 ): Outcome | 'unfinished' | undefined {
   const { request, records } = update;
-  const { states, time, dot } = applying;
+  const { states, time, dot } = applyContext;
   if (nodeContext.nodeClock.nextMs > (request.client?.clientDeadlineMs ?? Infinity)) {
     update.missingKeys = [];
     return { kind: 'refused', ...deadlineRefusal };
   }
-  const values = valuesFor(update, applying);
+  const values = valuesFor(update, applyContext);
   const soleState = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
-  const resultIfAbsent = soleState?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
-  if (resultIfAbsent === 'unfinished') return resultIfAbsent;
+  const decisionIfAbsent = soleState?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
+  if (decisionIfAbsent === 'unfinished') return decisionIfAbsent;
   const decision = request.decide(values, time, dot);
   if (decision === 'unfinished') return decision;
   const { mutations, result } = decision;
-  if (resultIfAbsent !== undefined) assertBlindWrite(mutations, resultIfAbsent.mutations);
+  if (decisionIfAbsent !== undefined) assertBlindWrite(mutations, decisionIfAbsent.mutations);
   for (const { key } of mutations) update.findOrRequestRecord(key);
   if (update.missingKeys.length > 0) return undefined;
   for (const keyMutation of mutations) {
@@ -336,7 +338,7 @@ function apply(
     const state = states.get(record);
     if (state.supersedes(mutation)) continue;
     state.apply(mutation, dot);
-    applying.writtenKeys = append(applying.writtenKeys, record);
+    applyContext.writtenKeys = append(applyContext.writtenKeys, record);
   }
   return {
     kind: 'done',
@@ -402,14 +404,14 @@ function buildProposal(
   context: DecideContext,
 ): RoundProposal {
   const { dot, nodeContext } = context;
-  let usedRecords = 0;
+  let usedCount = 0;
   let changedCount = 0;
   for (const { key } of context.roundRecords) {
     const { isUsed, isChanged } = states.get(key);
-    if (isUsed) usedRecords++;
+    if (isUsed) usedCount++;
     if (isUsed && isChanged) changedCount++;
   }
-  const isTransaction = usedRecords > 1 && changedCount > 0;
+  const isTransaction = usedCount > 1 && changedCount > 0;
   let roundRecords: DecidedRecord[] = [];
   for (const roundRecord of context.roundRecords) {
     const state = states.get(roundRecord.key);
@@ -438,7 +440,7 @@ function replaceDot(updates: readonly DecidedUpdate[], oldDot: Dot, dot: Dot): v
   }
 }
 
-/** Adds this round's loader to the `earlierPages` of the updates. Returns a loader for the pages of this round and of all earlier ones. */
+/** Adds this round's loader to the `earlierLoaders` of the updates. Returns a loader for the pages of this round and of all earlier ones. */
 function trackPages(
   updates: readonly PendingUpdate[],
   pages: PageLoader | undefined,
@@ -446,10 +448,11 @@ function trackPages(
   let loaders: Set<PageLoader> | undefined;
   const currentLoaders = pages === undefined ? undefined : [pages];
   for (const update of updates) {
-    const { earlierPages } = update;
-    for (const earlier of earlierPages) (loaders ??= new Set(currentLoaders)).add(earlier);
+    const { earlierLoaders } = update;
+    for (const earlier of earlierLoaders) (loaders ??= new Set(currentLoaders)).add(earlier);
     if (currentLoaders !== undefined)
-      update.earlierPages = earlierPages.length === 0 ? currentLoaders : [...earlierPages, ...currentLoaders];
+      update.earlierLoaders =
+        earlierLoaders.length === 0 ? currentLoaders : [...earlierLoaders, ...currentLoaders];
   }
   return loaders === undefined ? pages : DelegatingPageLoader.all([...loaders]);
 }
@@ -525,7 +528,10 @@ export function assertProposal({ roundRecords, isTransaction }: RoundProposal, b
  * Whether the round needs a prepare phase to learn a quorum's cache eviction cutoff. The cutoff is needed to rewrite an absent key, or to
  * write an intent to it (C3).
  */
-export function needsCutoff({ roundRecords }: RoundProposal, updates: readonly PendingUpdate[]): boolean {
+export function needsEvictionCutoff(
+  { roundRecords }: RoundProposal,
+  updates: readonly PendingUpdate[],
+): boolean {
   for (const { roundRecord } of roundRecords) {
     const { newest, cutoffMs = 0 } = roundRecord.prepareResult;
     if (newest === undefined && (updates.some(isRewrite) || (roundRecords.length > 1 && cutoffMs > 0)))

@@ -53,19 +53,19 @@ export class KeyLeases {
       const { calls, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
       const isSilent = (replicaId: NodeId): boolean =>
-        (nodeContext.leases.silentPeers.get(replicaId) ?? 0) > nowMs;
-      const grantor = this.#replicaSetOf(key.token).replicaIds.find(
+        (nodeContext.leases.skippedKeepers.get(replicaId) ?? 0) > nowMs;
+      const keeperId = this.#replicaSetOf(key.token).replicaIds.find(
         (replicaId) => isUp(replicaId) && !isSilent(replicaId),
       );
-      if (grantor === undefined) continue;
+      if (keeperId === undefined) continue;
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
       let result: LeaseResult;
-      while ((result = await requestLease(nodeContext, { grantor, key, timeoutMs })) === 'retry')
+      while ((result = await requestLease(nodeContext, { keeperId, key, timeoutMs })) === 'retry')
         onExtended();
       if (result === 'granted-after-wait') this.markContended(key);
       leases.set(key.name, () => {
-        if (grantor === config.id) nodeContext.leases.release(key, config.id);
-        else calls.call([grantor], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
+        if (keeperId === config.id) nodeContext.leases.release(key, config.id);
+        else calls.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
       });
     }
   }
@@ -74,20 +74,21 @@ export class KeyLeases {
 async function requestLease(
   nodeContext: NodeContext,
   {
-    grantor,
+    keeperId,
     key,
     timeoutMs,
-  }: { readonly grantor: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
+  }: { readonly keeperId: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
 ): Promise<LeaseResult> {
   const { calls, config, leases, clock } = nodeContext;
-  if (grantor === config.id) return await leases.acquire(key, config.id);
-  const call = calls.callOne(grantor, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
-  const result = await awaitReplyOrSilence(nodeContext, grantor, call);
+  if (keeperId === config.id) return await leases.acquire(key, config.id);
+  const call = calls.callOne(keeperId, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
+  const result = await awaitReplyOrSilence(nodeContext, keeperId, call);
   if (result.kind === 'turn') return result.isContended ? 'granted-after-wait' : 'granted';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'retry';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
   // keeper is not skipped if the RPC was cancelled by a membership or settings change.
-  if (!calls.isStopped) leases.silentPeers.set(grantor, clock.monotonicNow() + config.timing.peerDownAfterMs);
+  if (!calls.isStopped)
+    leases.skippedKeepers.set(keeperId, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'granted';
 }
 
@@ -97,14 +98,14 @@ async function requestLease(
  */
 async function awaitReplyOrSilence(
   { silentMs, clock }: NodeContext,
-  grantor: NodeId,
+  keeperId: NodeId,
   reply: Promise<CallResult>,
 ): Promise<CallResult> {
   const { keyLeaseMsMax } = replicaLimits;
   for (;;) {
-    const waitMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(grantor));
+    const waitMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(keeperId));
     const result = await Promise.race([reply, sleep(clock, waitMs)]);
     if (result !== undefined) return result;
-    if (silentMs(grantor) >= keyLeaseMsMax) return { kind: 'timeout' };
+    if (silentMs(keeperId) >= keyLeaseMsMax) return { kind: 'timeout' };
   }
 }

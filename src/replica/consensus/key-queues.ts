@@ -90,16 +90,16 @@ export class KeyQueues<Update extends QueuedUpdate> {
         update = this.#findNextUpdate(queue, nowMs)
       ) {
         const queues = this.#findQueues(update, queue);
-        if (!this.#isFirstInOthers(update, queues, queue, nowMs)) break;
+        if (!this.#headsOtherQueues(update, queues, queue, nowMs)) break;
         if (!this.#addToBatch(update, queues, batches)) break;
         for (const other of queues) if (other !== queue) scheduledQueues.push(other);
       }
     }
-    for (const queue of scheduledQueues) if (queue.batch === undefined) this.#markBlocked(queue);
+    for (const queue of scheduledQueues) if (queue.batch === undefined) this.#deleteOrRecheck(queue);
     for (const batch of batches) if (batch.start(nowMs)) this.#runBatch(batch);
   };
 
-  #isFirstInOthers(
+  #headsOtherQueues(
     update: Update,
     queues: readonly Queue<Update>[],
     knownQueue: Queue<Update>,
@@ -146,7 +146,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
    * Handles a queue in which no update could start. An empty queue is deleted. Any other queue is checked again after `keyLeaseMsMax`. By
    * then the blocking batch may count as slow, which lets later updates overtake the blocked update.
    */
-  #markBlocked(queue: Queue<Update>): void {
+  #deleteOrRecheck(queue: Queue<Update>): void {
     if (queue.waiting.length === 0) return this.#schedule(queue);
     if (this.#blockedQueues.size === 0) {
       this.#clock.startTimer(replicaLimits.keyLeaseMsMax, () => {

@@ -112,11 +112,11 @@ export class KeyState {
   #isUnreadable: boolean;
   #current: CurrentValue | undefined;
   /** The value that the last update wrote. It becomes `#current` only if a later update reads it. */
-  #put: Omit<CurrentValue, 'isVersion'> | undefined;
+  #lastPut: Omit<CurrentValue, 'isVersion'> | undefined;
   /** The id of the key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
   /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
-  #treeOrigin: Uint8Array | undefined;
+  #treeCreatedBy: Uint8Array | undefined;
   /** Whether the base expired so long ago that a rewrite stores a tombstone in its place. */
   readonly #isPastExpiryHorizon: boolean;
   #isChanged = false;
@@ -129,7 +129,7 @@ export class KeyState {
   constructor(prepareResult: PrepareResult, nowMs: number, pages?: TreePages, horizonMs = 0) {
     const { newest, isUnreadable = false } = prepareResult;
     this.prepareResult = prepareResult;
-    this.#treeOrigin = isUnreadable ? undefined : pages?.value.createdBy;
+    this.#treeCreatedBy = isUnreadable ? undefined : pages?.value.createdBy;
     this.#newest = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
     this.#current = isUnreadable ? new UnreadableValue() : toCurrentValue(newest, nowMs, pages);
@@ -139,7 +139,7 @@ export class KeyState {
 
   /** The current value; undefined if the key has none. */
   get current(): CurrentValue | undefined {
-    return (this.#current ??= this.#put && createCurrentValue(this.#put, this.#put.trees));
+    return (this.#current ??= this.#lastPut && createCurrentValue(this.#lastPut, this.#lastPut.trees));
   }
 
   get isChanged(): boolean {
@@ -179,24 +179,25 @@ export class KeyState {
   apply(mutation: Mutation, dot: Dot): void {
     if (mutation.kind === 'keep') return;
     const isExpiryOnly = mutation.kind !== 'delete' && mutation.isExpiryOnly === true;
-    const valueWritten =
+    const valueWriteTime =
       isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWriteTime;
-    this.#valueWriteTime = isExpiryOnly ? (valueWritten ?? this.#lastWriteTime) : undefined;
+    this.#valueWriteTime = isExpiryOnly ? (valueWriteTime ?? this.#lastWriteTime) : undefined;
     this.#isChanged = true;
     this.#isUnreadable = false;
     this.#dot = dot;
-    const { written } = mutation;
-    this.#originalWriteTime = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
+    const { written: writeTime } = mutation;
+    this.#originalWriteTime =
+      writeTime !== undefined && compareTimes(writeTime, dot) < 0 ? writeTime : undefined;
     if (mutation.kind === 'delete') {
-      this.#current = this.#put = undefined;
+      this.#current = this.#lastPut = undefined;
       return;
     }
     const { contentType = '', expiresAtMs = 0 } = mutation;
     const value = mutation.kind === 'put' ? mutation.value : noBytes;
     const trees = mutation.kind === 'put' ? undefined : mutation.trees;
-    if (mutation.kind === 'put-trees') this.#treeOrigin = mutation.createdBy ?? this.#treeOrigin;
+    if (mutation.kind === 'put-trees') this.#treeCreatedBy = mutation.createdBy ?? this.#treeCreatedBy;
     this.#current = undefined;
-    this.#put = { value, trees, contentType, expiresAtMs, dot };
+    this.#lastPut = { value, trees, contentType, expiresAtMs, dot };
   }
 
   /**
@@ -212,8 +213,8 @@ export class KeyState {
     const { placement } = format;
     const { content, pages } = this.buildContent(key.token, dot);
     const countMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
-    const mayGrow = content.isTree !== true && placement.level >= featureLevels.longHistories;
-    const limit = mayGrow ? { dot, isContended: this.isContended } : countMax;
+    const allowsLongHistory = content.isTree !== true && placement.level >= featureLevels.longHistories;
+    const limit = allowsLongHistory ? { dot, isContended: this.isContended } : countMax;
     const history =
       placement.level >= featureLevels.recordFields
         ? (this.#copyHistory(limit, transaction) ?? this.#buildHistory(limit, transaction))
@@ -236,9 +237,14 @@ export class KeyState {
     const history = nextHistory(base, !this.#isChanged, limit);
     // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWriteTime } : history;
-    const [written, valueWritten] = [this.#originalWriteTime, this.#valueWriteTime];
-    if (written === undefined && valueWritten === undefined && transaction === undefined) return history;
-    return { ...history, written, valueWritten, lastTransaction: transaction ?? history.lastTransaction };
+    const [writeTime, valueWriteTime] = [this.#originalWriteTime, this.#valueWriteTime];
+    if (writeTime === undefined && valueWriteTime === undefined && transaction === undefined) return history;
+    return {
+      ...history,
+      written: writeTime,
+      valueWritten: valueWriteTime,
+      lastTransaction: transaction ?? history.lastTransaction,
+    };
   }
 
   /**
@@ -251,7 +257,7 @@ export class KeyState {
       if (tombstone || this.#isPastExpiryHorizon) return { content: { tombstone: true }, pages: noPages };
       return { content: { value, contentType, expiresAtMs, isTree }, pages: noPages };
     }
-    const current = this.#put ?? this.#current;
+    const current = this.#lastPut ?? this.#current;
     if (current === undefined) return { content: { tombstone: true }, pages: noPages };
     const { value, trees, contentType, expiresAtMs } = current;
     if (trees === undefined) return { content: { value, contentType, expiresAtMs }, pages: noPages };
@@ -264,12 +270,12 @@ export class KeyState {
     token: Token,
     dot: Dot,
   ): ReturnType<KeyState['buildContent']> {
-    const treeOrigin = this.#treeOrigin ?? encodeVersionId(dot);
+    const createdBy = this.#treeCreatedBy ?? encodeVersionId(dot);
     const newPages = new NewPages(dot);
     const roots = trees.map((tree) => tree.write(newPages));
-    const tree = formatTreeName(token, treeOrigin);
+    const tree = formatTreeName(token, createdBy);
     return {
-      content: { value: encodeTreeValue(treeOrigin, roots), contentType, expiresAtMs, isTree: true },
+      content: { value: encodeTreeValue(createdBy, roots), contentType, expiresAtMs, isTree: true },
       pages: newPages.pages.map((page) => ({ ...page, tree })),
     };
   }

@@ -43,7 +43,7 @@ export class LeaseKeeper {
   readonly #leases = new Map<string, KeyLease>();
 
   /** Peers that did not reply to this node's lease requests, mapped to the monotonic time until which they are skipped. */
-  readonly silentPeers = new Map<NodeId, number>();
+  readonly skippedKeepers = new Map<NodeId, number>();
   readonly #keyLeaseMsMax: number;
   readonly #silentMs: (node: NodeId) => number;
 

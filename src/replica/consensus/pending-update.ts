@@ -103,7 +103,7 @@ export class PendingUpdate {
    * The page loaders of the update's earlier rounds. An update function may resume a run, or reuse a result, from such a round. The B+trees
    * of that run still report their missing pages to that round's loader.
    */
-  earlierPages: readonly PageLoader[] = emptyList;
+  earlierLoaders: readonly PageLoader[] = emptyList;
   /** The number of failed rounds for this update. */
   failures = 0;
   isSettled = false;
@@ -228,11 +228,11 @@ export class PendingUpdate {
     const { clock, findSilentReplicas } = this.#context;
     for (const key of this.records) findSilentReplicas(key, 0);
     this.#cancelTimer = clock.startTimer(Math.max(0, this.remainingMs(clock.monotonicNow())), () =>
-      this.#onTimer(),
+      this.#checkDeadline(),
     );
   }
 
-  #onTimer(): void {
+  #checkDeadline(): void {
     const { clock, describeReplicas, findSilentReplicas } = this.#context;
     const nowMs = clock.monotonicNow();
     if (
@@ -247,7 +247,7 @@ export class PendingUpdate {
       this.#deadlineMs = nowMs + recoveryMs + (this.request.graceMs ?? 0);
     }
     if (this.remainingMs(nowMs) >= 1) {
-      this.#cancelTimer = clock.startTimer(this.remainingMs(nowMs), () => this.#onTimer());
+      this.#cancelTimer = clock.startTimer(this.remainingMs(nowMs), () => this.#checkDeadline());
       return;
     }
     const replicaList = [...new Set(this.records.map(describeReplicas))].join(' and ');

@@ -71,13 +71,13 @@ export class PromiseSweep {
     if (overduePromises.length > 0) observer.count('agreement.claims-abandoned', overduePromises.length);
     await Promise.all(overduePromises.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
-    const isComplete = storedPromises.length < replicaLimits.promisesPerSweep;
+    const isFullScan = storedPromises.length < replicaLimits.promisesPerSweep;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
     // hints must have been delivered.
     const hasNoPendingHints =
       !homes.isHandingOff || config.quorumMode === 'strict' || this.#store.hints().length === 0;
     if (
-      isComplete &&
+      isFullScan &&
       hasNoPendingHints &&
       !promises.some((promise) => homes.getHome(promise).kind === 'moving')
     )

@@ -58,7 +58,7 @@ export interface Ballot {
 /** For each record, the pages that are sent with its accept. */
 export type PagesByRecord = readonly (readonly RunPage[])[];
 
-export interface Proposal {
+export interface RoundPlan {
   readonly proposal: RoundProposal;
   readonly ballot: Ballot;
   /** The key of the ledger, if the round is a transaction. */

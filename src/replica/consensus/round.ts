@@ -40,7 +40,7 @@ import { canUseFastPath } from './accept-batch.ts';
 import {
   assertProposal,
   decide,
-  needsCutoff,
+  needsEvictionCutoff,
   pagesFitInAccepts,
   type RoundProposal,
   type DecidedRecord,
@@ -55,7 +55,7 @@ import type { AcceptResult } from './quorum-sizes.ts';
 import { isRewrite, collectRecords, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import type {
   Ballot,
-  Proposal,
+  RoundPlan,
   RoundListener,
   RoundOptions,
   RoundResult,
@@ -127,15 +127,15 @@ export class Round {
   }
 
   #reserveTimestamps(
-    records: Records,
+    records: RecordKeys,
     mode: Ballot['mode'],
     stored: ReplicaRecords | undefined,
   ): StageResult {
     const copies = stored && this.#loadLocalCopies(records, stored);
     if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
     const reservation = this.#nodeContext.nodeClock.reserve(mode === 'fast');
-    if (reservation === undefined) return this.#openBallot(records, mode, copies);
-    return this.#awaitTimestamps(reservation, mode, this.#openBallot.bind(this, records, mode, copies));
+    if (reservation === undefined) return this.#startBallot(records, mode, copies);
+    return this.#awaitTimestamps(reservation, mode, this.#startBallot.bind(this, records, mode, copies));
   }
 
   async #awaitTimestamps(
@@ -148,8 +148,8 @@ export class Round {
     return await next();
   }
 
-  #openBallot(
-    records: Records,
+  #startBallot(
+    records: RecordKeys,
     mode: Ballot['mode'],
     copies: readonly RoundRecord[] | undefined,
   ): StageResult {
@@ -189,7 +189,7 @@ export class Round {
     }
   }
 
-  #chooseMode(updates: readonly PendingUpdate[], records: Records): Ballot['mode'] {
+  #chooseMode(updates: readonly PendingUpdate[], records: RecordKeys): Ballot['mode'] {
     const { replicaSetOf, leases } = this.#options;
     let mustWrite = records.length > 1;
     for (const update of updates) {
@@ -212,7 +212,7 @@ export class Round {
    * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
    * siblings, or is an intent that can't be resolved locally.
    */
-  #loadLocalCopies(records: Records, stored: ReplicaRecords): readonly RoundRecord[] | undefined {
+  #loadLocalCopies(records: RecordKeys, stored: ReplicaRecords): readonly RoundRecord[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;
     let roundRecords: RoundRecord[] = [];
     for (const key of records) {
@@ -290,7 +290,7 @@ export class Round {
    * Whether the promises for this ballot are still valid. They expire after one request timeout, because a replica that lost its disk waits
    * only that long before voting again. A placement change also invalidates them, because new replicas have promised nothing.
    */
-  #isValid({ atMs }: Ballot): boolean {
+  #isBallotValid({ atMs }: Ballot): boolean {
     const { clock, config } = this.#nodeContext;
     return (
       clock.monotonicNow() - atMs <= config.timing.requestTimeoutMs && this.#options.phases() === this.#phases
@@ -304,7 +304,7 @@ export class Round {
   }
 
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
-  async #prepare(records: Records, dot: Dot): Promise<readonly RoundRecord[]> {
+  async #prepare(records: RecordKeys, dot: Dot): Promise<readonly RoundRecord[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
@@ -352,10 +352,10 @@ export class Round {
     if (updates.length === 0) return failureOf(ballot);
     // Each update gets its own dot, and even the lowest of these must be later than every base.
     const { wallMs, counter, actor } = ballot.dot;
-    const first =
+    const firstDot =
       updates.length === 1 ? ballot.dot : { wallMs, counter: counter - updates.length + 1, actor };
     for (const { prepareResult } of roundRecords)
-      if (prepareResult.newest !== undefined && compareDots(first, prepareResult.newest) <= 0)
+      if (prepareResult.newest !== undefined && compareDots(firstDot, prepareResult.newest) <= 0)
         return failureOf(ballot);
     const proposal = this.#decide(
       updates,
@@ -368,15 +368,15 @@ export class Round {
 
   #onDecided(ballot: Ballot, updates: readonly PendingUpdate[], decided: DecideResult): StageResult {
     const isPrepared = ballot.mode === 'prepared';
-    const failed = failureOf(ballot);
+    const failure = failureOf(ballot);
     // If an update requested additional records, its next batch must lock those records too.
     for (const update of updates) if (update.missingKeys.length > 0) update.addRecords(update.missingKeys);
     if (decided === 'unfinished') return decided;
     if (decided === undefined) this.#nodeContext.observer.count('agreement.pages-missed');
-    if (decided === undefined) return failed;
+    if (decided === undefined) return failure;
     const firstRecord = decided.roundRecords[0];
     if (firstRecord === undefined) return 'done';
-    if (!isPrepared && needsCutoff(decided, updates)) return failed;
+    if (!isPrepared && needsEvictionCutoff(decided, updates)) return failure;
     if (decided.roundRecords.length === 1 && !firstRecord.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
       if (firstRecord.roundRecord.prepareResult.isUnreadable === true) return this.#settle(decided, ballot);
@@ -389,30 +389,30 @@ export class Round {
       : undefined;
     if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
     const proposal = { proposal: decided, ballot, ledger, pages: undefined };
-    const isSmall = pagesFitInAccepts(decided, this.#nodeContext.config.valueBytesMax);
-    return isSmall ? this.#propose(proposal) : this.#presendPages(proposal).then(this.#propose.bind(this));
+    const fitsInAccepts = pagesFitInAccepts(decided, this.#nodeContext.config.valueBytesMax);
+    return fitsInAccepts
+      ? this.#propose(proposal)
+      : this.#presendPages(proposal).then(this.#propose.bind(this));
   }
 
-  #propose(proposal: Proposal): StageResult {
-    const { proposal: decided, ballot } = proposal;
+  #propose(plan: RoundPlan): StageResult {
+    const { proposal: decided, ballot } = plan;
     if (ballot.mode !== 'prepared' && !this.#promiseLocally(decided.roundRecords, ballot))
       return failureOf(ballot);
-    if (this.#keysNeedingDurablePromise === undefined) return this.#send(proposal);
-    return this.#persistPromise(this.#keysNeedingDurablePromise, ballot).then(
-      this.#send.bind(this, proposal),
-    );
+    if (this.#keysNeedingDurablePromise === undefined) return this.#send(plan);
+    return this.#persistPromise(this.#keysNeedingDurablePromise, ballot).then(this.#send.bind(this, plan));
   }
 
-  #send(proposal: Proposal, isPromiseKept = true): StageResult {
-    const { proposal: decided, ballot, ledger } = proposal;
+  #send(plan: RoundPlan, isPromiseDurable = true): StageResult {
+    const { proposal: decided, ballot, ledger } = plan;
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
-    if (!isPromiseKept || !this.#isValid(ballot) || decided.updates.some(isSettled))
-      return this.#withdraw(proposal);
-    return ledger === undefined ? this.#acceptRecords(proposal) : this.#runTransaction(proposal, ledger);
+    if (!isPromiseDurable || !this.#isBallotValid(ballot) || decided.updates.some(isSettled))
+      return this.#withdraw(plan);
+    return ledger === undefined ? this.#acceptRecords(plan) : this.#runTransaction(plan, ledger);
   }
 
-  #withdraw({ proposal: { roundRecords }, ballot }: Proposal): RoundResult {
+  #withdraw({ proposal: { roundRecords }, ballot }: RoundPlan): RoundResult {
     if (ballot.mode === 'prepared') return 'failed';
     for (const { roundRecord } of roundRecords)
       this.#nodeContext.replica.promises.releasePromise(roundRecord.key, ballot.dot, false);
@@ -520,11 +520,11 @@ export class Round {
   }
 
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
-  async #presendPages(proposal: Proposal): Promise<Proposal> {
-    const sent = proposal.proposal.roundRecords.map(({ roundRecord, newPages }) =>
+  async #presendPages(plan: RoundPlan): Promise<RoundPlan> {
+    const sent = plan.proposal.roundRecords.map(({ roundRecord, newPages }) =>
       this.#phases.presendPages(newPages, this.#options.replicaSetOf(roundRecord.key.token)),
     );
-    return { ...proposal, pages: await Promise.all(sent) };
+    return { ...plan, pages: await Promise.all(sent) };
   }
 
   /**
@@ -554,17 +554,17 @@ export class Round {
   }
 
   /** Runs the accept phase outside a transaction: for one changed record, or for any number of unchanged records. */
-  #acceptRecords(proposal: Proposal): 'accepting' {
-    const { proposal: decided, ballot } = proposal;
+  #acceptRecords(plan: RoundPlan): 'accepting' {
+    const { proposal: decided, ballot } = plan;
     for (const { update, outcome, writtenKeys } of decided.updates) {
       const key = writtenKeys[0];
       if (key !== undefined) update.addAttempt({ key, dot: ballot.dot, outcome, isRefused: false });
     }
-    this.#accept(proposal, (result) => this.#end(this.#onAccepted(proposal, result)));
+    this.#accept(plan, (result) => this.#end(this.#onAcceptResult(plan, result)));
     return 'accepting';
   }
 
-  #onAccepted({ proposal, ballot }: Proposal, result: AcceptResult): RoundResult {
+  #onAcceptResult({ proposal, ballot }: RoundPlan, result: AcceptResult): RoundResult {
     try {
       if (result === 'chosen') return this.#settle(proposal, ballot);
     } catch (error) {
@@ -578,15 +578,15 @@ export class Round {
   }
 
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
-  async #runTransaction(proposal: Proposal, ledger: Uint8Array): Promise<RoundResult> {
-    const { proposal: decided, ballot } = proposal;
+  async #runTransaction(plan: RoundPlan, ledger: Uint8Array): Promise<RoundResult> {
+    const { proposal: decided, ballot } = plan;
     const { clock, config, observer } = this.#nodeContext;
     const { ledgers } = this.#options;
     const { updates, roundRecords } = decided;
     const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
     const transaction = { dot: ballot.dot, ledger, keys };
     ledgers.begin(transaction.dot);
-    const result = await new Promise<AcceptResult>((resolve) => this.#accept(proposal, resolve));
+    const result = await new Promise<AcceptResult>((resolve) => this.#accept(plan, resolve));
     if (result !== 'chosen' || updates.some(isSettled)) {
       void ledgers.abort(transaction);
       return 'failed';
@@ -600,7 +600,7 @@ export class Round {
     const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
     const isCommitted = await ledgers.commit({
       ...transaction,
-      isValid: () => this.#isValid(ballot),
+      isValid: () => this.#isBallotValid(ballot),
       graceMs: Math.max(
         ...updates.flatMap(({ update }) => [update.request.graceMs ?? 0, update.remainingMs(endMs)]),
       ),
@@ -622,8 +622,11 @@ export class Round {
     return 'failed';
   }
 
-  /** Sends the accepts, and calls `onAll` once each has a result. With a `ledger`, the records are sent as intents. */
-  #accept({ proposal, ballot, ledger, pages }: Proposal, onAll: (result: AcceptResult) => void): void {
+  /** Sends the accepts, and calls `onAllSettled` once each has a result. With a `ledger`, the records are sent as intents. */
+  #accept(
+    { proposal, ballot, ledger, pages }: RoundPlan,
+    onAllSettled: (result: AcceptResult) => void,
+  ): void {
     const { checksum } = this.#nodeContext;
     const { dot, mode } = ballot;
     assert(mode !== 'read-only', 'a ballot must be prepared or promised before it is proposed');
@@ -645,7 +648,7 @@ export class Round {
           this.#options.leases.markContended(key);
           if (mode === 'fast') this.#nodeContext.observer.count('agreement.quick-missed');
         }
-        if (--pendingCount === 0) onAll(overallResult);
+        if (--pendingCount === 0) onAllSettled(overallResult);
       };
       const replicaSet = this.#options.replicaSetOf(key.token);
       const accept = {
@@ -669,7 +672,7 @@ export class Round {
   }
 }
 
-type Records = readonly NamedKey[];
+type RecordKeys = readonly NamedKey[];
 
 const commitUnconfirmedRefusal = {
   code: 'QUORUM_NOT_MET',
