@@ -34,8 +34,8 @@ const ledgerPrefix = encoder.encode('@db0/steps/');
 /** Maximum number of transaction records in a ledger: far more than a node has in flight. */
 const entriesMax = 100_000;
 
-export function ledgerKey(node: string, number: number): Uint8Array {
-  return encoder.encode(`@db0/steps/${node}/${number}`);
+export function ledgerKey(node: string, index: number): Uint8Array {
+  return encoder.encode(`@db0/steps/${node}/${index}`);
 }
 
 /**

@@ -49,10 +49,10 @@ export class LedgerFreeze {
       isFrozen = false;
       if (wasFrozen) this.#activeFreeze = undefined;
       onUnfrozen();
-      cancel();
+      cancelTimer();
       return wasFrozen;
     };
-    const cancel = clock.startTimer(durationMsMax, unfreeze);
+    const cancelTimer = clock.startTimer(durationMsMax, unfreeze);
     if (this.#inFlight > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     return unfreeze;
   }

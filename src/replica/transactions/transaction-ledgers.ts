@@ -157,9 +157,9 @@ export class TransactionLedgers {
     this.#states.delete(formatDot(dot));
     this.#states.set(formatDot(dot), 'aborted');
     if (this.#states.size <= replicaLimits.abortCacheSize) return;
-    for (const [name, state] of this.#states) {
+    for (const [id, state] of this.#states) {
       if (state !== 'aborted') continue;
-      this.#states.delete(name);
+      this.#states.delete(id);
       break;
     }
   }
@@ -169,11 +169,11 @@ export class TransactionLedgers {
    * without waiting for the coordinator.
    */
   async abort({ dot, ledger, keys }: Transaction): Promise<void> {
-    const name = formatDot(dot);
-    this.#states.set(name, 'aborting');
+    const id = formatDot(dot);
+    this.#states.set(id, 'aborting');
     const abortWrite = this.#update(ledger, (entries) => {
-      const isKnown = entries.some((entry) => compareDots(entry.dot, dot) === 0);
-      if (isKnown || this.#states.get(name) !== 'aborting') return { result: undefined };
+      const hasEntry = entries.some((entry) => compareDots(entry.dot, dot) === 0);
+      if (hasEntry || this.#states.get(id) !== 'aborting') return { result: undefined };
       return { newEntry: { dot, isCommitted: false, keys: [] }, result: undefined };
     });
     await this.#replaceIntents(keys);
@@ -210,17 +210,17 @@ export class TransactionLedgers {
 
   /** Rolls the intents of a committed transaction forward. Its commit record may then be removed (T5). */
   async rollForward({ dot, ledger, keys }: Transaction): Promise<void> {
-    const name = formatDot(dot);
-    const state = this.#states.get(name);
+    const id = formatDot(dot);
+    const state = this.#states.get(id);
     assert(state !== 'aborting' && state !== 'aborted', 'an aborted transaction must not be rolled forward');
-    this.#states.set(name, 'committed');
+    this.#states.set(id, 'committed');
     const results = await this.#replaceIntents(keys);
     if (!results.every(Boolean)) {
       // The next update of the ledger finds the commit record, and retries the roll-forward.
-      this.#states.delete(name);
+      this.#states.delete(id);
       return;
     }
-    this.#states.set(name, 'resolved');
+    this.#states.set(id, 'resolved');
     await this.#scheduleCleanup(ledger);
   }
 
@@ -290,16 +290,16 @@ export class TransactionLedgers {
     decide: (entries: readonly LedgerEntry[]) => { readonly newEntry?: LedgerEntry; readonly result: Result },
     graceMs = 0,
   ): Promise<{ readonly kind: 'done'; readonly result: Result } | { readonly kind: 'unknown' | 'refused' }> {
-    const name = keyToString(keyBytes(ledger));
-    let batch = this.#batches.get(name);
+    const ledgerId = keyToString(keyBytes(ledger));
+    let batch = this.#batches.get(ledgerId);
     const edit: LedgerEdit = decide;
     if (batch === undefined || batch.graceMs < graceMs) {
       const edits = [edit];
       const onRead = (): void => {
-        if (this.#batches.get(name)?.edits === edits) this.#batches.delete(name);
+        if (this.#batches.get(ledgerId)?.edits === edits) this.#batches.delete(ledgerId);
       };
       const outcome = Promise.resolve().then(() => this.#applyEdits(ledger, { edits, graceMs, onRead }));
-      this.#batches.set(name, (batch = { edits, graceMs, outcome }));
+      this.#batches.set(ledgerId, (batch = { edits, graceMs, outcome }));
     } else batch.edits.push(edit);
     const index = batch.edits.length - 1;
     const outcome = await batch.outcome;
@@ -321,7 +321,7 @@ export class TransactionLedgers {
       const countBefore = entries.length;
       [retainedEntries, obsoleteEntries] = [[], []];
       for (const entry of entries)
-        (!isLocal || this.#isNeeded(entry) ? retainedEntries : obsoleteEntries).push(entry);
+        (!isLocal || this.#mustRetain(entry) ? retainedEntries : obsoleteEntries).push(entry);
       const result = edits.map((edit) => {
         const { newEntry, result: editResult } = edit(entries);
         if (newEntry !== undefined) entries.push(newEntry);
@@ -352,7 +352,7 @@ export class TransactionLedgers {
    * Whether a transaction record must be kept. An abort record is needed while the transaction is pending or aborting (T4). A commit record
    * is needed until the intents are resolved (T5).
    */
-  #isNeeded({ dot, isCommitted }: LedgerEntry): boolean {
+  #mustRetain({ dot, isCommitted }: LedgerEntry): boolean {
     const state = this.#states.get(formatDot(dot));
     return isCommitted ? state !== 'resolved' : state === 'pending' || state === 'aborting';
   }
@@ -368,12 +368,12 @@ export class TransactionLedgers {
 
   /** Schedules the removal of obsolete transaction records, in case the ledger becomes idle. On a busy ledger, each commit removes them. */
   async #scheduleCleanup(ledger: Uint8Array): Promise<void> {
-    const name = keyToString(keyBytes(ledger));
-    if (this.#scheduledCleanups.has(name)) return;
-    this.#scheduledCleanups.add(name);
+    const ledgerId = keyToString(keyBytes(ledger));
+    if (this.#scheduledCleanups.has(ledgerId)) return;
+    this.#scheduledCleanups.add(ledgerId);
     const { clock } = this.#options.nodeContext();
     await sleep(clock, replicaLimits.ledgerIdleMs);
-    this.#scheduledCleanups.delete(name);
+    this.#scheduledCleanups.delete(ledgerId);
     await this.#update(ledger, () => ({ result: undefined }));
   }
 }
