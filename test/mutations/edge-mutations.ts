@@ -224,7 +224,7 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'earlier-attempts-stay-open',
     guarantee: 'a refusal that read nothing does not report earlier attempts as not applied',
     file: 'src/frontends/operations/execute-operation.ts',
-    find: "const mayBeApplied = outcome.kind === 'refused' && !isDecided;",
+    find: "const mayBeApplied = outcome.kind === 'refused' && !hasCalledDecide;",
     replace: 'const mayBeApplied = false;',
     tests: ['src/frontends/http/kv/atomic-writes.test.ts'],
   },

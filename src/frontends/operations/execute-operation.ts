@@ -126,14 +126,14 @@ async function retryUpdate<Result>(
   { node }: NodeAccess,
   operation: Operation<Result>,
 ): Promise<UpdateOutcome<Result>> {
-  let isDecided = false;
+  let hasCalledDecide = false;
   const decide: typeof operation.decide = (current, time) => {
-    isDecided = true;
+    hasCalledDecide = true;
     return operation.decide(current, time);
   };
   const outcome = await node.updateKeys({ ...operation, decide });
   // If the retry was refused before it could check for earlier attempts, the outcome of those attempts is still unknown.
-  const mayBeApplied = outcome.kind === 'refused' && !isDecided;
+  const mayBeApplied = outcome.kind === 'refused' && !hasCalledDecide;
   return mayBeApplied ? { ...outcome, kind: 'unknown', attempts: operation.retryOf ?? [] } : outcome;
 }
 

@@ -28,7 +28,7 @@ export type BatchedRead = ReadRequest & BatchedRequest;
 export type BatchedWrite = WriteRequest & BatchedRequest;
 
 export class RequestBatcher {
-  readonly #requests: KeyValueApi['requests'];
+  readonly #nodeRequests: KeyValueApi['requests'];
   readonly #partitioner: Partitioner;
   readonly #scheduleFlush: (send: () => void) => unknown;
   readonly #reads: BatchedRead[] = [];
@@ -40,7 +40,7 @@ export class RequestBatcher {
     partitioner: Partitioner,
     scheduleFlush: (send: () => void) => unknown = setImmediate,
   ) {
-    this.#requests = requests;
+    this.#nodeRequests = requests;
     this.#partitioner = partitioner;
     this.#scheduleFlush = scheduleFlush;
   }
@@ -69,21 +69,21 @@ export class RequestBatcher {
     this.#isScheduled = true;
     this.#scheduleFlush(() => {
       this.#isScheduled = false;
-      this.#requests.flushAfter(this.#send);
+      this.#nodeRequests.flushAfter(this.#sendAll);
     });
   }
 
-  readonly #send = (): void => {
+  readonly #sendAll = (): void => {
     this.#sendWrites();
     this.#sendReads();
   };
 
   #sendReads(): void {
-    sendBatch(this.#reads.splice(0), (reads) => this.#requests.get(reads));
+    sendBatch(this.#reads.splice(0), (reads) => this.#nodeRequests.get(reads));
   }
 
   #sendWrites(): void {
-    sendBatch(this.#writes.splice(0), (writes) => this.#requests.put(writes));
+    sendBatch(this.#writes.splice(0), (writes) => this.#nodeRequests.put(writes));
   }
 }
 
