@@ -35,14 +35,14 @@ const expireAfterMs = 120_000;
 /** The operator needs examples, not the whole list. */
 const keysMax = 100;
 
-interface Refusal extends Omit<BlockingKey, 'blockedMs'> {
+interface RefusalEntry extends Omit<BlockingKey, 'blockedMs'> {
   readonly firstAtMs: number;
   readonly lastAtMs: number;
 }
 
 export class BlockingKeys {
   readonly #clock: Pick<Clock, 'monotonicNow'>;
-  readonly #refusals = new Map<string, Refusal>();
+  readonly #refusals = new Map<string, RefusalEntry>();
 
   constructor(clock: Pick<Clock, 'monotonicNow'>) {
     this.#clock = clock;

@@ -154,17 +154,17 @@ export class FloorAdvancer {
   }
 
   async #iterate(signal: AbortSignal): Promise<number> {
-    const { floorMs, peerDownAfterMs } = this.#options.nodeContext.config.timing;
-    if (this.#leaderPartitions.length === 0) return floorMs;
+    const { floorMs: intervalMs, peerDownAfterMs } = this.#options.nodeContext.config.timing;
+    if (this.#leaderPartitions.length === 0) return intervalMs;
     const reason = this.#describeUnreachable();
     if (reason === undefined) {
       await this.#raiseLeaderFloors(signal);
-      return floorMs;
+      return intervalMs;
     }
     // One unreachable node blocks all floors, so there is no point in querying the other nodes. Retry after a short delay, so that the
     // floors advance soon after the node is back.
     this.#setBlockReason(this.#leaderPartitions, reason);
-    return Math.min(floorMs, 2 * peerDownAfterMs);
+    return Math.min(intervalMs, 2 * peerDownAfterMs);
   }
 
   /** If a node or region is unreachable, returns a status message saying that it blocks the floors. */

@@ -115,13 +115,13 @@ export class TombstoneFloors {
    * - A record that is not purgeable is stored if the node is not authoritative for the partition, or if it comes from a former replica.
    * - For any other record, throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
-  admit(record: StoredRecord, isStored: boolean, path: MergePath): 'stored' | 'purged' {
+  admit(record: StoredRecord, hasKey: boolean, path: MergePath): 'stored' | 'purged' {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.partitionFloor(partition);
     // Nearly all records are above the floor. Check that first, to avoid decoding their versions.
     if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';
     if (isCollectable(record.version, floorMs)) {
-      if (!isStored) return 'purged';
+      if (!hasKey) return 'purged';
     } else if (path === 'hand-back' || !this.isAuthoritative(partition)) {
       return 'stored';
     }
@@ -182,7 +182,7 @@ function applyRaises(floors: Float64Array, raises: readonly FloorRaise[]): void 
 }
 
 /** The size of the floors file, in bytes. */
-function floorsBytes(partitions: number): number {
+function floorsFileBytes(partitions: number): number {
   return headerBytes + partitions * 6 + 4;
 }
 
@@ -219,7 +219,7 @@ export async function loadFloors(options: {
   if (names.includes(floorFileName)) {
     const reason = await readFloors(disk, floors, checksum);
     if (reason !== undefined) {
-      quarantine.report({ file: floorFileName, offset: 0, bytes: floorsBytes(partitions), reason });
+      quarantine.report({ file: floorFileName, offset: 0, bytes: floorsFileBytes(partitions), reason });
       await quarantine.tryRecordLoss('damaged');
     }
   }
@@ -251,7 +251,7 @@ async function readFloors(
   try {
     const file = await disk.open(floorFileName, 'read');
     try {
-      const bytes = new Uint8Array(floorsBytes(floors.partitions) + 1);
+      const bytes = new Uint8Array(floorsFileBytes(floors.partitions) + 1);
       const bytesRead = await file.read(bytes, 0);
       return floors.decode(bytes.subarray(0, bytesRead), checksum);
     } finally {
