@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 import {
   describeKnownIncarnation,
   describeIncarnation,
-  isGeneration,
+  isGenerationId,
   checkIncarnation,
   type IncarnationWithLog,
   type LogPosition,
@@ -75,6 +75,6 @@ describe('an incarnation that connects', () => {
 });
 
 test('a generation is a short word of letters and digits', () => {
-  for (const text of ['a', '0', 'k3f9xa', 'z'.repeat(32)]) assert.ok(isGeneration(text));
-  for (const text of ['', 'A', 'a b', 'a\n', 'ü', 'z'.repeat(33)]) assert.ok(!isGeneration(text));
+  for (const text of ['a', '0', 'k3f9xa', 'z'.repeat(32)]) assert.ok(isGenerationId(text));
+  for (const text of ['', 'A', 'a b', 'a\n', 'ü', 'z'.repeat(33)]) assert.ok(!isGenerationId(text));
 });

@@ -26,7 +26,7 @@ export interface IncarnationId {
 /** The position of a node's log. */
 export interface LogPosition {
   /**
-   * Identifies the disk whose entries are counted. A lost or rolled-back disk gets a new generation. For the format, see `isGeneration`.
+   * Identifies the disk whose entries are counted. A lost or rolled-back disk gets a new generation. For the format, see `isGenerationId`.
    */
   readonly generation: string;
   /** The node's latest incarnation that a peer knew of when this generation began; 0 for the first generation of a disk. */
@@ -82,7 +82,7 @@ export function isSameIncarnation(left: IncarnationId, right: IncarnationId): bo
 }
 
 /** Whether a string is a valid generation id: 1 to 32 lower-case letters and digits. */
-export function isGeneration(text: string): boolean {
+export function isGenerationId(text: string): boolean {
   return /^[a-z0-9]{1,32}$/.test(text);
 }
 

@@ -45,7 +45,7 @@ import { StoreError } from '../../core/errors.ts';
 import { isClusterId } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, featureLevels } from '../../core/ring/cluster-level.ts';
 import { isPartitionerName, type PartitionerName } from '../../core/ring/partitioner.ts';
-import { isGeneration, type IncarnationWithLog, type IncarnationId } from '../../core/ring/incarnation.ts';
+import { isGenerationId, type IncarnationWithLog, type IncarnationId } from '../../core/ring/incarnation.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
 
 export interface ProtocolRange {
@@ -310,7 +310,7 @@ function decodeHello(body: Uint8Array): Hello {
     throw invalidFrameError('the partitioner in the handshake is unknown');
   const partitioner = name === undefined ? {} : { partitioner: name };
   if (!isNodeId(id)) throw invalidFrameError('the node id in the handshake is invalid');
-  if (!isGeneration(generation)) throw invalidFrameError('the disk generation in the handshake is invalid');
+  if (!isGenerationId(generation)) throw invalidFrameError('the disk generation in the handshake is invalid');
   const log = { generation, since, entries };
   return {
     id,
@@ -336,7 +336,7 @@ function parseClusterName(text: string): Pick<Hello, 'clusterName' | 'clusterId'
 function decodeOffer(body: Uint8Array): ClusterOffer {
   const text = new TextDecoder().decode(body.subarray(1));
   const [clusterId, generation] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
-  if (!isClusterId(clusterId) || !isGeneration(generation))
+  if (!isClusterId(clusterId) || !isGenerationId(generation))
     throw invalidFrameError('the cluster id or disk generation in a handshake refusal is invalid');
   return { clusterId, disk: generation, knowsPeer: body[0] === 1 };
 }
