@@ -71,7 +71,7 @@ interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNewReplica'
   /** The number of authoritative replicas that this node must be compared with. Together they hold all acknowledged writes. */
   readonly sourcesRequired: number;
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
-  readonly isFromFile: boolean;
+  readonly mayHaveFormerOwners: boolean;
   readonly comparisons: Map<NodeId, AuthorityState>;
 }
 
@@ -89,7 +89,7 @@ export class PartitionAuthority {
   #gainedCount = 0;
   /** The foreign partitions that each member last reported (see `fetchForeignPartitions`). */
   readonly #foreignPartitionsByMember = new Map<NodeId, readonly number[]>();
-  readonly #queriedMembers = new Set<NodeId>();
+  readonly #queriesInFlight = new Set<NodeId>();
 
   constructor(options: PartitionAuthorityOptions) {
     // Drop the reference to `previous`, or the chain of references would keep every earlier instance in memory.
@@ -121,12 +121,12 @@ export class PartitionAuthority {
       const sourcesRequired = isNewReplica
         ? requiredSourceCount(replicaCount, quorum)
         : quorum.n - quorum.w + 1;
-      const isFromFile = !isNewReplica && (isGained || this.#lossReason === 'fresh');
+      const mayHaveFormerOwners = !isNewReplica && (isGained || this.#lossReason === 'fresh');
       this.#syncingPartitions.set(partition, {
         peers,
         isNewReplica,
         sourcesRequired,
-        isFromFile,
+        mayHaveFormerOwners,
         comparisons: new Map(),
       });
     }
@@ -237,7 +237,7 @@ export class PartitionAuthority {
     syncingPartition: SyncingPartition,
     isUp: (node: NodeId) => boolean,
   ): boolean {
-    const { peers, sourcesRequired, comparisons, isFromFile } = syncingPartition;
+    const { peers, sourcesRequired, comparisons, mayHaveFormerOwners } = syncingPartition;
     if (peers.some((replicaId) => !comparisons.has(replicaId) && isUp(replicaId))) return false;
     const countAuthoritative = (replicaIds: readonly NodeId[]): number =>
       replicaIds.filter((replicaId) => comparisons.get(replicaId) === 'yes').length;
@@ -260,7 +260,7 @@ export class PartitionAuthority {
     const isNewCluster = freshDiskCount >= Math.max(this.#options.config.quorum.w, 2);
     if (authoritativeCount >= sourcesRequired) return true;
     if (!isNewCluster && comparisons.size < peers.length) return false;
-    return !isFromFile || this.#isHandedOver(partition, syncingPartition, isUp);
+    return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp);
   }
 
   /**
@@ -290,10 +290,10 @@ export class PartitionAuthority {
 
   /** Asks a member for its foreign partitions (see `fetchForeignPartitions`). The next `promoteSynced` uses the reply. */
   async #refreshForeignPartitions(member: NodeId): Promise<void> {
-    if (this.#queriedMembers.has(member)) return;
-    this.#queriedMembers.add(member);
+    if (this.#queriesInFlight.has(member)) return;
+    this.#queriesInFlight.add(member);
     const foreignPartitions = await this.#options.fetchForeignPartitions(member);
-    this.#queriedMembers.delete(member);
+    this.#queriesInFlight.delete(member);
     if (foreignPartitions !== undefined) this.#foreignPartitionsByMember.set(member, foreignPartitions);
   }
 }
