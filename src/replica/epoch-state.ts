@@ -30,7 +30,7 @@ import { expiryHorizonMs } from './floor/expiry-horizon.ts';
 import { FloorAdvancer } from './floor/floor-advancer.ts';
 import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
-import { AntiEntropyRequests, type OnPeerLog } from './repair/anti-entropy-requests.ts';
+import { AntiEntropyRequests, type OnPeerLogLength } from './repair/anti-entropy-requests.ts';
 import { HintedHandoff } from './repair/hinted-handoff.ts';
 import { MerkleResponder } from './repair/merkle-responder.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
@@ -80,7 +80,7 @@ export interface NodeServices extends Omit<
   readonly serving: ServingGate;
   readonly status: () => NodeStatus;
   readonly onSuspectGossip: (from: NodeId, suspects: readonly NodeId[]) => void;
-  readonly onPeerLog: OnPeerLog;
+  readonly onPeerLog: OnPeerLogLength;
   readonly crossEpoch: CrossEpochHandler;
   readonly regions: RegionPeers;
   readonly tracing: Tracing | undefined;

@@ -9,7 +9,7 @@ import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import type { Transport } from '../ports/transport.ts';
 import type { Store } from '../storage/store.ts';
-import type { OnPeerLog } from './repair/anti-entropy-requests.ts';
+import type { OnPeerLogLength } from './repair/anti-entropy-requests.ts';
 import type { MembershipOptions } from './members/membership.ts';
 import type { NodeIdentity } from './peers/identity/node-identity.ts';
 
@@ -39,7 +39,7 @@ export interface NodeOptions {
   /** Receives the spans of traced requests; absent if tracing is off. */
   readonly tracing?: Tracing | undefined;
   /** Receives the length of each peer's log, so that a rolled-back disk can be detected when the peer restarts. */
-  readonly onPeerLog: OnPeerLog;
+  readonly onPeerLog: OnPeerLogLength;
   readonly members: Pick<
     MembershipOptions,
     'file' | 'initialRecord' | 'diskIdOf' | 'adoptedId' | 'onRemoved'

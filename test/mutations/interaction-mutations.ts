@@ -92,8 +92,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'undeliverable-consensus-hints-go',
     guarantee: 'no hint of a consensus version stays for ever',
     file: 'src/replica/repair/hinted-handoff.ts',
-    find: "if (!isBlocking || !record.isConsensus || refusal.startsWith('DISK_')) return;",
-    replace: 'if (isBlocking || !isBlocking) return;',
+    find: "if (!isStuck || !record.isConsensus || refusal.startsWith('DISK_')) return;",
+    replace: 'if (isStuck || !isStuck) return;',
     tests: blocking,
   },
   {

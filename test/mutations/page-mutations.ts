@@ -44,7 +44,7 @@ export const pageMutations: readonly Mutation[] = [
     name: 'pages-of-owners-to-be',
     guarantee: 'a pending owner does not vouch before it has complete trees',
     file: 'src/replica/repair/anti-entropy-session.ts',
-    find: '(await treeCompleteness.fillPartition(partition, this.#signal, flushAccepted))',
+    find: '(await treeCompleteness.fillPartition(partition, this.#signal, flushTrees))',
     replace: 'true',
     tests: [running],
   },

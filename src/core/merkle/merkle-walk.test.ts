@@ -70,7 +70,7 @@ function pull(
 ): Traffic {
   const { page = 1_000, upToMs = everything } = options;
   const travelled: Traffic = { byToken: [], byRange: [], questions: 0, ownListed: 0 };
-  const walk = new MerkleWalk({ roots: [0, 1, 2, 3], partitions, upToMs });
+  const walk = new MerkleWalk({ rootPartitions: [0, 1, 2, 3], partitions, upToMs });
   for (let question = walk.next(); question !== undefined; question = walk.next()) {
     assert.ok(++travelled.questions < 10_000, 'a walk ends');
     switch (question.kind) {

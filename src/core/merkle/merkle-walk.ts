@@ -44,7 +44,7 @@ export type WalkRequest =
   | { readonly kind: 'tokens'; readonly tokens: readonly Token[] };
 
 export class MerkleWalk {
-  readonly #partitions: number;
+  readonly #partitionCount: number;
   readonly #upToMs: number;
   /** Tree nodes whose hashes have not been compared yet. */
   readonly #pendingNodes: MerkleNode[];
@@ -58,13 +58,13 @@ export class MerkleWalk {
 
   /** `partitions` is the number of partitions in the cluster. Versions later than `upToMs` are ignored. */
   constructor(options: {
-    readonly roots: readonly number[];
+    readonly rootPartitions: readonly number[];
     readonly partitions: number;
     readonly upToMs: number;
   }) {
-    this.#partitions = options.partitions;
+    this.#partitionCount = options.partitions;
     this.#upToMs = options.upToMs;
-    this.#pendingNodes = options.roots.map(merkleRoot);
+    this.#pendingNodes = options.rootPartitions.map(merkleRoot);
   }
 
   /** The partitions in which the two replicas differ, regardless of which replica is behind. Only versions up to `upToMs` are compared. */
@@ -121,7 +121,7 @@ export class MerkleWalk {
     if (equalHashes(local, remote)) return;
     if (node.depth === 0) this.#divergentPartitions.push(node.partition);
     if (remote.count === 0) return;
-    const range = merkleRange(node, this.#partitions);
+    const range = merkleRange(node, this.#partitionCount);
     if (local.count * fetchAllRatio <= remote.count) {
       this.#rangesToFetch.push(range);
       return;
@@ -138,7 +138,7 @@ export class MerkleWalk {
   #requestHashes(): WalkRequest {
     const requested = this.#pendingNodes
       .splice(-limits.merkleRangesPerRequest)
-      .map((node) => ({ node, range: merkleRange(node, this.#partitions) }))
+      .map((node) => ({ node, range: merkleRange(node, this.#partitionCount) }))
       .sort((left, right) => compareTokens(left.range.first, right.range.first));
     this.#requestedNodes = requested.map(({ node }) => node);
     return { kind: 'hashes', ranges: requested.map(({ range }) => range) };

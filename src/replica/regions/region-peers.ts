@@ -42,7 +42,7 @@ import type { NodeStatus, PutRequest, RegionLag, Reply, Request } from '../../pr
 import type { GetPagesRequest } from '../../protocol/page-messages.ts';
 import type { ClusterRecordRequest } from '../../protocol/cluster-record-messages.ts';
 import { largeTail } from '../../protocol/request-codec.ts';
-import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
+import type { OnPeerLogLength } from '../repair/anti-entropy-requests.ts';
 import type { MerkleRequest } from '../repair/merkle-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import { Heartbeat, type Pong } from '../peers/liveness/heartbeat.ts';
@@ -77,7 +77,7 @@ export interface RegionPeersOptions {
   readonly observer: Observer;
   readonly clockReading: () => HlcTime;
   readonly logEntries: () => number;
-  readonly onPeerLog: OnPeerLog;
+  readonly onPeerLog: OnPeerLogLength;
   readonly status: () => NodeStatus;
   readonly handleRecordRequest: (request: ClusterRecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */

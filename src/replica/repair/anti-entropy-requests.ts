@@ -16,7 +16,7 @@ import type { KeyTracer } from '../operator/key-trace.ts';
 import type { MerkleResponder } from './merkle-responder.ts';
 
 /** Called with the number of entries in a peer's log. `peer` identifies the incarnation that reported the number. */
-export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
+export type OnPeerLogLength = (peer: PeerIdentity, logEntries: number) => void;
 
 export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
@@ -24,7 +24,7 @@ export interface AntiEntropyRequestsOptions {
   readonly tracer: Pick<KeyTracer, 'traceLocally'>;
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
-  readonly onPeerLog: OnPeerLog;
+  readonly onPeerLog: OnPeerLogLength;
 }
 
 export class AntiEntropyRequests {

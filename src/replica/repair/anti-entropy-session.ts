@@ -130,7 +130,7 @@ export class AntiEntropySession {
       else equalPartitions.push({ partition, peerAuthority: state.authority });
     });
     for (const { partition, peerAuthority } of equalPartitions) {
-      await this.#finish(partition, { peerAuthority, startedAtMs, isPeerBehind: false });
+      await this.#finishPartition(partition, { peerAuthority, startedAtMs, isPeerBehind: false });
     }
     for (let start = 0; start < divergentPartitions.length; start += replicaLimits.merklePartitionsPerWalk) {
       if (this.#signal.aborted) return;
@@ -140,7 +140,7 @@ export class AntiEntropySession {
       for (const partition of batch) {
         const peerAuthority = authorityByPartition.get(partition) ?? 'no';
         await this.#dropStrays(partition, peerAuthority);
-        await this.#finish(partition, {
+        await this.#finishPartition(partition, {
           peerAuthority,
           startedAtMs,
           isPeerBehind: peerLaggingPartitions.includes(partition),
@@ -177,7 +177,7 @@ export class AntiEntropySession {
     if (droppedCount > 0) nodeContext.observer.count('floor.strays-dropped', droppedCount);
   }
 
-  async #finish(
+  async #finishPartition(
     partition: number,
     comparison: {
       readonly peerAuthority: AuthorityState;
@@ -187,11 +187,11 @@ export class AntiEntropySession {
   ): Promise<void> {
     const { peerAuthority, startedAtMs, isPeerBehind = false } = comparison;
     const { authority, treeCompleteness, nodeContext } = this.#dependencies;
-    const flushAccepted = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
+    const flushTrees = (): Promise<void> => nodeContext.replica.flushIncomingTrees();
     // Large values are stored as B+tree pages. A node may be authoritative for a partition only if it has every page of every value in that partition.
     const isComplete =
       authority.isAuthoritative(partition) ||
-      (await treeCompleteness.fillPartition(partition, this.#signal, flushAccepted));
+      (await treeCompleteness.fillPartition(partition, this.#signal, flushTrees));
     if (!isComplete) this.#failedPartitions.add(partition);
     if (this.#failedPartitions.has(partition)) {
       this.#progress.onPartition({ partition, kind: 'failed', peerAuthority, isPeerBehind: false });
@@ -206,12 +206,12 @@ export class AntiEntropySession {
    * Walks the partitions' Merkle trees down to individual versions, and fetches the versions that this node lacks. Returns the partitions
    * in which the peer lacks versions; undefined if the walk was aborted.
    */
-  async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
+  async #walk(rootPartitions: readonly number[]): Promise<readonly number[] | undefined> {
     const { nodeContext, authority, throttle } = this.#dependencies;
-    const isUrgent = roots.some((partition) => !authority.isAuthoritative(partition));
+    const isUrgent = rootPartitions.some((partition) => !authority.isAuthoritative(partition));
     const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#cutoffMs();
     const { partitions } = nodeContext.placement;
-    const walk = new MerkleWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
+    const walk = new MerkleWalk({ rootPartitions, partitions, upToMs: upToMs ?? wallMsMax });
     const fetchedPartitions = new Set<number>();
     for (let query = walk.next(); query !== undefined; query = walk.next()) {
       const startMs = nodeContext.clock.monotonicNow();
@@ -288,9 +288,10 @@ export class AntiEntropySession {
         if (page === undefined) return;
         await this.#merge(page.records, scope.fetchedPartitions);
         const { next } = page;
-        const isReached = (token: Token): boolean => next === undefined || compareTokens(token, next) < 0;
-        this.#failMissingTokens(query.tokens.filter(isReached), page.records);
-        walk.onFetched({ tokens: query.tokens.filter((token) => !isReached(token)) });
+        const isBeforeCursor = (token: Token): boolean =>
+          next === undefined || compareTokens(token, next) < 0;
+        this.#failMissingTokens(query.tokens.filter(isBeforeCursor), page.records);
+        walk.onFetched({ tokens: query.tokens.filter((token) => !isBeforeCursor(token)) });
         return;
       }
     }
@@ -302,7 +303,7 @@ export class AntiEntropySession {
       return await fetch();
     } catch (error) {
       if (!partialFailureCodes.has(errorCodeOf(error))) throw error;
-      for (const token of tokens) this.#fail(token);
+      for (const token of tokens) this.#failPartitionOf(token);
       return undefined;
     }
   }
@@ -311,7 +312,7 @@ export class AntiEntropySession {
   #failMissingTokens(tokens: readonly Token[], records: readonly StoredRecord[]): void {
     const receivedIds = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
-      if (!receivedIds.has(`${token.high}.${token.low}`)) this.#fail(token);
+      if (!receivedIds.has(`${token.high}.${token.low}`)) this.#failPartitionOf(token);
     }
   }
 
@@ -328,7 +329,7 @@ export class AntiEntropySession {
     let fetchedCount = 0;
     let refusedCount = 0;
     let localError: StoreError | undefined;
-    const merge = async (slice: readonly StoredRecord[]): Promise<void> => {
+    const mergeSlice = async (slice: readonly StoredRecord[]): Promise<void> => {
       const { storeRecords = (records) => replica.put(buildRun(records, checksum), { origin }) } =
         this.#dependencies;
       const refusals = await storeRecords(slice);
@@ -350,7 +351,7 @@ export class AntiEntropySession {
         // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
         // clear the promise may need this node to be authoritative for the partition first.
         if (refusal.code === 'CLAIMED' && authority.hasIntactPromises(partition)) continue;
-        this.#fail(token);
+        this.#failPartitionOf(token);
         if (!localFailureCodes.has(refusal.code)) continue;
         localError = new StoreError(
           refusal.code,
@@ -363,7 +364,7 @@ export class AntiEntropySession {
     for (let start = 0; start < records.length; start += replicaLimits.antiEntropyMergesPerTick) {
       if (start > 0) await this.#dependencies.throttle.yieldTick();
       if (this.#signal.aborted) break;
-      merges.push(merge(records.slice(start, start + replicaLimits.antiEntropyMergesPerTick)));
+      merges.push(mergeSlice(records.slice(start, start + replicaLimits.antiEntropyMergesPerTick)));
     }
     await Promise.all(merges);
     this.#progress.onFetched(fetchedCount);
@@ -392,11 +393,11 @@ export class AntiEntropySession {
   #resolveByConsensus(key: StoredRecord, partition: number): void {
     if (!this.#peerAuthoritativePartitions.has(partition)) return;
     const { consensus, config } = this.#dependencies.nodeContext;
-    this.#fail(key.token);
+    this.#failPartitionOf(key.token);
     void consensus.settle(key, config.timing.requestTimeoutMs);
   }
 
-  #fail(token: Token): void {
+  #failPartitionOf(token: Token): void {
     this.#failedPartitions.add(partitionOf(token, this.#dependencies.nodeContext.placement.partitions));
   }
 }

@@ -14,7 +14,7 @@ export interface PeerSyncState {
   readonly partitions: readonly number[];
   readonly results: Map<number, PartitionResult & { readonly atMs: number }>;
   /** True if a session may be needed: a heartbeat showed different Merkle hashes, the peer has just come up, or the last session failed. */
-  isDifferent: boolean;
+  mayDiffer: boolean;
   /** True if the latest session failed. */
   hasFailed: boolean;
   /** Decides when the peer is compared next. */
@@ -150,9 +150,9 @@ function buildPeerSyncStatus(
     partitions: partitions.length,
     unfinished: count('unfinished'),
     ahead: count('ahead'),
-    isEqual: divergentPartitions.length === 0 && !syncState.isDifferent,
+    isEqual: divergentPartitions.length === 0 && !syncState.mayDiffer,
     lacksVersions:
-      divergentPartitions.length > 0 || (syncState.isDifferent && (syncState.hasFailed || !isEnabled)),
+      divergentPartitions.length > 0 || (syncState.mayDiffer && (syncState.hasFailed || !isEnabled)),
     lastComparedMs: comparedAtMs === undefined ? undefined : nowMs - comparedAtMs,
     rounds: syncState.sessionCount,
     errors,

@@ -95,7 +95,7 @@ export class AntiEntropy {
         peer,
         partitions,
         results: new Map(),
-        isDifferent: false,
+        mayDiffer: false,
         hasFailed: false,
         schedule: new ComparisonSchedule(nodeContext.config.timing.antiEntropyMs),
         catchUp: new CatchUpDetector(this.#nowMs()),
@@ -160,7 +160,7 @@ export class AntiEntropy {
     const localHash = this.sharedHash(peer);
     if (syncState === undefined || localHash === undefined) return;
     if (equalHashes(localHash, peerHash)) {
-      syncState.isDifferent = false;
+      syncState.mayDiffer = false;
       syncState.equalAtMs = this.#nowMs();
       // Equal hashes count as a comparison, unless this node needs a real session to become authoritative for a partition again.
       if (this.#authority.nonAuthoritative === undefined) syncState.schedule.restart(this.#nowMs(), 1);
@@ -168,7 +168,7 @@ export class AntiEntropy {
     }
     syncState.schedule.onDifference(subtractHashes(localHash, peerHash));
     if (syncState.catchUp.recordLead(localHash.count - peerHash.count, this.#nowMs())) this.#defer(syncState);
-    syncState.isDifferent = true;
+    syncState.mayDiffer = true;
     this.#task.wake();
   }
 
@@ -182,7 +182,7 @@ export class AntiEntropy {
     const incarnation = this.#incarnationOf(peer);
     const hasRestarted = syncState.incarnation !== undefined && syncState.incarnation !== incarnation;
     syncState.incarnation = incarnation;
-    syncState.isDifferent = true;
+    syncState.mayDiffer = true;
     syncState.schedule.restart(this.#nowMs(), hasRestarted ? intervalsAfterRestart : 0);
     syncState.catchUp.onCompared(this.#nowMs());
     this.#task.wake();
@@ -284,12 +284,12 @@ export class AntiEntropy {
     if (!this.#nodeContext.isUp(syncState.peer)) return false;
     if (this.#forcedSessions.get(syncState.peer)?.state === 'running') return true;
     const { nonAuthoritative } = this.#authority;
-    const isNeeded =
+    const needsResync =
       nonAuthoritative !== undefined &&
       syncState.partitions.some((partition) => this.#authority.needsComparison(partition, syncState.peer));
     return this.#isEnabled
-      ? syncState.isDifferent || isNeeded
-      : isNeeded && nonAuthoritative.cause === 'gained';
+      ? syncState.mayDiffer || needsResync
+      : needsResync && nonAuthoritative.cause === 'gained';
   }
 
   #dueAtMs(syncState: PeerSyncState): number {
@@ -307,7 +307,7 @@ export class AntiEntropy {
     let isPeerBehind = false;
     let comparedCount = 0;
     // Clear the flag before the session starts, because heartbeats during the session may show differences that the session misses.
-    syncState.isDifferent = false;
+    syncState.mayDiffer = false;
     const session = new AntiEntropySession({
       dependencies: {
         nodeContext,
@@ -361,18 +361,18 @@ export class AntiEntropy {
     syncState.catchUp.onCompared(this.#nowMs());
     const isUnproductive = error !== '' || (isPeerBehind && fetchedCount === 0);
     syncState.schedule.onCompared(
-      isUnproductive ? 'no-progress' : this.#classify(fetchedCount),
+      isUnproductive ? 'no-progress' : this.#outcomeOf(fetchedCount),
       this.#nowMs(),
     );
     syncState.hasFailed = error !== '';
-    if (syncState.hasFailed) syncState.isDifferent = true;
+    if (syncState.hasFailed) syncState.mayDiffer = true;
   }
 
   /**
    * Classifies a session for scheduling. Until this node is authoritative for all its partitions, every session is classified as `fetchedCount`, so that
    * the interval does not grow.
    */
-  #classify(fetchedCount: number): ComparisonOutcome {
+  #outcomeOf(fetchedCount: number): ComparisonOutcome {
     return fetchedCount > 0 || this.#authority.nonAuthoritative !== undefined ? 'fetched' : 'in-sync';
   }
 

@@ -74,7 +74,7 @@ export class CorruptionRecovery {
   readonly #options: CorruptionRecoveryOptions;
   readonly #ownedPartitions: readonly OwnedPartition[];
   /** The number of consecutive inquiries that replaced no version. */
-  #failedAttempts = 0;
+  #failedInquiries = 0;
   #unreadableKeys: readonly UnreadableKey[] = [];
 
   constructor(options: CorruptionRecoveryOptions) {
@@ -101,7 +101,7 @@ export class CorruptionRecovery {
     const { config, clock } = this.#options.nodeContext;
     const corruptPartitions = await this.#findCorrupt();
     if (corruptPartitions.length === 0) {
-      this.#failedAttempts = 0;
+      this.#failedInquiries = 0;
       this.#unreadableKeys = [];
       return idleMs;
     }
@@ -113,9 +113,9 @@ export class CorruptionRecovery {
     }
     await this.#reread(corruptPartitions);
     this.#unreadableKeys = await this.#listUnrepaired(corruptPartitions);
-    this.#failedAttempts =
-      replacedCount > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
-    return Math.max(1, this.#failedAttempts) * config.timing.antiEntropyMs;
+    this.#failedInquiries =
+      replacedCount > 0 ? 0 : Math.min(this.#failedInquiries + 1, replicaLimits.antiEntropyBackoffMax);
+    return Math.max(1, this.#failedInquiries) * config.timing.antiEntropyMs;
   }
 
   async #findCorrupt(): Promise<CorruptPartition[]> {

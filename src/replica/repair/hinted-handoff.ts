@@ -116,10 +116,10 @@ export class HintedHandoff {
       ...allTokens,
       first: pass.next,
     });
-    const frameBytes = Math.min(replicaLimits.hintReplayFrameBytes, config.valueBytesMax);
+    const frameBytesMax = Math.min(replicaLimits.hintReplayFrameBytes, config.valueBytesMax);
     const batches = splitIntoBatches(records, {
       recordsMax: limits.hintReplayBatchMax,
-      bytesMax: frameBytes,
+      bytesMax: frameBytesMax,
     });
     let removedCount = 0;
     let pauseMs = idleMs;
@@ -158,8 +158,8 @@ export class HintedHandoff {
     const { observer, blockingKeys } = this.#nodeContext;
     const transfer = { kind: 'hint', peer: target } as const;
     if (refusal !== undefined && !canDeleteCopy(refusal)) {
-      const isBlocking = blockingKeys?.onRefused(transfer, record, refusal) === true;
-      if (!isBlocking || !record.isConsensus || refusal.startsWith('DISK_')) return;
+      const isStuck = blockingKeys?.onRefused(transfer, record, refusal) === true;
+      if (!isStuck || !record.isConsensus || refusal.startsWith('DISK_')) return;
     }
     blockingKeys?.onSettled(transfer, record);
     await this.#store.removeHint(target, record);

@@ -188,11 +188,11 @@ export class MerkleResponder {
     // use this reply to raise the floors. The versions that the reply covers must therefore be durable first.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
-    const unreadableBefore = await this.#findUnreadable(partitions, request.upToMs);
+    const unreadableBefore = await this.#corruptPartitions(partitions, request.upToMs);
     const hashes = await this.#computeHashes(partitions, request.upToMs);
     const unreadable = new Set([
       ...unreadableBefore,
-      ...(await this.#findUnreadable(partitions, request.upToMs)),
+      ...(await this.#corruptPartitions(partitions, request.upToMs)),
     ]);
     const states = partitions.map((partition, index) => ({
       authority: unreadable.has(partition) ? 'no' : this.#authority.stateOf(partition),
@@ -207,7 +207,7 @@ export class MerkleResponder {
    * from the Merkle hashes, and may be the only copy of a write. If it became readable again after the watermark had passed its timestamp,
    * the other replicas would never accept it.
    */
-  async #findUnreadable(
+  async #corruptPartitions(
     partitions: readonly number[],
     upToMs: number | undefined,
   ): Promise<readonly number[]> {

@@ -46,7 +46,7 @@ export class MisplacedDataMover {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
   readonly #throttle: AntiEntropyThrottle;
-  #strandedHints = 0;
+  #strandedHintCount = 0;
   #handedOverCount = 0;
   #lastError = '';
 
@@ -78,7 +78,7 @@ export class MisplacedDataMover {
         (sum, partition) => sum + this.#store.partitionHash(partition).count,
         0,
       ),
-      strandedHints: this.#strandedHints,
+      strandedHints: this.#strandedHintCount,
       handedOver: this.#handedOverCount,
       lastError: this.task.lastError === '' ? this.#lastError : this.task.lastError,
     };
@@ -104,7 +104,7 @@ export class MisplacedDataMover {
         strandedCount += await this.#readdressPartition(target, partition, signal);
       }
     }
-    this.#strandedHints = strandedCount;
+    this.#strandedHintCount = strandedCount;
   }
 
   /** Moves the target's hints in a partition to the partition's replicas. Returns the number of hints that could not be moved. */
@@ -116,7 +116,7 @@ export class MisplacedDataMover {
       const startMs = this.#nodeContext.clock.monotonicNow();
       let strandedCount = 0;
       for (const batch of this.#splitIntoBatches(hints)) {
-        const deliveredRecords = await this.#deliverToReplicas(partition, batch, signal);
+        const deliveredRecords = await this.#redeliverHints(partition, batch, signal);
         await Promise.all(deliveredRecords.map((record) => this.#store.removeHint(target, record)));
         this.#countHandedOver(deliveredRecords.length);
         strandedCount += batch.length - deliveredRecords.length;
@@ -130,7 +130,7 @@ export class MisplacedDataMover {
    * Sends records to all replicas, and stores hints for replicas that do not accept them. Returns the records that every replica has either
    * stored or will receive through a hint.
    */
-  async #deliverToReplicas(
+  async #redeliverHints(
     partition: number,
     records: readonly StoredRecord[],
     signal: AbortSignal,
@@ -231,7 +231,7 @@ export class MisplacedDataMover {
       const page = await this.#store.readRange(range, replicaLimits.recordBytesPerReply);
       for (const batch of this.#splitIntoBatches(page.records)) {
         if (signal.aborted) return;
-        const transferredRecords = await this.#transferToReplicas(replicaIds, batch);
+        const transferredRecords = await this.#handOverRecords(replicaIds, batch);
         await Promise.all(transferredRecords.map((record) => this.#store.removeRecord(record)));
         this.#countHandedOver(transferredRecords.length);
       }
@@ -241,14 +241,14 @@ export class MisplacedDataMover {
   }
 
   /** Sends misplaced records to all their replicas. Returns the records that this node may now delete. */
-  async #transferToReplicas(
+  async #handOverRecords(
     replicaIds: readonly NodeId[],
     batch: readonly StoredRecord[],
   ): Promise<StoredRecord[]> {
     const refusals = await Promise.all(
       replicaIds.map((replicaId) => this.#sendAndCollectRefusals(replicaId, batch)),
     );
-    const isTransferred = async (record: StoredRecord): Promise<boolean> => {
+    const tryRelease = async (record: StoredRecord): Promise<boolean> => {
       const refusingReplicas = replicaIds.filter((_, index) => refusals[index]?.has(record));
       if (refusingReplicas.length === 0) return true;
       if (refusals.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
@@ -258,8 +258,8 @@ export class MisplacedDataMover {
       );
       return !hintResults.includes(false);
     };
-    const transferResults = await Promise.all(batch.map(isTransferred));
-    return batch.filter((_, index) => transferResults[index]);
+    const canDelete = await Promise.all(batch.map(tryRelease));
+    return batch.filter((_, index) => canDelete[index]);
   }
 
   #splitIntoBatches(records: readonly StoredRecord[]): StoredRecord[][] {

@@ -82,8 +82,8 @@ export async function replayWrites(
   const settle = async (write: StoredRecord): Promise<ErrorCode | undefined> => {
     const replicaSet = replicaSetOf(write);
     const refusalOf = (replicaId: NodeId): ErrorCode | undefined => {
-      const replicaReplies = replies.get(replicaId);
-      return replicaReplies?.has(write) === true ? replicaReplies.get(write) : noReplyCode;
+      const refusalsByWrite = replies.get(replicaId);
+      return refusalsByWrite?.has(write) === true ? refusalsByWrite.get(write) : noReplyCode;
     };
     const targetRefusal = target === undefined ? undefined : refusalOf(target);
     // The replies are valid only while the placement is unchanged.
