@@ -110,8 +110,8 @@ export class BTree {
 
   /** Builds a tree from entries that are sorted by key. */
   static of(entries: readonly Entry[], source: PageSource, limits: PageLimits = pageLimits): BTree {
-    const pages = splitPage({ kind: 'leaf', entries }, limits, 'end');
-    return new BTree(emptyLeaf, source, limits).#withRoots(pages, 'end');
+    const pageCount = splitPage({ kind: 'leaf', entries }, limits, 'end');
+    return new BTree(emptyLeaf, source, limits).#withRoots(pageCount, 'end');
   }
 
   /** Number of entries. */
@@ -137,7 +137,7 @@ export class BTree {
   find(key: Uint8Array): Entry | undefined {
     let page = this.root;
     while (page.kind === 'inner')
-      page = this.#loadChild(branchAt(page.branches, indexOfKey(page.branches, key)));
+      page = this.#loadChild(branchAt(page.branches, branchIndexFor(page.branches, key)));
     return findEntry(page, key);
   }
 
@@ -158,7 +158,7 @@ export class BTree {
           from++;
           continue;
         }
-        const branchIndex = indexOfKey(page.branches, key);
+        const branchIndex = branchIndexFor(page.branches, key);
         const next = Math.min(end, findRunEnd(sorted, from, page.branches[branchIndex + 1]?.key));
         const child = missing.try(() => this.#loadChild(branchAt(page.branches, branchIndex)));
         if (child !== undefined) visit(child, from, next);
@@ -204,7 +204,7 @@ export class BTree {
     let page = this.root;
     let rank = 0;
     while (page.kind === 'inner') {
-      const index = indexOfKey(page.branches, key);
+      const index = branchIndexFor(page.branches, key);
       for (const { entries } of page.branches.slice(0, index)) rank += entries;
       page = this.#loadChild(branchAt(page.branches, index));
     }
@@ -283,20 +283,20 @@ export class BTree {
     const effectiveEdits = edits.filter((edit) => !noOps.has(edit));
     if (effectiveEdits.length === 0) return this;
     effectiveEdits.sort((first, second) => compareBytes(first.key, second.key));
-    const { pages, growthPoint } = this.#applyEdits(this.root, effectiveEdits, {
+    const { pages: pageCount, growthPoint } = this.#applyEdits(this.root, effectiveEdits, {
       isFirst: true,
       isLast: true,
     });
-    return this.#withRoots(pages, growthPoint);
+    return this.#withRoots(pageCount, growthPoint);
   }
 
   /** Inserts entries at a position, in a tree that is ordered by position. */
   insertAt(position: number, newEntries: readonly Entry[]): BTree {
-    const { pages, growthPoint } = this.#insert(this.root, position, newEntries, {
+    const { pages: pageCount, growthPoint } = this.#insert(this.root, position, newEntries, {
       isFirst: true,
       isLast: true,
     });
-    return this.#withRoots(pages, growthPoint);
+    return this.#withRoots(pageCount, growthPoint);
   }
 
   /** Removes the entries from `start` to `end` (exclusive). Pages entirely inside the range need not be in memory. */
@@ -322,47 +322,60 @@ export class BTree {
   #copyPage(page: TreePage, missing: MissingPageIds): TreePage {
     if (page.kind === 'inner') {
       const branches = page.branches.map((branch) => {
-        const { key, entries, pages, expiresAtMs, lastExpiresAtMs } = branch;
+        const {
+          key,
+          entries,
+          pages: pageCount,
+          expiresAtMs: earliestExpiryMs,
+          lastExpiresAtMs: latestExpiryMs,
+        } = branch;
         const child = missing.try(() => this.#loadChild(branch));
         const copy = child === undefined ? emptyLeaf : this.#copyPage(child, missing);
-        return { key, below: copy, entries, pages, expiresAtMs, lastExpiresAtMs };
+        return {
+          key,
+          below: copy,
+          entries,
+          pages: pageCount,
+          expiresAtMs: earliestExpiryMs,
+          lastExpiresAtMs: latestExpiryMs,
+        };
       });
       return { kind: 'inner', branches };
     }
     const entries = page.entries.map((entry): Entry => {
-      const { key, expiresAtMs } = entry;
+      const { key, expiresAtMs: earliestExpiryMs } = entry;
       const content = missing.try(() => this.readContent(entry)) ?? noBytes;
-      if (content instanceof Uint8Array) return { key, value: content, expiresAtMs };
+      if (content instanceof Uint8Array) return { key, value: content, expiresAtMs: earliestExpiryMs };
       const roots = content.trees.map(({ root }) => this.#copyPage(root, missing));
-      return { key, value: { kind: 'trees', head: content.head, roots }, expiresAtMs };
+      return { key, value: { kind: 'trees', head: content.head, roots }, expiresAtMs: earliestExpiryMs };
     });
     return { kind: 'leaf', entries };
   }
 
-  /** Assigns names to all new pages, bottom up, adds them to `pages`, and returns the encoded root. */
-  write(pages: NewPages): Uint8Array {
-    return encodePage(this.#writeRoot(this.root, pages));
+  /** Assigns names to all new pages, bottom up, adds them to `pageCount`, and returns the encoded root. */
+  write(pageCount: NewPages): Uint8Array {
+    return encodePage(this.#writeRoot(this.root, pageCount));
   }
 
-  #writeRoot(root: TreePage, pages: NewPages): TreePage {
-    return this.#writePage(root, pages, rootInlineBytesMax(root, this.#limits));
+  #writeRoot(root: TreePage, pageCount: NewPages): TreePage {
+    return this.#writePage(root, pageCount, rootInlineBytesMax(root, this.#limits));
   }
 
-  #writeValue(value: Entry['value'], pages: NewPages): Entry['value'] {
+  #writeValue(value: Entry['value'], pageCount: NewPages): Entry['value'] {
     if (value instanceof Uint8Array)
-      return { name: pages.add(encodePage({ kind: 'value', value })), length: value.length, pages: 1 };
+      return { name: pageCount.add(encodePage({ kind: 'value', value })), length: value.length, pages: 1 };
     if (isOverflow(value)) return value;
     const descendants = value.roots.reduce((sum, root) => sum + countDescendants(root, this.#limits), 0);
-    const roots = value.roots.map((root) => this.#writeRoot(root, pages));
-    return { name: pages.add(encodePage({ ...value, roots })), length: 0, pages: 1 + descendants };
+    const roots = value.roots.map((root) => this.#writeRoot(root, pageCount));
+    return { name: pageCount.add(encodePage({ ...value, roots })), length: 0, pages: 1 + descendants };
   }
 
-  #writePage(page: TreePage, pages: NewPages, inlineMax = this.#limits.inlineBytesMax): TreePage {
+  #writePage(page: TreePage, pageCount: NewPages, inlineMax = this.#limits.inlineBytesMax): TreePage {
     if (page.kind === 'leaf') {
       const entries = page.entries.map((entry) => {
         if (!needsOverflowPage(entry, inlineMax)) return entry;
-        const { key, value, expiresAtMs } = entry;
-        return { key, value: this.#writeValue(value, pages), expiresAtMs };
+        const { key, value, expiresAtMs: earliestExpiryMs } = entry;
+        return { key, value: this.#writeValue(value, pageCount), expiresAtMs: earliestExpiryMs };
       });
       return { kind: 'leaf', entries };
     }
@@ -370,7 +383,7 @@ export class BTree {
       const child = unsavedChild(branch);
       return child === undefined
         ? branch
-        : { ...branch, below: pages.add(encodePage(this.#writePage(child, pages))) };
+        : { ...branch, below: pageCount.add(encodePage(this.#writePage(child, pageCount))) };
     });
     return { kind: 'inner', branches };
   }
@@ -392,7 +405,7 @@ export class BTree {
     let growthPoint: GrowthPoint = 'within';
     let copiedCount = 0;
     for (let from = 0; from < edits.length;) {
-      const index = indexOfKey(branches, edits[from]?.key ?? noBytes);
+      const index = branchIndexFor(branches, edits[from]?.key ?? noBytes);
       const branch = branchAt(branches, index);
       const end = findRunEnd(edits, from, branches[index + 1]?.key);
       const childEdits = end - from === edits.length ? edits : edits.slice(from, end);
@@ -436,9 +449,14 @@ export class BTree {
     const { index, offset } = findChildAt(branches, position);
     const branch = branchAt(branches, index);
     const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
-    const { pages, growthPoint } = this.#insert(this.#loadChild(branch), offset, newEntries, edges);
-    const newBranches = branches.toSpliced(index, 1, ...createBranches(pages, branch.key, this.#limits));
-    if (pages.length === 1) this.#mergeIfUnderfull(newBranches, index);
+    const { pages: pageCount, growthPoint } = this.#insert(
+      this.#loadChild(branch),
+      offset,
+      newEntries,
+      edges,
+    );
+    const newBranches = branches.toSpliced(index, 1, ...createBranches(pageCount, branch.key, this.#limits));
+    if (pageCount.length === 1) this.#mergeIfUnderfull(newBranches, index);
     return {
       pages: splitPage({ kind: 'inner', branches: newBranches }, this.#limits, growthPoint),
       growthPoint,
@@ -484,12 +502,12 @@ export class BTree {
       if (rootInlineBytesMax(leaf, this.#limits) === Infinity)
         return new BTree(leaf, this.#source, this.#limits);
     }
-    let pages = level;
-    while (pages.length > 1) {
-      const branches = createBranches(pages, noBytes, this.#limits);
-      pages = splitPage({ kind: 'inner', branches }, this.#limits, growthPoint);
+    let pageCount = level;
+    while (pageCount.length > 1) {
+      const branches = createBranches(pageCount, noBytes, this.#limits);
+      pageCount = splitPage({ kind: 'inner', branches }, this.#limits, growthPoint);
     }
-    let root = pages[0] ?? emptyLeaf;
+    let root = pageCount[0] ?? emptyLeaf;
     while (root.kind === 'inner' && root.branches.length === 1)
       root = this.#loadChild(branchAt(root.branches, 0));
     return new BTree(root, this.#source, this.#limits);
@@ -610,7 +628,7 @@ function branchAt(branches: readonly Branch[], index: number): Branch {
 }
 
 /** The index of the last branch whose key is at most `key`; 0 if there is none. */
-function indexOfKey(branches: readonly Branch[], key: Uint8Array): number {
+function branchIndexFor(branches: readonly Branch[], key: Uint8Array): number {
   let low = 1;
   let high = branches.length;
   while (low < high) {

@@ -49,11 +49,11 @@ export interface NewPage {
 /** The pages that one write adds to a tree. Children come before their parents. */
 export class NewPages {
   readonly pages: NewPage[] = [];
-  readonly #version: Uint8Array;
+  readonly #versionId: Uint8Array;
   #bytes = 0;
 
   constructor(dot: Dot) {
-    this.#version = encodeVersionId(dot);
+    this.#versionId = encodeVersionId(dot);
   }
 
   /** Total size of the pages in bytes. */
@@ -71,7 +71,7 @@ export class NewPages {
       );
     }
     const id = new Uint8Array(pageIdBytes);
-    id.set(this.#version);
+    id.set(this.#versionId);
     writeUint16(id, versionIdBytes, sequence);
     this.pages.push({ id, bytes });
     this.#bytes += bytes.length;

@@ -11,13 +11,13 @@ import type { PageId } from './page-id.ts';
 
 interface ChainNode<Value> {
   readonly id: PageId;
-  readonly tree: string;
+  readonly treeName: string;
   value: Value;
   next: ChainNode<Value> | undefined;
 }
 
 /**
- * Page names are unique only within one tree, so pass `tree` if the map holds pages of several trees. The caller must not modify a name
+ * Page names are unique only within one tree, so pass `treeName` if the map holds pages of several trees. The caller must not modify a name
  * after inserting it.
  */
 export class PageMap<Value> {
@@ -28,21 +28,21 @@ export class PageMap<Value> {
     return this.#size;
   }
 
-  get(id: PageId, tree = ''): Value | undefined {
-    return find(this.#chains.get(hashPageId(id)), id, tree)?.value;
+  get(id: PageId, treeName = ''): Value | undefined {
+    return find(this.#chains.get(hashPageId(id)), id, treeName)?.value;
   }
 
-  has(id: PageId, tree = ''): boolean {
-    return find(this.#chains.get(hashPageId(id)), id, tree) !== undefined;
+  has(id: PageId, treeName = ''): boolean {
+    return find(this.#chains.get(hashPageId(id)), id, treeName) !== undefined;
   }
 
-  set(id: PageId, value: Value, tree = ''): void {
+  set(id: PageId, value: Value, treeName = ''): void {
     const hash = hashPageId(id);
     const first = this.#chains.get(hash);
-    const node = find(first, id, tree);
+    const node = find(first, id, treeName);
     if (node !== undefined) node.value = value;
     else {
-      this.#chains.set(hash, { id, tree, value, next: first });
+      this.#chains.set(hash, { id, treeName, value, next: first });
       this.#size++;
     }
   }
@@ -60,10 +60,10 @@ export class PageMap<Value> {
 function find<Value>(
   first: ChainNode<Value> | undefined,
   id: PageId,
-  tree: string,
+  treeName: string,
 ): ChainNode<Value> | undefined {
   let node = first;
-  while (node !== undefined && !(equalBytes(node.id, id) && node.tree === tree)) node = node.next;
+  while (node !== undefined && !(equalBytes(node.id, id) && node.treeName === treeName)) node = node.next;
   return node;
 }
 

@@ -215,7 +215,7 @@ export function encodePage(page: Page): Uint8Array {
     const writer = new PageWriter(parts.reduce((sum, part) => sum + prefixedBytes(part.length), 1));
     writer.varint(kinds.indexOf('trees'));
     for (const part of parts) writer.lengthPrefixed(part);
-    return writer.end();
+    return writer.finish();
   }
   let length = 1;
   if (page.kind === 'leaf') for (const entry of page.entries) length += entryBytes(entry, Infinity);
@@ -224,7 +224,7 @@ export function encodePage(page: Page): Uint8Array {
   writer.varint(kinds.indexOf(page.kind));
   if (page.kind === 'leaf') for (const entry of page.entries) writer.entry(entry);
   else for (const branch of page.branches) writer.branch(branch);
-  return writer.end();
+  return writer.finish();
 }
 
 /** Decodes a page. Throws `RECORD_INVALID` if it is malformed. */
@@ -413,7 +413,7 @@ class PageWriter {
   }
 
   /** Copies the pending range, and returns the encoded page. */
-  end(): Uint8Array {
+  finish(): Uint8Array {
     this.#copy(noBytes, 0, 0);
     return this.#bytes;
   }

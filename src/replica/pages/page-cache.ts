@@ -17,7 +17,7 @@ const innerPagesMax = 4_096;
 /** Maximum cached leaf pages. Enough for the hot leaves of a few requests. */
 const leafPagesMax = 1_024;
 /** Pages larger than this are not cached. Only pages with large entry names or values are affected. */
-const bytesMax = 2_048;
+const pageBytesMax = 2_048;
 /** Cached pages are copied into slabs of this size, since allocating a separate array for a page would cost more than decoding the page. */
 const slabBytes = 64 * 1024;
 
@@ -31,11 +31,11 @@ export class PageCache {
   }
 
   /**
-   * Returns the bytes of a page, and caches them unless they exceed `bytesMax`. Pages are cached encoded, because a decoded page takes
+   * Returns the bytes of a page, and caches them unless they exceed `pageBytesMax`. Pages are cached encoded, because a decoded page takes
    * several times the memory.
    */
   put(tree: TreeName, { key: id, version: { value } }: StoredRecord): Uint8Array {
-    if (value.length > bytesMax) return value;
+    if (value.length > pageBytesMax) return value;
     return (isInnerPage(value) ? this.#innerPages : this.#leafPages).add(tree, id, value);
   }
 }

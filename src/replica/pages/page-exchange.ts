@@ -21,7 +21,7 @@ import { PageCache } from './page-cache.ts';
 import { openTreePages, type PageSources, type TreePages } from './tree-pages.ts';
 
 /** The maximum total size of the pages in one reply. Only unusually large pages reach this limit. */
-const pagesBytesMax = 1024 * 1024;
+const replyBytesMax = 1024 * 1024;
 
 export interface PageExchangeOptions extends Pick<
   NodeContext,
@@ -66,7 +66,7 @@ export class PageExchange implements PageSources {
       const record = await this.store.get(tree, id);
       if (record === undefined) continue;
       bytes += record.length;
-      if (bytes > pagesBytesMax && records.length > 0) break;
+      if (bytes > replyBytesMax && records.length > 0) break;
       records.push(record);
     }
     return { kind: 'pages', records };

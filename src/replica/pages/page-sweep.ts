@@ -148,8 +148,8 @@ export class PageSweep {
     // The round below replaces a long-expired tree with a tombstone, which releases all its pages.
     if (root !== undefined && !this.#isPurgeOverdue(root, partition)) {
       const isComplete = corruptPages === 0 || (await this.#completeness.repair(root));
-      const live = countPages(decodeTreeValue(root.version.value));
-      if (pages <= live * (1 + deadRatioMax) + deadPagesMin)
+      const livePages = countPages(decodeTreeValue(root.version.value));
+      if (pages <= livePages * (1 + deadRatioMax) + deadPagesMin)
         return isComplete ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
     }
     const [record, ...others] = records;

@@ -40,7 +40,7 @@ export class TreeCompleteness {
   readonly #exchange: PageAccess;
   readonly #checksum: Checksum;
   /** Partitions in the second, strict pass: this node is still fetching their pages, but already accepts only whole trees. */
-  readonly #strictPartitions = new Set<number>();
+  readonly #secondPassPartitions = new Set<number>();
   /** For each tree, the id of the last whole version that was stored locally. The least recently written tree comes first. */
   readonly #lastCompleteDots = new Map<TreeName, Dot>();
   /** The latest `fill` in flight for each tree. */
@@ -51,8 +51,8 @@ export class TreeCompleteness {
     this.#checksum = options.checksum;
   }
 
-  isStrict(partition: number): boolean {
-    return this.#strictPartitions.has(partition);
+  requiresAllPages(partition: number): boolean {
+    return this.#secondPassPartitions.has(partition);
   }
 
   /** Whether every page of a version is either stored locally or included in `pages`. True for a version that is not a tree. */
@@ -61,17 +61,17 @@ export class TreeCompleteness {
       return possibleRecords(record).every((candidate) => this.isComplete(candidate, pages));
     if (!record.isTree) return true;
     const { createdBy, roots } = splitTreeValue(record.version.value);
-    const name = formatTreeName(record.token, createdBy);
-    const receivedPages = indexPages(name, pages);
+    const tree = formatTreeName(record.token, createdBy);
+    const receivedPages = indexPages(tree, pages);
     // If this version is derived from the stored version, the pages that it inherits are already present and need no check.
-    const lastCompleteDot = this.#lastCompleteDots.get(name);
+    const lastCompleteDot = this.#lastCompleteDots.get(tree);
     const baseDot =
       lastCompleteDot !== undefined && determineOutcome(lastCompleteDot, record, 0) === 'took-effect'
         ? lastCompleteDot
         : undefined;
     const isPresent = (page: PageId): boolean => {
       const record = receivedPages.get(page);
-      if (record === undefined) return this.#exchange.store.has(name, page);
+      if (record === undefined) return this.#exchange.store.has(tree, page);
       return scanReferencedIds(record.version.value, baseDot).every(isPresent);
     };
     return roots.every((root) => scanReferencedIds(root, baseDot).every(isPresent));
@@ -81,11 +81,11 @@ export class TreeCompleteness {
   recordStored(record: StoredRecord): void {
     if (record.isIntent) for (const candidate of possibleRecords(record)) this.recordStored(candidate);
     if (!record.isTree) return;
-    const name = formatTreeName(record.token, splitTreeValue(record.version.value).createdBy);
-    this.#lastCompleteDots.delete(name);
+    const tree = formatTreeName(record.token, splitTreeValue(record.version.value).createdBy);
+    this.#lastCompleteDots.delete(tree);
     const [oldest] = this.#lastCompleteDots.size < trackedTreesMax ? [] : this.#lastCompleteDots.keys();
     if (oldest !== undefined) this.#lastCompleteDots.delete(oldest);
-    this.#lastCompleteDots.set(name, record.version.dot);
+    this.#lastCompleteDots.set(tree, record.version.dot);
   }
 
   /**
@@ -122,11 +122,11 @@ export class TreeCompleteness {
     receivedPages: ReceivedPages,
   ): Promise<boolean> {
     const { store } = this.#exchange;
-    const missingIds = ids.filter((name) => !store.has(tree, name));
+    const missingIds = ids.filter((id) => !store.has(tree, id));
     for (let start = 0; start < missingIds.length; start += pagesPerRequest) {
       const batch = missingIds.slice(start, start + pagesPerRequest);
-      const records = batch.flatMap((name) => receivedPages.get(name) ?? []);
-      const idsToFetch = batch.filter((name) => !receivedPages.has(name));
+      const records = batch.flatMap((id) => receivedPages.get(id) ?? []);
+      const idsToFetch = batch.filter((id) => !receivedPages.has(id));
       if (idsToFetch.length > 0) records.push(...(await this.#exchange.fetch(tree, idsToFetch)));
       if (records.length < batch.length) return false;
       const childIds = records.flatMap((record) => scanReferencedIds(record.version.value));
@@ -148,8 +148,8 @@ export class TreeCompleteness {
   ): Promise<boolean> {
     // During the first pass, new versions are still accepted without their pages. That pass fetches most pages, which keeps the second,
     // strict pass short.
-    if (!this.#strictPartitions.has(partition) && !(await this.#fillAll(partition, signal))) return false;
-    this.#strictPartitions.add(partition);
+    if (!this.#secondPassPartitions.has(partition) && !(await this.#fillAll(partition, signal))) return false;
+    this.#secondPassPartitions.add(partition);
     await flushAccepted();
     return await this.#fillAll(partition, signal);
   }
@@ -182,11 +182,11 @@ export class TreeCompleteness {
   }
 
   /** Reads a page, and fetches it again if it is corrupt. */
-  async #read(tree: TreeName, name: PageId): Promise<Page | undefined> {
+  async #read(tree: TreeName, id: PageId): Promise<Page | undefined> {
     const { store } = this.#exchange;
-    let record = await store.get(tree, name);
-    if (record === undefined && (await this.#fetchMissing(tree, [name], new PageMap())))
-      record = await store.get(tree, name);
+    let record = await store.get(tree, id);
+    if (record === undefined && (await this.#fetchMissing(tree, [id], new PageMap())))
+      record = await store.get(tree, id);
     return record && decodePage(record.version.value);
   }
 
@@ -213,8 +213,8 @@ export class TreeCompleteness {
   async storeEarlyPages(pages: readonly RunPage[]): Promise<void> {
     const receivedPages = new PageMap<true>();
     const storablePages = pages.filter(({ tree, record }) => {
-      const isPresent = (name: PageId): boolean =>
-        receivedPages.has(name, tree) || this.#exchange.store.has(tree, name);
+      const isPresent = (id: PageId): boolean =>
+        receivedPages.has(id, tree) || this.#exchange.store.has(tree, id);
       if (!scanReferencedIds(record.version.value).every(isPresent)) return false;
       receivedPages.set(record.key, true, tree);
       return true;

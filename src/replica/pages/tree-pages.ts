@@ -41,7 +41,7 @@ const pageBytes = 1_280;
 /** A page with a larger value is cached only if it had to be loaded. */
 const cachedValueBytesMax = 2_048;
 /** A page with a larger value is always read by `load`, so that the request can reserve memory for it first. */
-const directValueBytesMax = 60 * 1024;
+const unreservedBytesMax = 60 * 1024;
 
 /** The sources of pages: the local disk, the cache and other nodes. */
 export interface PageSources {
@@ -98,10 +98,10 @@ export class TreePages implements PageSource {
     const decoded = this.#decodedPages.get(id);
     if (decoded !== undefined) return decoded;
     const page =
-      bytes > directValueBytesMax ? undefined : (this.#sources.cache.get(this.name, id) ?? this.#read(id));
+      bytes > unreservedBytesMax ? undefined : (this.#sources.cache.get(this.name, id) ?? this.#read(id));
     if (page === undefined) {
       if (!this.#missingIds.has(id)) this.#missingBytes += pageBytes + bytes;
-      if (bytes > directValueBytesMax) this.#missingValueBytes = Math.max(this.#missingValueBytes, bytes);
+      if (bytes > unreservedBytesMax) this.#missingValueBytes = Math.max(this.#missingValueBytes, bytes);
       this.#missingIds.set(id, id);
     } else if (this.#decodedPages.size < decodedPagesMax && bytes <= cachedValueBytesMax)
       this.#decodedPages.set(id, page);
