@@ -30,16 +30,16 @@ const costWeight = 1 << 12;
 
 export function findAugmentingPath(options: {
   /** Number of members; they are numbered from 0. */
-  readonly members: number;
+  readonly memberCount: number;
   readonly sources: readonly number[];
   readonly isTarget: (member: number) => boolean;
   /** Calls `visit` for each outgoing edge of member `from`. */
   readonly forEachEdge: (from: number, visit: EdgeVisitor) => void;
 }): AugmentingPath | undefined {
-  const { members, sources, isTarget, forEachEdge } = options;
-  const distances = new Float64Array(members).fill(Number.POSITIVE_INFINITY);
-  const previous = new Int32Array(members).fill(-1);
-  const partitions = new Int32Array(members).fill(-1);
+  const { memberCount, sources, isTarget, forEachEdge } = options;
+  const distances = new Float64Array(memberCount).fill(Number.POSITIVE_INFINITY);
+  const previous = new Int32Array(memberCount).fill(-1);
+  const partitions = new Int32Array(memberCount).fill(-1);
   for (const source of sources) distances[source] = 0;
   let queue = [...sources];
   while (queue.length > 0) {
@@ -58,7 +58,7 @@ export function findAugmentingPath(options: {
     queue = [...improved];
   }
   let best = -1;
-  for (let member = 0; member < members; member++) {
+  for (let member = 0; member < memberCount; member++) {
     const isReached = (distances[member] ?? outOfRange()) < Number.POSITIVE_INFINITY;
     if (
       isReached &&

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../config.ts';
-import { applyAccept, isLowerBallot, isMajority, applyPromise, type Ballot, type Voter } from './ballot.ts';
+import { applyAccept, isLowerBallot, isVoteQuorum, applyPromise, type Ballot, type Voter } from './ballot.ts';
 import type { ClusterMember, ClusterRecord } from './cluster-record.ts';
 
 const id = (number: number): NodeId => `n${number}` as NodeId;
@@ -34,17 +34,17 @@ const voters = [1, 2, 3, 4].map(id);
 
 test('a majority of the voters decides', () => {
   const record = recordWith(['a', 'b', 'c', 'd']);
-  assert.equal(isMajority(record, voters, [voter(1, 'a'), voter(2, 'b')]), false);
-  assert.equal(isMajority(record, voters, [voter(1, 'a'), voter(2, 'b'), voter(4, 'd')]), true);
+  assert.equal(isVoteQuorum(record, voters, [voter(1, 'a'), voter(2, 'b')]), false);
+  assert.equal(isVoteQuorum(record, voters, [voter(1, 'a'), voter(2, 'b'), voter(4, 'd')]), true);
 });
 
 test('a replaced disk has no vote until a record names it, unless all voters reply', () => {
   const [one, two, another] = [voter(1, 'a'), voter(2, 'b'), voter(3, 'z', false)];
   for (const record of [recordWith(['a', 'b', 'c', 'd']), recordWith(['', '', '', ''])]) {
-    assert.equal(isMajority(record, voters, [one, two, another]), false);
-    assert.equal(isMajority(record, voters, [one, two, another, voter(4, 'd')]), true);
+    assert.equal(isVoteQuorum(record, voters, [one, two, another]), false);
+    assert.equal(isVoteQuorum(record, voters, [one, two, another, voter(4, 'd')]), true);
   }
-  assert.equal(isMajority(recordWith(['a', 'b', 'z', 'd']), voters, [one, two, another]), true);
+  assert.equal(isVoteQuorum(recordWith(['a', 'b', 'z', 'd']), voters, [one, two, another]), true);
 });
 
 test('a voter promises only higher ballots, and accepts no ballot below its promise', () => {

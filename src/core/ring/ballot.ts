@@ -63,7 +63,7 @@ export function isEligibleVoter({ members }: ClusterRecord, { id, disk, isFirstD
 }
 
 /** Whether the replies form a quorum: either all voters replied, or a majority of them cast valid votes (`isEligibleVoter`). */
-export function isMajority(
+export function isVoteQuorum(
   record: ClusterRecord,
   voters: readonly NodeId[],
   responders: readonly Voter[],

@@ -149,7 +149,7 @@ export function toPlacement(record: ClusterRecord, replicationFactor: number): P
     next?.acceptLoss === true
       ? members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove')
       : [];
-  const lost = new Set(removedMembers.map(({ id }) => id));
+  const lostIds = new Set(removedMembers.map(({ id }) => id));
   return createPlacement({
     epoch: version,
     level,
@@ -157,7 +157,7 @@ export function toPlacement(record: ClusterRecord, replicationFactor: number): P
     members,
     replicaIds,
     nextReplicaIds: next?.owners,
-    lost,
+    lost: lostIds,
   });
 }
 
@@ -190,7 +190,7 @@ export function addMembers(record: ClusterRecord, joiningMembers: readonly Clust
   }
   const isRejoining = ({ id }: ClusterMember): boolean => newMembers.some((member) => member.id === id);
   return withMembers(
-    withRemoved(record, (member) => !isRejoining(member)),
+    filterRemoved(record, (member) => !isRejoining(member)),
     [...record.members, ...newMembers],
   );
 }
@@ -205,11 +205,11 @@ export function stageChanges(
   quorum: QuorumSettings,
 ): ClusterRecord {
   throwIfRebalancing(record);
-  const isAbandoned = (id: NodeId, { go: departure }: StagedChange): boolean =>
+  const isRemovedAgain = (id: NodeId, { go: departure }: StagedChange): boolean =>
     departure === 'remove' && record.removed?.some((member) => member.id === id) === true;
   for (const [id, stagedChange] of changes) {
     const { replacedBy } = stagedChange;
-    if (isAbandoned(id, stagedChange)) continue;
+    if (isRemovedAgain(id, stagedChange)) continue;
     requireMember(record, id);
     if (replacedBy === undefined) continue;
     const successor = requireMember(record, replacedBy);
@@ -232,7 +232,7 @@ export function stageChanges(
     );
   }
   return withMembers(
-    withRemoved(record, ({ id }) => changes.get(id)?.go !== 'remove'),
+    filterRemoved(record, ({ id }) => changes.get(id)?.go !== 'remove'),
     members,
   );
 }
@@ -283,7 +283,7 @@ export function findGainingMembers(
  * Returns the partitions that may lose writes because too few of their owners remain to hand over the data. With `sloppy` quorums, any W
  * nodes may hold the only copies of a write, so losing W nodes endangers every partition.
  */
-function endangered(
+function findAtRiskPartitions(
   record: ClusterRecord,
   nextReplicas: ReplicaTable,
   { quorum, quorumMode }: QuorumRules,
@@ -402,13 +402,13 @@ export function finishRebalance(record: ClusterRecord): ClusterRecord {
 /** Stops waiting for a removed member, because it has handed over its data or its grace period has expired. */
 export function forgetRemovedMember(record: ClusterRecord, id: NodeId): ClusterRecord {
   return withMembers(
-    withRemoved(record, (member) => member.id !== id),
+    filterRemoved(record, (member) => member.id !== id),
     record.members,
   );
 }
 
 /** Keeps only those entries of `removed` for which `isAwaited` is true. */
-function withRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) => boolean): ClusterRecord {
+function filterRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) => boolean): ClusterRecord {
   const { removed = [], ...rest } = record;
   const awaitedMembers = removed.filter(isAwaited);
   return awaitedMembers.length === 0 ? rest : { ...rest, removed: awaitedMembers };
@@ -509,8 +509,8 @@ export function markRegionRemoved(record: ClusterRecord, removedBy: string): Clu
 export function withFormerNodes(previous: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
   if (regions?.homes?.some(({ home }) => home === regions.here) !== true) return record;
-  const current = new Set(knownNodeIds(record));
-  const departedIds = knownNodeIds(previous).filter((id) => !current.has(id));
+  const currentIds = new Set(knownNodeIds(record));
+  const departedIds = knownNodeIds(previous).filter((id) => !currentIds.has(id));
   if (departedIds.length === 0) return record;
   const formerNodes = [...new Set([...(regions.formerNodes ?? []), ...departedIds])].slice(-formerNodesMax);
   return { ...record, regions: { ...regions, formerNodes } };
@@ -558,7 +558,14 @@ function buildPlan(record: ClusterRecord, owners: ReplicaTable, rules: QuorumRul
   // `moving` can be 0 even though the owners change, since a partition that only loses owners needs no data transfer.
   const copies = owners.reduce((sum, replicaIds) => sum + replicaIds.length, 0);
   const { version } = record;
-  return { version, owners, moving, copies, members: rows, endangered: endangered(record, owners, rules) };
+  return {
+    version,
+    owners,
+    moving,
+    copies,
+    members: rows,
+    endangered: findAtRiskPartitions(record, owners, rules),
+  };
 }
 
 function withMembers(record: ClusterRecord, members: readonly ClusterMember[]): ClusterRecord {

@@ -89,7 +89,7 @@ class LeaderAssignment {
         overloaded.length > 0 ? overloaded : members.filter((member) => this.#deficit(member) < 0);
       if (overloaded.length === 0 && !members.some(isUnderloaded)) return;
       const path = findAugmentingPath({
-        members: members.length,
+        memberCount: members.length,
         sources: donors,
         isTarget: isRecipient,
         forEachEdge: (from, visit) => this.#forEachEdge(from, visit),

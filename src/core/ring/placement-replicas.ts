@@ -110,7 +110,7 @@ class ReplicaAssignment {
       const sources = this.#deficits.flatMap((deficit, member) => (deficit < 0 ? [member] : []));
       if (sources.length === 0) return;
       const path = findAugmentingPath({
-        members: this.#deficits.length,
+        memberCount: this.#deficits.length,
         sources,
         isTarget: (member) => this.#deficit(member) > 0,
         forEachEdge: (from, visit) => this.#forEachEdge(from, visit),

@@ -15,7 +15,7 @@ import {
   applyAccept,
   isLowerBallot,
   isEligibleVoter,
-  isMajority,
+  isVoteQuorum,
   applyPromise,
   type Ballot,
   type Proposal,
@@ -246,7 +246,7 @@ export class Membership {
   async change(edit: RecordEdit): Promise<ClusterRecord> {
     const { config, clock, random } = this.#options;
     const startedAtMs = clock.monotonicNow();
-    const isLate = (): boolean => {
+    const isTimedOut = (): boolean => {
       const { clusterChangeMsMax } = replicaLimits;
       // A successful competing change shows that a majority is available, so it restarts the timeout.
       const lastProgressMs = Math.max(startedAtMs, this.#switchedAtMs);
@@ -255,20 +255,20 @@ export class Membership {
     // The records proposed so far. A proposal with an unknown outcome may still be chosen in a later round, by any member.
     const proposedRecords = new Set<string>();
     for (let failures = 0; ; failures++) {
-      let [startMs, { signal }] = [startedAtMs, this.#supersededController];
+      let [attemptStartMs, { signal }] = [startedAtMs, this.#supersededController];
       const attempt = this.#proposalQueue.then(async () => {
-        [startMs, { signal }] = [clock.monotonicNow(), this.#supersededController];
-        return isLate() ? undefined : await this.#propose(edit, proposedRecords);
+        [attemptStartMs, { signal }] = [clock.monotonicNow(), this.#supersededController];
+        return isTimedOut() ? undefined : await this.#propose(edit, proposedRecords);
       });
       this.#proposalQueue = attempt.catch(() => undefined);
       const record = await attempt;
       if (record !== undefined) return record;
       if (this.#stopController.signal.aborted) throw this.#createStoppingError();
-      if (isLate()) throw this.#createNoMajorityError(this.#record);
+      if (isTimedOut()) throw this.#createNoMajorityError(this.#record);
       if (signal.aborted) failures = 0;
       // Back off. A competing proposer needs about as long as this attempt took, and retrying sooner with a higher ballot would preempt
       // that proposer.
-      const attemptMs = 1 + clock.monotonicNow() - startMs;
+      const attemptMs = 1 + clock.monotonicNow() - attemptStartMs;
       const pauseMs = Math.min(
         config.timing.requestTimeoutMs,
         Math.ceil(attemptMs) * 2 ** Math.min(failures, 10),
@@ -460,7 +460,7 @@ export class Membership {
         if (reply?.record !== undefined) void this.#learn(reply.record);
         if (reply?.promised !== undefined) this.#round = Math.max(this.#round, reply.promised.round);
         if (reply?.isTaken === true) votes.push({ ...reply, id });
-        if (isMajority(base, voters, votes)) resolve([...votes]);
+        if (isVoteQuorum(base, voters, votes)) resolve([...votes]);
         else if (pendingCount === 0) resolve(undefined);
       };
       for (const id of voters) void this.#call(id, action).then((reply) => onReply(id, reply));

@@ -20,7 +20,7 @@ interface MembershipDependencies extends Pick<MembershipOptions, 'switchTo'> {
 export function createMembership(
   options: NodeOptions,
   { config, services, liveness, epoch: currentEpoch, switchTo, scan }: MembershipDependencies,
-): { readonly membership: Membership; readonly requests: MembersService } {
+): { readonly membership: Membership; readonly service: MembersService } {
   const { identity, random, softwareVersion, store } = options;
   const { clock, nodeClock, observer, health, regions } = services;
   const { isUp, statusOf, commonLevel } = liveness;
@@ -47,7 +47,7 @@ export function createMembership(
     findRegionEdit: (record) => homeMoves.findAutoEdit(record),
     resetFloors: () => store.resetFloors(),
   });
-  const requests = new MembersService({
+  const service = new MembersService({
     ...peerQueries,
     config,
     membership,
@@ -56,5 +56,5 @@ export function createMembership(
     lastTimestampMs: () => nodeClock.last.wallMs,
     regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }) },
   });
-  return { membership, requests };
+  return { membership, service };
 }
