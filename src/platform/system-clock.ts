@@ -33,8 +33,8 @@ export class SystemClock implements Clock {
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
-    const isQueued = delayMs > 0 && delayMs <= queuedDelayMsMax;
-    return isQueued
+    const usesQueue = delayMs > 0 && delayMs <= queuedDelayMsMax;
+    return usesQueue
       ? this.#getQueue(Math.ceil(delayMs)).start(callback)
       : this.#startTimeout(delayMs, callback);
   }

@@ -39,7 +39,7 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'slow-disk-after-a-pause',
     guarantee: 'a slow disk does not delay the timestamp of the first write after a pause',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: 'else if (this.#leadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);',
+    find: 'else if (this.#leadMs > leadMsMin) this.reserve(this.#hasEverPromised)?.catch(() => undefined);',
     replace: '',
     tests: ['src/replica/slow-disk.test.ts'],
   },

@@ -36,11 +36,11 @@ export function majorityBounds(readings: readonly ClockReading[], clockCount: nu
   const majority = Math.floor(clockCount / 2) + 1;
   if (readings.length < majority) return { minMs: -Infinity, maxMs: Infinity };
   if (times.length !== readings.length) times = new Float64Array(readings.length);
-  let at = 0;
-  for (const { minMs } of readings) times[at++] = minMs;
+  let index = 0;
+  for (const { minMs } of readings) times[index++] = minMs;
   const minMs = times.sort()[readings.length - majority] ?? -Infinity;
-  at = 0;
-  for (const { maxMs } of readings) times[at++] = maxMs;
+  index = 0;
+  for (const { maxMs } of readings) times[index++] = maxMs;
   return { minMs, maxMs: times.sort()[majority - 1] ?? Infinity };
 }
 

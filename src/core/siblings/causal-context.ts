@@ -59,17 +59,17 @@ export function newestLwwDot(context: CausalContext): Dot | undefined {
 }
 
 export function coversDot(context: CausalContext, dot: Dot): boolean {
-  return (context.get(dot.actor) ?? []).some((span) => covers(span, dot));
+  return (context.get(dot.actor) ?? []).some((span) => spanCovers(span, dot));
 }
 
-function covers({ after, to }: Span, time: HlcTime): boolean {
+function spanCovers({ after, to }: Span, time: HlcTime): boolean {
   return compareTimes(after, time) < 0 && compareTimes(time, to) <= 0;
 }
 
 /** Whether `span`, which belongs to `actor`, covers any of `versions`. */
 export function coversAny(actor: string, span: Span, versions: readonly { readonly dot: Dot }[]): boolean {
   return versions.some(
-    ({ dot }) => (dot.actor === actor || lwwPrefix + dot.actor === actor) && covers(span, dot),
+    ({ dot }) => (dot.actor === actor || lwwPrefix + dot.actor === actor) && spanCovers(span, dot),
   );
 }
 

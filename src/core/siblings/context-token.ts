@@ -46,11 +46,11 @@ export function encodeContextToken(
 /** Parses a context; undefined if the text is not a context of this key. */
 export function parseContextToken(
   key: Uint8Array,
-  token: string,
+  encoded: string,
   checksum: Checksum,
 ): CausalContext | undefined {
-  if (!/^[\w-]+$/.test(token) || token.length % 4 === 1) return undefined;
-  const text = atob(token.replaceAll('-', '+').replaceAll('_', '/'));
+  if (!/^[\w-]+$/.test(encoded) || encoded.length % 4 === 1) return undefined;
+  const text = atob(encoded.replaceAll('-', '+').replaceAll('_', '/'));
   const bytes = Uint8Array.from(text, (character) => character.charCodeAt(0));
   const body = bytes.subarray(checksumBytes);
   if (bytes.length < checksumBytes || readUint32(bytes, 0) !== checksum(body, checksum(key)))

@@ -37,9 +37,9 @@ const format = 1;
 const headerBytes = 14;
 const previousWriteTimeOffset = 6;
 
-/** A decoded value. In a new write (`isWrite`), the sibling's dot is only a placeholder, and the record's dot must be used instead. */
+/** A decoded value. In a new write (`isNewWrite`), the sibling's dot is only a placeholder, and the record's dot must be used instead. */
 export interface SiblingValue extends SiblingState {
-  readonly isWrite: boolean;
+  readonly isNewWrite: boolean;
   /** The timestamp of the coordinator's previous write to the key, if the coordinator remembers it. */
   readonly previousWriteTime: HlcTime | undefined;
 }
@@ -87,12 +87,12 @@ const siblingField: Field<Sibling> = {
   },
 };
 
-export function encodeSiblings({ siblings, causalContext }: SiblingState, isWrite = false): Uint8Array {
+export function encodeSiblings({ siblings, causalContext }: SiblingState, isNewWrite = false): Uint8Array {
   const bytes = siblings.reduce(
     (sum, sibling) => sum + encodedLength(siblingField, sibling),
     headerBytes + contextBytes(causalContext),
   );
-  const writer = new FieldWriter(new Uint8Array(bytes)).uint8(format).uint8(Number(isWrite));
+  const writer = new FieldWriter(new Uint8Array(bytes)).uint8(format).uint8(Number(isNewWrite));
   timeField.write(writer.uint16(causalContext.size).uint16(siblings.length), { wallMs: 0, counter: 0 });
   writeContext(writer, causalContext);
   for (const sibling of siblings) siblingField.write(writer, sibling);
@@ -109,15 +109,15 @@ export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
   if (bytes[0] !== format) return undefined;
   return decodeExactly(bytes, (reader) => {
     reader.skip(1);
-    const isWrite = reader.uint8() === 1;
-    const [actorCount, length] = [reader.uint16(), reader.uint16()];
+    const isNewWrite = reader.uint8() === 1;
+    const [actorCount, siblingCount] = [reader.uint16(), reader.uint16()];
     const previousWriteTime = timeField.read(reader);
     const causalContext = readContext(reader, actorCount);
-    const siblings = Array.from({ length }, () => siblingField.read(reader));
+    const siblings = Array.from({ length: siblingCount }, () => siblingField.read(reader));
     return {
       siblings,
       causalContext,
-      isWrite,
+      isNewWrite,
       previousWriteTime: previousWriteTime.wallMs === 0 ? undefined : previousWriteTime,
     };
   });
@@ -143,8 +143,8 @@ function writeContext(writer: FieldWriter, causalContext: CausalContext): void {
   for (const entry of sorted) actorSpansField.write(writer, entry);
 }
 
-function readContext(reader: FieldReader, length: number): CausalContext {
-  return new Map(Array.from({ length }, () => actorSpansField.read(reader)));
+function readContext(reader: FieldReader, actorCount: number): CausalContext {
+  return new Map(Array.from({ length: actorCount }, () => actorSpansField.read(reader)));
 }
 
 /** Decodes `bytes` with `read`; undefined if they are truncated or have trailing data. */

@@ -74,8 +74,8 @@ export function readSiblings(record: StoredRecord): SiblingState {
       causalContext: contextForLww(dot),
     };
   }
-  const { siblings, causalContext, isWrite, previousWriteTime } = decoded;
-  if (!isWrite) return { siblings, causalContext };
+  const { siblings, causalContext, isNewWrite, previousWriteTime } = decoded;
+  if (!isNewWrite) return { siblings, causalContext };
   return {
     siblings: siblings.map((sibling) => ({ ...sibling, dot })),
     causalContext: joinContexts(causalContext, contextForDot(dot, previousWriteTime)),
@@ -84,38 +84,40 @@ export function readSiblings(record: StoredRecord): SiblingState {
 
 /**
  * Merges two records of one key. If the key keeps siblings, the records are joined when either holds siblings. For any other key, they are
- * joined only when both hold siblings. In all other cases the later record wins. If `keys` is omitted, the key is assumed to keep siblings,
+ * joined only when both hold siblings. In all other cases the later record wins. If `siblingKeys` is omitted, the key is assumed to keep siblings,
  * so that nothing is lost.
  */
 export function mergeOrJoin(
   left: StoredRecord,
   right: StoredRecord,
   checksum: Checksum,
-  keys?: SiblingKeys,
+  siblingKeys?: SiblingKeys,
 ): StoredRecord {
   const [leftHasSiblings, rightHasSiblings] = [hasSiblings(left), hasSiblings(right)];
   const shouldJoin =
-    keys === undefined || keys.has(left)
+    siblingKeys === undefined || siblingKeys.has(left)
       ? leftHasSiblings || rightHasSiblings
       : leftHasSiblings && rightHasSiblings;
-  return shouldJoin ? joinRecords(left, right, checksum, keys?.lwwCutoffMs(left)) : mergeRecords(left, right);
+  return shouldJoin
+    ? joinRecords(left, right, checksum, siblingKeys?.lwwCutoffMs(left))
+    : mergeRecords(left, right);
 }
 
 /**
- * Joins two records of one key. Returns one of them, or a new record with a later dot. `sinceMs` is the time at which siblings were enabled
+ * Joins two records of one key. Returns one of them, or a new record with a later dot. `lwwCutoffMs` is the time at which siblings were enabled
  * for the key, or 0 if unknown.
  */
 export function joinRecords(
   left: StoredRecord,
   right: StoredRecord,
   checksum: Checksum,
-  sinceMs = 0,
+  lwwCutoffMs = 0,
 ): StoredRecord {
   const order = compareVersions(left.version, right.version);
   const newerRecord = order >= 0 ? left : right;
   // A stub is the same version as its original, so there is nothing to join.
   if (order === 0 && (left.isStub || right.isStub)) return newerRecord;
-  const state = joinStates(readSiblings(left), readSiblings(right), sinceMs);
+  const state = joinStates(readSiblings(left), readSiblings(right), lwwCutoffMs);
   return hasExactState(newerRecord, state)
     ? newerRecord
     : encodeSiblingRecord(newerRecord, state, deriveJoinedDot(state, newerRecord.version.dot), checksum);
@@ -156,11 +158,11 @@ export function deriveJoinedDot({ siblings, causalContext }: SiblingState, previ
   const latest = latestTimestamp(causalContext) ?? { wallMs: 0, counter: 0 };
   const dot = { ...advanceTime(latest, Math.max(0, siblings.length - 1)), actor: joinedActor };
   if (previous === undefined || compareDots(dot, previous) > 0) return dot;
-  return nextDot(previous);
+  return nextJoinedDot(previous);
 }
 
 /** Returns a dot for a joined record, whose timestamp immediately follows the given one. */
-export function nextDot(previous: HlcTime): Dot {
+export function nextJoinedDot(previous: HlcTime): Dot {
   return { ...advanceTime(previous, 1), actor: joinedActor };
 }
 

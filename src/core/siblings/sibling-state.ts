@@ -36,16 +36,16 @@ export interface SiblingState {
   readonly causalContext: CausalContext;
 }
 
-/** Joins two states of one key. `sinceMs` is the time at which siblings were enabled for the key, or 0 if unknown. */
-export function joinStates(left: SiblingState, right: SiblingState, sinceMs = 0): SiblingState {
+/** Joins two states of one key. `lwwCutoffMs` is the time at which siblings were enabled for the key, or 0 if unknown. */
+export function joinStates(left: SiblingState, right: SiblingState, lwwCutoffMs = 0): SiblingState {
   const causalContext = joinContexts(left.causalContext, right.causalContext);
-  const newest = newestLwwDot(causalContext);
+  const newestLww = newestLwwDot(causalContext);
   const lwwDots =
-    newest === undefined ? [] : [newestLwwDot(left.causalContext), newestLwwDot(right.causalContext)];
+    newestLww === undefined ? [] : [newestLwwDot(left.causalContext), newestLwwDot(right.causalContext)];
   const isOverwritten = ({ dot }: Sibling): boolean =>
-    newest !== undefined &&
-    compareDots(dot, newest) < 0 &&
-    (dot.wallMs < sinceMs ||
+    newestLww !== undefined &&
+    compareDots(dot, newestLww) < 0 &&
+    (dot.wallMs < lwwCutoffMs ||
       lwwDots.some((lwwDot) => lwwDot !== undefined && compareDots(dot, lwwDot) === 0));
   const siblings = [
     ...left.siblings.filter(({ dot }) => hasSibling(right, dot) || !coversDot(right.causalContext, dot)),
@@ -64,7 +64,7 @@ function hasSibling({ siblings }: SiblingState, dot: Dot): boolean {
 }
 
 /**
- * Prunes the causal context by dropping its spans that end at or before `floorMs`. A span is
+ * Prunes the causal context by dropping its spans that end at or before `tombstoneFloorMs`. A span is
  * kept if it covers one of `versions`, since a replica may still hold those versions.
  *
  * Call this only for states older than the floor. All replicas agree on the versions up to the floor, and no more such versions can
@@ -72,9 +72,12 @@ function hasSibling({ siblings }: SiblingState, dot: Dot): boolean {
  */
 export function pruneContext(
   { siblings, causalContext }: SiblingState,
-  { floorMs, versions }: { readonly floorMs: number; readonly versions: readonly Sibling[] },
+  {
+    tombstoneFloorMs,
+    versions,
+  }: { readonly tombstoneFloorMs: number; readonly versions: readonly Sibling[] },
 ): SiblingState {
-  const isNeeded = (span: Span, actor: string): boolean =>
-    span.to.wallMs > floorMs || coversAny(actor, span, versions);
-  return { siblings, causalContext: filterContext(causalContext, isNeeded) };
+  const keepsSpan = (span: Span, actor: string): boolean =>
+    span.to.wallMs > tombstoneFloorMs || coversAny(actor, span, versions);
+  return { siblings, causalContext: filterContext(causalContext, keepsSpan) };
 }

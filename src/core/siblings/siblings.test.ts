@@ -138,7 +138,7 @@ test('encoded siblings are decoded, and other bytes are refused', () => {
     ),
   );
   const bytes = encodeSiblings(state);
-  assert.deepEqual(decodeSiblings(bytes), { ...state, isWrite: false, previousWriteTime: undefined });
+  assert.deepEqual(decodeSiblings(bytes), { ...state, isNewWrite: false, previousWriteTime: undefined });
   assert.deepEqual(decodeContext(encodeContext(state.causalContext)), state.causalContext);
   for (let length = 0; length < bytes.length; length++) {
     assert.equal(decodeSiblings(bytes.subarray(0, length)), undefined);

@@ -24,7 +24,7 @@ import {
   hasExactState,
   hasSiblings,
   joinedActor,
-  nextDot,
+  nextJoinedDot,
   encodeSiblingRecord,
   readSiblings,
 } from '../../core/siblings/sibling-record.ts';
@@ -131,7 +131,7 @@ export class SiblingMerger {
     const state = joinStates(readSiblings(stored), readSiblings(record), keys.lwwCutoffMs(record));
     if (hasExactState(stored, state)) return { changed: false, stored: stored.version };
     if (hasTree(state, [stored, record])) return await appender.merge(space, this.#withJoinedDot(record));
-    return await appender.merge(space, encodeSiblingRecord(record, state, nextDot(stored), checksum));
+    return await appender.merge(space, encodeSiblingRecord(record, state, nextJoinedDot(stored), checksum));
   }
 
   /** Gives a record with siblings the dot of a join result: the same timestamp and counter, with `joinedActor` as the writer. */
@@ -205,5 +205,5 @@ function joinWithStored(
 ): SiblingState {
   const joined = joinStates(stored, incoming, sinceMs);
   const versions = [...stored.siblings, ...incoming.siblings];
-  return pruneUpToMs === 0 ? joined : pruneContext(joined, { floorMs: pruneUpToMs, versions });
+  return pruneUpToMs === 0 ? joined : pruneContext(joined, { tombstoneFloorMs: pruneUpToMs, versions });
 }

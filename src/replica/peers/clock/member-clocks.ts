@@ -37,8 +37,8 @@ export class MemberClocks {
    * The range that the other clocks allow for this node's wall clock, as offsets from the monotonic time. A clock outside this range is
    * outvoted.
    */
-  #lowMs = Number.NEGATIVE_INFINITY;
-  #highMs = Number.POSITIVE_INFINITY;
+  #offsetMsMin = Number.NEGATIVE_INFINITY;
+  #offsetMsMax = Number.POSITIVE_INFINITY;
   readonly #peakTimestamps = new Map<NodeId, number>();
   #peakLowMs = 0;
   #peakHighMs = 0;
@@ -90,9 +90,9 @@ export class MemberClocks {
     const offsets = [...this.#offsets.values()];
     const upperBounds = sortDescending(offsets.map((offset) => offset.maxMs));
     const lowerBounds = sortDescending(offsets.map((offset) => offset.minMs));
-    this.#highMs =
+    this.#offsetMsMax =
       upperBounds[Math.min(this.#majority - 2, upperBounds.length - 1)] ?? Number.POSITIVE_INFINITY;
-    this.#lowMs = lowerBounds[this.#majority - 1] ?? Number.NEGATIVE_INFINITY;
+    this.#offsetMsMin = lowerBounds[this.#majority - 1] ?? Number.NEGATIVE_INFINITY;
     const peaks = sortDescending([...this.#peakReadings.values()]);
     this.#peakHighMs = this.#majority === 1 ? Number.POSITIVE_INFINITY : (peaks[this.#majority - 2] ?? 0);
     this.#peakLowMs = peaks[this.#majority - 1] ?? 0;
@@ -110,9 +110,9 @@ export class MemberClocks {
 
   /** The cluster time in whole milliseconds, given the readings of this node's own clocks. */
   clusterTimeMs(wallMs: number, monotonicMs: number): number {
-    const highMs = monotonicMs + this.#highMs;
+    const highMs = monotonicMs + this.#offsetMsMax;
     if (wallMs > highMs + this.#toleranceMs) return Math.floor(highMs);
-    const lowMs = monotonicMs + this.#lowMs;
+    const lowMs = monotonicMs + this.#offsetMsMin;
     if (wallMs < lowMs - this.#toleranceMs) return Math.ceil(lowMs);
     return wallMs;
   }

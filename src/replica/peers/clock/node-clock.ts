@@ -32,11 +32,11 @@ import { MemberClocks } from './member-clocks.ts';
 import { heartbeatsPerRotation } from '../liveness/probe-schedule.ts';
 
 /** The minimum lead of the persisted bound over the clock. A restart after a crash may have to wait this long. */
-const boundAheadMs = 1_000;
+const leadMsMin = 1_000;
 /** The bound's lead, as a multiple of the duration of the last save. The next save starts when half of the lead is left. */
 const leadPerSaveFactor = 4;
 /** The maximum lead of the persisted bound over the clock. */
-const boundAheadMsMax = 30_000;
+const leadMsMax = 30_000;
 /** Each save keeps at least this fraction of the previous lead, so that the lead shrinks only gradually after a slow save. */
 const leadDecayFactor = 0.8;
 /**
@@ -86,7 +86,7 @@ export class NodeClock {
   #isSingleNode: boolean;
   readonly #saveBound: NodeClockOptions['saveBound'];
   #boundMs: number;
-  #leadMs = boundAheadMs;
+  #leadMs = leadMsMin;
   /**
    * The reference point from which the clock advances while it is in the future: a timestamp, and the monotonic time at which the clock had
    * that value.
@@ -98,12 +98,12 @@ export class NodeClock {
   #isConfigured = false;
   #promisedUntilMs: number;
   /** True if a ballot has been promised in memory since the bound was last extended. */
-  #isPromising = false;
-  #hasPromised = false;
+  #promisedSinceSave = false;
+  #hasEverPromised = false;
   #pendingExtension: Promise<void> | undefined;
   #boundError: unknown;
   /** The highest wall time that this machine has reported to peers. They may have derived timestamps from that time. */
-  #reportedMs = 0;
+  #reportedWallMs = 0;
 
   constructor(options: NodeClockOptions) {
     this.#clock = options.clock;
@@ -125,7 +125,7 @@ export class NodeClock {
   applyConfig({ config, placement, removed = [] }: ClockConfig): void {
     // Confirm the current timestamp before the membership changes. The timestamp has been checked against the previous members' clocks, but
     // the new members do not know it yet.
-    if (this.#isConfigured) this.#confirm();
+    if (this.#isConfigured) this.#confirmTimestamp();
     this.#isConfigured = true;
     const peers = config.members.map(({ id }) => id).filter((id) => id !== config.id);
     this.#isSingleNode = peers.length === 0;
@@ -221,8 +221,8 @@ export class NodeClock {
    */
   async start(): Promise<void> {
     const behindMs = this.#boundMs - this.#clock.wallNow();
-    if (behindMs > 0 && behindMs <= 2 * boundAheadMs) await sleep(this.#clock, behindMs);
-    if (this.#isSingleNode) await this.#extend();
+    if (behindMs > 0 && behindMs <= 2 * leadMsMin) await sleep(this.#clock, behindMs);
+    if (this.#isSingleNode) await this.#extendBound();
   }
 
   /**
@@ -231,12 +231,12 @@ export class NodeClock {
    * ballots promised in memory.
    */
   reserve(forPromises = false): Promise<void> | undefined {
-    this.#isPromising ||= forPromises;
-    this.#hasPromised ||= forPromises;
+    this.#promisedSinceSave ||= forPromises;
+    this.#hasEverPromised ||= forPromises;
     const untilMs = forPromises ? Math.min(this.#boundMs, this.#promisedUntilMs) : this.#boundMs;
     const remainingMs = untilMs - Math.max(this.#hybridClock.lastMs, this.wallNow);
     if (remainingMs > this.#leadMs / 2) return undefined;
-    const extension = this.#extend();
+    const extension = this.#extendBound();
     if (remainingMs <= 1) return extension;
     // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
     extension.catch(() => undefined);
@@ -253,8 +253,8 @@ export class NodeClock {
    * keeps the bound ahead while no client writes; otherwise each write after a pause would wait for a save.
    */
   onHeartbeat(): void {
-    if (this.#boundError !== undefined) this.#extend().catch(() => undefined);
-    else if (this.#leadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);
+    if (this.#boundError !== undefined) this.#extendBound().catch(() => undefined);
+    else if (this.#leadMs > leadMsMin) this.reserve(this.#hasEverPromised)?.catch(() => undefined);
     this.#advanceFutureTime();
     this.timeBounds();
   }
@@ -285,7 +285,7 @@ export class NodeClock {
    */
   mint(count = 1): HlcTime | undefined {
     const wallMs = this.wallNow;
-    return this.#hybridClock.issue(wallMs, this.#limitMs(wallMs), count);
+    return this.#hybridClock.issue(wallMs, this.#timestampMsMax(wallMs), count);
   }
 
   /**
@@ -293,10 +293,10 @@ export class NodeClock {
    * `wallNow` once and pass it as `wallMs`.
    */
   observe(timestamp: HlcTime, wallMs = this.wallNow): boolean {
-    if (!this.#hybridClock.observe(timestamp, this.#limitMs(wallMs))) return false;
+    if (!this.#hybridClock.observe(timestamp, this.#timestampMsMax(wallMs))) return false;
     // Persist a future timestamp immediately, because it could not be recovered from any wall clock after a restart.
     if (timestamp.wallMs > this.#boundMs && this.#isAhead(timestamp.wallMs, wallMs)) {
-      this.#extend().catch(() => undefined);
+      this.#extendBound().catch(() => undefined);
     }
     return true;
   }
@@ -312,13 +312,13 @@ export class NodeClock {
   /** Returns this machine's uncorrected wall time for a reply to a peer, and records that it was reported. */
   reportWallTime(): number {
     const wallMs = this.#clock.wallNow();
-    this.#reportedMs = Math.max(this.#reportedMs, wallMs);
+    this.#reportedWallMs = Math.max(this.#reportedWallMs, wallMs);
     return wallMs;
   }
 
   /** The latest confirmed timestamp, for a reply to a member. Returns an empty object unless the timestamp is in the future. */
   reportConfirmedTimestamp(): { readonly confirmedMs?: number } {
-    const confirmedMs = this.#confirm();
+    const confirmedMs = this.#confirmTimestamp();
     return this.#sharesConfirmedTimestamp && this.#isAhead(confirmedMs, this.wallNow) ? { confirmedMs } : {};
   }
 
@@ -346,7 +346,7 @@ export class NodeClock {
   }
 
   isTooFarAhead(timestamp: Pick<HlcTime, 'wallMs'>): boolean {
-    return timestamp.wallMs > this.#limitMs(this.wallNow);
+    return timestamp.wallMs > this.#timestampMsMax(this.wallNow);
   }
 
   /** Saves an exact bound on a clean stop, so that the next start need not wait. */
@@ -364,7 +364,7 @@ export class NodeClock {
    * Confirms the current timestamp, provided that a majority of the clocks is known and the timestamp is not too far ahead of them. Returns
    * the latest confirmed timestamp.
    */
-  #confirm(): number {
+  #confirmTimestamp(): number {
     if (this.#memberClocks.hasMajority && !this.isAheadOfMembers)
       this.#confirmedMs = Math.max(this.#confirmedMs, this.#hybridClock.lastMs);
     return this.#confirmedMs;
@@ -375,7 +375,7 @@ export class NodeClock {
    * timestamps minted just after the save.
    */
   #confirmedMsToSave(): number {
-    const confirmedMs = Math.max(this.#confirm(), this.#memberClocks.hasMajority ? this.wallNow : 0);
+    const confirmedMs = Math.max(this.#confirmTimestamp(), this.#memberClocks.hasMajority ? this.wallNow : 0);
     return this.#sharesConfirmedTimestamp ? confirmedMs : 0;
   }
 
@@ -384,10 +384,10 @@ export class NodeClock {
   }
 
   /** The highest timestamp that most members currently accept. */
-  #limitMs(wallMs: number): number {
+  #timestampMsMax(wallMs: number): number {
     const { lastMs } = this.#hybridClock;
     const acceptedFutureMs = Math.max(
-      this.#memberClocks.acceptedFutureMs(Math.max(lastMs, this.#reportedMs), lastMs),
+      this.#memberClocks.acceptedFutureMs(Math.max(lastMs, this.#reportedWallMs), lastMs),
       this.#confirmedMs,
     );
     // Even with correct clocks, members' timestamps can get ahead of the cluster time by up to twice the allowed skew.
@@ -395,7 +395,7 @@ export class NodeClock {
     return Math.max(wallMs + this.#clockSkewMsMax, acceptedFutureMs + spreadMs);
   }
 
-  #extend(): Promise<void> {
+  #extendBound(): Promise<void> {
     this.#pendingExtension ??= this.#extendOnce().then(
       () => this.#onExtended(undefined),
       (error: unknown) => {
@@ -411,17 +411,17 @@ export class NodeClock {
     do {
       const startedAtMs = this.monotonicNow;
       const bound = nextMs() + this.#leadMs;
-      const promisedUntilMs = this.#isPromising ? bound : this.#promisedUntilMs;
-      this.#isPromising = false;
+      const promisedUntilMs = this.#promisedSinceSave ? bound : this.#promisedUntilMs;
+      this.#promisedSinceSave = false;
       await this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave());
       this.#boundMs = Math.max(this.#boundMs, bound);
       this.#promisedUntilMs = promisedUntilMs;
       const targetLeadMs = Math.max(
         leadPerSaveFactor * (this.monotonicNow - startedAtMs),
         leadDecayFactor * this.#leadMs,
-        boundAheadMs,
+        leadMsMin,
       );
-      this.#leadMs = Math.min(Math.ceil(targetLeadMs), boundAheadMsMax);
+      this.#leadMs = Math.min(Math.ceil(targetLeadMs), leadMsMax);
     } while (this.#boundMs <= nextMs());
   }
 
