@@ -51,7 +51,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'gone-version-refused',
     guarantee: 'a store accepts no evicted version',
     file: 'src/storage/index/log-index.ts',
-    find: '    if (space.isReplicaSpace) this.cutoffs.check(version);\n',
+    find: '    if (space.isReplicaSpace) this.cutoffs.checkNotEvicted(version);\n',
     replace: '',
     tests: ofStore,
   },

@@ -19,10 +19,10 @@ const bucketFractionMax = 1 / 128;
 const binFractionMin = 1 / 512;
 
 export class AgeHistogram {
-  readonly #bytes = new Float64Array(bucketsMax);
+  readonly #bucketBytes = new Float64Array(bucketsMax);
   /** The first and the last non-empty bucket. */
-  #first = bucketsMax;
-  #last = -1;
+  #firstBucket = bucketsMax;
+  #lastBucket = -1;
   #total = 0;
   /** The sub-buckets of each overfull bucket. */
   readonly #subBuckets = new Map<number, Float64Array>();
@@ -30,10 +30,10 @@ export class AgeHistogram {
   /** Adds bytes in the first pass. A negative age, caused by clock skew, counts as 0. */
   add(ageMs: number, bytes: number): void {
     const bucket = bucketIndex(ageMs);
-    this.#bytes[bucket] = (this.#bytes[bucket] ?? 0) + bytes;
+    this.#bucketBytes[bucket] = (this.#bucketBytes[bucket] ?? 0) + bytes;
     this.#total += bytes;
-    if (bucket < this.#first) this.#first = bucket;
-    if (bucket > this.#last) this.#last = bucket;
+    if (bucket < this.#firstBucket) this.#firstBucket = bucket;
+    if (bucket > this.#lastBucket) this.#lastBucket = bucket;
   }
 
   /**
@@ -42,8 +42,8 @@ export class AgeHistogram {
    */
   splitOverfullBuckets(): boolean {
     const bytesMax = this.#total * bucketFractionMax;
-    for (let bucket = this.#first; bucket <= this.#last; bucket++) {
-      if ((this.#bytes[bucket] ?? 0) > bytesMax && bucketWidth(bucket) > 1)
+    for (let bucket = this.#firstBucket; bucket <= this.#lastBucket; bucket++) {
+      if ((this.#bucketBytes[bucket] ?? 0) > bytesMax && bucketWidth(bucket) > 1)
         this.#subBuckets.set(bucket, new Float64Array(bucketsPerDoubling));
     }
     return this.#subBuckets.size > 0;
@@ -70,8 +70,8 @@ export class AgeHistogram {
       if (last !== undefined && last[1] < bytesMin) bins[bins.length - 1] = [last[0], last[1] + bytes];
       else bins.push([ageMs, bytes]);
     };
-    for (let bucket = this.#first; bucket <= this.#last; bucket++) {
-      const bytes = this.#bytes[bucket] ?? 0;
+    for (let bucket = this.#firstBucket; bucket <= this.#lastBucket; bucket++) {
+      const bytes = this.#bucketBytes[bucket] ?? 0;
       if (bytes === 0) continue;
       const subBuckets = this.#subBuckets.get(bucket);
       if (subBuckets === undefined) add(bucketStart(bucket), bytes);

@@ -19,7 +19,7 @@ export interface CacheSettings {
 }
 
 /** Orders settings for last write wins: positive if `left` wins, negative if `right` wins. */
-export function compareSettings(left: CacheSettings, right: CacheSettings): number {
+export function compareCacheSettings(left: CacheSettings, right: CacheSettings): number {
   const [leftJson, rightJson] = [JSON.stringify(left.caches), JSON.stringify(right.caches)];
   return left.setAtMs - right.setAtMs || (leftJson < rightJson ? -1 : Number(leftJson > rightJson));
 }

@@ -242,7 +242,10 @@ export class CacheTrimmer implements CachesApi {
     const limits = caches.settings.caches;
     const isUsed = limits.length > 0 || caches.settings.setAtMs > 0 || caches.cuts.all.length > 0;
     if (!node.supportsTransactions || !isUsed) return idleMs;
-    await caches.raise([...this.#groupExemptions(), ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 }))]);
+    await caches.raiseCutoffs([
+      ...this.#groupExemptions(),
+      ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 })),
+    ]);
     const { record } = node.members;
     const measurement = await caches.measure(
       limits.map(({ prefix }) => prefix),
@@ -334,11 +337,11 @@ export class CacheTrimmer implements CachesApi {
     if (report.measured !== undefined)
       this.#reports.set(report.node, { ...report, atMs, atTimestampMs: node.timestampNow() });
     if (report.node === node.id || !node.supportsTransactions) return;
-    const latestMs = node.timestampNow() - this.#evictionAgeMsMin / 2;
-    const cutoffs = report.cuts.filter(({ cutMs: cutoffMs }) => cutoffMs <= latestMs);
+    const cutoffMsMax = node.timestampNow() - this.#evictionAgeMsMin / 2;
+    const cutoffs = report.cuts.filter(({ cutMs: cutoffMs }) => cutoffMs <= cutoffMsMax);
     if (cutoffs.length < report.cuts.length) observer.count('caches.cuts-refused');
     const hasHigherCutoff = caches.cuts.filterNewer(cutoffs).some(({ cutMs: cutoffMs }) => cutoffMs > 0);
-    Promise.all([caches.applySettings(report.settings), caches.raise(cutoffs)]).then(
+    Promise.all([caches.applySettings(report.settings), caches.raiseCutoffs(cutoffs)]).then(
       // Run the next iteration immediately, so that all replicas evict the keys at the same time.
       () => hasHigherCutoff && this.#task.wake(),
       (error: unknown) => {
@@ -426,7 +429,7 @@ export class CacheTrimmer implements CachesApi {
     // Publish and apply the new cutoffs concurrently, because reads of the evicted keys wait while only some replicas know the cutoff.
     await Promise.all([
       this.#publish({ cuts: [...caches.cuts.all, ...raisedCutoffs] }),
-      caches.raise(raisedCutoffs),
+      caches.raiseCutoffs(raisedCutoffs),
     ]);
     this.#trimmedAtMs = clock.monotonicNow();
     observer.count('caches.trimmed', raisedCutoffs.length);

@@ -44,7 +44,7 @@ async function used(machine: SimNode, key: Uint8Array): Promise<() => void> {
 /** Informs only these nodes that everything written until then is evicted. */
 async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
   const cutMs = Math.max(...nodes.map((node) => apiOf(node).wallNow())) - agoMs;
-  for (const node of nodes) await cachesOf.get(node.store)?.raise([{ prefix: 'cache:', cutMs }]);
+  for (const node of nodes) await cachesOf.get(node.store)?.raiseCutoffs([{ prefix: 'cache:', cutMs }]);
 }
 
 for (const nodes of [3, 5, 9]) {

@@ -13,7 +13,7 @@ import { startsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { murmurHash, formatToken } from '../../core/ring/token.ts';
 import { isInternalKey } from '../../core/transactions/ledger.ts';
 
-interface CacheEntry extends CacheCutoff {
+interface PrefixCutoff extends CacheCutoff {
   readonly bytes: Uint8Array;
   /** The label that identifies the prefix in the index: the prefix's hash, as text. */
   readonly label: string;
@@ -30,8 +30,8 @@ const noCutoff = -1;
 
 export class CacheCutoffs {
   /** The known prefixes, longest first. */
-  #caches: readonly CacheEntry[] = [];
-  /** The effective cutoff of each prefix, keyed by `CacheEntry.label`. */
+  #caches: readonly PrefixCutoff[] = [];
+  /** The effective cutoff of each prefix, keyed by `PrefixCutoff.label`. */
   #cutoffsMs: ReadonlyMap<string, number> = new Map();
   #latestMs = noCutoff;
 
@@ -90,7 +90,7 @@ export class CacheCutoffs {
   }
 
   /** Throws `STALE_VERSION` for an evicted version, so that it cannot be stored again. */
-  check(version: TimestampedVersion): void {
+  checkNotEvicted(version: TimestampedVersion): void {
     if (!this.isEvicted(version)) return;
     const message = `the version has been evicted: its timestamp ${version.wallMs} is at or before its cache's eviction cutoff`;
     throw new StoreError('STALE_VERSION', message);
@@ -125,7 +125,7 @@ export class CacheCutoffs {
     this.#latestMs = Math.max(0, ...this.#caches.map(({ cutMs }) => cutMs)) || noCutoff;
   }
 
-  #effectiveCutoff({ prefix, cutMs, isApart }: CacheEntry): number {
+  #effectiveCutoff({ prefix, cutMs, isApart }: PrefixCutoff): number {
     if (isApart === true) return cutMs;
     return Math.max(
       ...this.#caches.filter((other) => prefix.startsWith(other.prefix)).map((other) => other.cutMs),

@@ -82,7 +82,7 @@ test('a key older than the cutoff of its cache is evicted, and does not come bac
   const opened = await CachingStore.open(t);
   const all = [old, late, other];
   for (const record of all) await opened.store.merge(record);
-  await opened.caches.raise([{ prefix: 'cache:', cutMs: 2_000 }]);
+  await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 2_000 }]);
   assert.deepEqual(await opened.stored(all), ['cache:late', 'cart'], 'before anything is swept');
   for (const next of [undefined, () => opened.crash(), () => opened.reopen()]) {
     await next?.();
@@ -112,7 +112,7 @@ test('an intent is evicted like any other version', async (t) => {
     crc32,
   );
   await opened.store.merge(open);
-  await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
+  await opened.caches.raiseCutoffs([{ prefix: '', cutMs: 2_000 }]);
   assert.deepEqual(await opened.stored([old]), []);
 });
 
@@ -120,7 +120,7 @@ test('the size of a cache counts its keys and values, including keys that predat
   const opened = await CachingStore.open(t);
   for (const record of [old, late, other]) await opened.store.merge(record);
   assert.equal(await opened.bytesIn('cache:'), undefined, 'no setting says yet that this is a cache');
-  await opened.caches.raise([{ prefix: 'cache:', cutMs: 0 }]);
+  await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 0 }]);
   const bytes = 'cache:old'.length + 100 + 'cache:late'.length + 50;
   const stay = (): Promise<void> => Promise.resolve();
   for (const next of [stay, () => opened.crash(), () => opened.reopen(), () => opened.crash()]) {
@@ -159,7 +159,7 @@ test('a new cache finds all its existing keys, and reads no key with another fir
       ),
     );
     const reads = countReads(opened.disk);
-    await opened.caches.raise([{ prefix, cutMs: 2_000 }]);
+    await opened.caches.raiseCutoffs([{ prefix, cutMs: 2_000 }]);
     const count = reads();
     assert.ok(count <= readsMax + 1, `${count} reads for "${prefix}"`);
     await opened.caches.measure([], everywhere);
@@ -171,7 +171,7 @@ test('a key that was unreadable when its cache was set is evicted once it can be
   const opened = await CachingStore.open(t);
   await opened.store.merge(old);
   const mend = opened.disk.failNext({ operation: 'read', pathIncludes: '.seg', times: 1_000 });
-  await opened.caches.raise([{ prefix: 'cache:', cutMs: 2_000 }]);
+  await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 2_000 }]);
   mend();
   await opened.store.scrub({ bytesPerSecond: 1e9 });
   await opened.caches.measure([], everywhere);
@@ -183,15 +183,15 @@ test('a listener is notified of evicted keys, and the node counts them', async (
   for (const record of [old, late]) await opened.store.merge(record);
   const gone: string[] = [];
   opened.caches.listener = { isActive: true, onGone: (key) => void gone.push(decoder.decode(key)) };
-  await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
+  await opened.caches.raiseCutoffs([{ prefix: '', cutMs: 2_000 }]);
   assert.equal((await opened.caches.measure([], everywhere)).goneKeys, 1);
   assert.deepEqual(gone, ['cache:old']);
 });
 
 test('a key is evicted by the latest cutoff among its prefixes, unless its prefix is set apart', async (t) => {
   const { caches } = await CachingStore.open(t);
-  await caches.raise([{ prefix: 'cache:', cutMs: 2_000 }]);
-  await caches.raise([
+  await caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 2_000 }]);
+  await caches.raiseCutoffs([
     { prefix: 'cache:', cutMs: 1_000 },
     { prefix: 'cache:a', cutMs: 500 },
     { prefix: 'bull:', cutMs: 0, isApart: true },
@@ -212,7 +212,7 @@ test('the latest setting is kept, even across restarts', async (t) => {
   const later = { caches: [{ prefix: 'cache:', bytes: 1_000 }], setAtMs: 2 };
   await opened.caches.applySettings(later);
   await opened.caches.applySettings({ caches: [], setAtMs: 1 });
-  await opened.caches.raise([{ prefix: 'cache:', cutMs: 5 }]);
+  await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 5 }]);
   await opened.crash();
   assert.deepEqual(opened.caches.settings, later);
   await opened.caches.applySettings({ caches: [], setAtMs: 3 });

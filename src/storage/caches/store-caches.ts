@@ -18,7 +18,11 @@
  */
 
 import { AgeHistogram, type AgeBin } from '../../core/caches/age-histogram.ts';
-import { compareSettings, type CacheCutoff, type CacheSettings } from '../../core/caches/cache-limits.ts';
+import {
+  compareCacheSettings,
+  type CacheCutoff,
+  type CacheSettings,
+} from '../../core/caches/cache-limits.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { parseTreeToken } from '../../core/btree/tree-name.ts';
@@ -61,7 +65,7 @@ export interface RecoveredIndex {
   readonly index: LogIndex;
   readonly entries: Pick<EntryReader, 'readKeySync'>;
   /** Whether recovery replayed the whole log, and so has read every key. */
-  readonly isReplayed: boolean;
+  readonly isFullReplay: boolean;
 }
 
 type CacheHostStore = Pick<Store, 'sync' | 'checkpoint' | 'status'> & {
@@ -135,7 +139,7 @@ export class StoreCaches {
     const { actors } = recovered.index;
     this.#recovered = recovered;
     this.#completeLabels = new Set(
-      this.cuts.labels.filter((label) => recovered.isReplayed || actors.has('', label)),
+      this.cuts.labels.filter((label) => recovered.isFullReplay || actors.has('', label)),
     );
     for (const label of this.#completeLabels) actors.intern('', label);
   }
@@ -164,7 +168,7 @@ export class StoreCaches {
   /** Applies `settings` if they are newer than the current settings. They are durable when the call resolves. */
   async applySettings(settings: CacheSettings): Promise<void> {
     await this.#enqueueUpdate(async () => {
-      if (compareSettings(settings, this.#settings) <= 0) return;
+      if (compareCacheSettings(settings, this.#settings) <= 0) return;
       await this.#save({ cuts: this.cuts.all, settings });
       this.#settings = settings;
     });
@@ -180,7 +184,7 @@ export class StoreCaches {
    * Raises cutoffs, ignoring any that are lower than the current value. When the call resolves, the cutoffs are durable, and evicted
    * versions are neither returned nor accepted. If a prefix is new, the labelling of its keys starts too, even if its cutoff is 0.
    */
-  async raise(cutoffs: readonly CacheCutoff[]): Promise<void> {
+  async raiseCutoffs(cutoffs: readonly CacheCutoff[]): Promise<void> {
     if (this.cuts.filterNewer(cutoffs).length === 0) return;
     await this.#enqueueUpdate(async () => {
       const newerCutoffs = this.cuts.filterNewer(cutoffs);
@@ -228,7 +232,7 @@ export class StoreCaches {
   }
 
   async #labelPrefixes(labels: readonly string[]): Promise<void> {
-    const { index } = this.#openIndex;
+    const { index } = this.#recoveredIndex;
     const { actors } = index;
     // New keys are labelled as they are written. Wait for the writes in flight, so that the walk below finds all other keys.
     await this.#store?.sync();
@@ -245,7 +249,7 @@ export class StoreCaches {
 
   /** Labels a slot with the cache of its key. Returns false if the key is unreadable. */
   #labelSlot(table: PartitionIndex, slot: number): boolean {
-    const { actors } = this.#openIndex.index;
+    const { actors } = this.#recoveredIndex.index;
     const key = this.#keyAt(table, slot);
     if (key === undefined) return false;
     const label = this.cuts.cacheLabel(keyBytes(key));
@@ -257,7 +261,7 @@ export class StoreCaches {
   /** Retries labelling the unreadable keys, since a read error may be transient. This node would never evict an unlabelled key. */
   #retryUnlabelled(): void {
     this.#unlabelledTokens = this.#unlabelledTokens.filter((token) => {
-      const table = this.#openIndex.index.replicaSpace.table(token);
+      const table = this.#recoveredIndex.index.replicaSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
         if (table.isCorruptAt(slot) || !this.#labelSlot(table, slot)) return true;
       }
@@ -333,7 +337,7 @@ export class StoreCaches {
 
   /** Estimates the total size of the keys with a prefix by sampling. The prefix need not be a cache yet. */
   async estimate(prefix: string): Promise<number> {
-    const { index } = this.#openIndex;
+    const { index } = this.#recoveredIndex;
     const prefixBytes = new TextEncoder().encode(prefix);
     const values = new SizeEstimator(sampleSize);
     const trees = new SizeEstimator(sampleSize);
@@ -355,12 +359,12 @@ export class StoreCaches {
   }
 
   #contentBytesAt(table: PartitionIndex, slot: number): number {
-    const actor = this.#openIndex.index.actors.at(table.actorAt(slot));
+    const actor = this.#recoveredIndex.index.actors.at(table.actorAt(slot));
     return table.lengthAt(slot) - (entryHeaderBytes + recordOverheadBytes + actor.length);
   }
 
   async #removeEvicted(reportedPartitions: ReadonlySet<number>): Promise<void> {
-    const { index } = this.#openIndex;
+    const { index } = this.#recoveredIndex;
     if (index.cutoffs.latestMs < 0) return;
     /** The timestamps of evicted versions that may be large values, by token. The B+tree pages of those values are removed below. */
     const trees = new Map<string, number>();
@@ -390,7 +394,7 @@ export class StoreCaches {
     partitions: ReadonlySet<number>,
     visit: (cache: string, wallMs: number, bytes: number) => void,
   ): Promise<void> {
-    const { index } = this.#openIndex;
+    const { index } = this.#recoveredIndex;
     const { actors, replicaSpace } = index;
     for (const [partition, table] of replicaSpace.tables.entries()) {
       if (!partitions.has(partition)) continue;
@@ -420,14 +424,14 @@ export class StoreCaches {
 
   /** Reads a key from the log; undefined if its entry is unreadable. */
   #keyAt(table: PartitionIndex, slot: number): Uint8Array | undefined {
-    const { index, entries } = this.#openIndex;
+    const { index, entries } = this.#recoveredIndex;
     this.#slotIterator.countRead();
     return entries.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
   }
 
   /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
-    for (const [partition, table] of this.#openIndex.index.replicaSpace.tables.entries()) {
+    for (const [partition, table] of this.#recoveredIndex.index.replicaSpace.tables.entries()) {
       await this.#slotIterator.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
     }
   }
@@ -437,7 +441,7 @@ export class StoreCaches {
     prefixes: readonly Uint8Array[],
     visit: (table: PartitionIndex, slot: number) => void,
   ): Promise<void> {
-    const { replicaSpace, branches, partitioner } = this.#openIndex.index;
+    const { replicaSpace, branches, partitioner } = this.#recoveredIndex.index;
     const filter = { branches: branches.buildSelection({ prefixes, hasTags: false }) };
     // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
     if (branches.unknownSlots > 0) filter.branches.fill(1);
@@ -457,7 +461,7 @@ export class StoreCaches {
     }
   }
 
-  get #openIndex(): RecoveredIndex {
+  get #recoveredIndex(): RecoveredIndex {
     if (this.#recovered === undefined)
       throw new TypeError('the store must be opened before its caches are used');
     return this.#recovered;
@@ -466,19 +470,19 @@ export class StoreCaches {
 
 /** Estimates the total size of the matching keys by sampling. Keys are added in hash order, so the first keys form a random sample. */
 class SizeEstimator {
-  readonly #size: number;
+  readonly #sampleSize: number;
   #sampled = 0;
   #sampledBytes = 0;
   #matchedBytes = 0;
   #totalBytes = 0;
 
   constructor(size: number) {
-    this.#size = size;
+    this.#sampleSize = size;
   }
 
   add(bytes: number, isMatch: () => boolean): void {
     this.#totalBytes += bytes;
-    if (this.#sampled++ >= this.#size) return;
+    if (this.#sampled++ >= this.#sampleSize) return;
     this.#sampledBytes += bytes;
     if (isMatch()) this.#matchedBytes += bytes;
   }
