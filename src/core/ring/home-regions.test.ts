@@ -49,15 +49,15 @@ test('a region that takes over keys is busy until it has fetched them from their
   const known = new HomeRegions();
   const regions = { here: 'us', home: 'eu', others };
   known.configure({ ...regions, homes: [{ ...open, prefix: 'cart:', home: 'us', state: 'filling' }] });
-  assert.deepEqual([known.isBusy, [...known.previousHomes]], [true, [['eu', 5]]]);
+  assert.deepEqual([known.hasTransferWork, [...known.handoffBoundsMs]], [true, [['eu', 5]]]);
   known.markFetched();
-  assert.equal(known.isBusy, false);
+  assert.equal(known.hasTransferWork, false);
   // The lost region can't be asked for keys that were taken by force.
   known.configure({
     ...regions,
     homes: [{ ...open, prefix: 'cart:', home: 'us', from: 'us', state: 'filling' }],
   });
-  assert.equal(known.isBusy, false);
+  assert.equal(known.hasTransferWork, false);
 });
 
 function versionOf(

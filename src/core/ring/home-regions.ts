@@ -71,7 +71,7 @@ export class HomeRegions {
   /** Whether this region has taken over keys by force, and has yet to fetch the former home region's last writes. */
   isReconciling = false;
   /** For each region that is handing keys over to this region, an upper bound on the timestamps of its updates to those keys. */
-  previousHomes: ReadonlyMap<string, number> = new Map();
+  handoffBoundsMs: ReadonlyMap<string, number> = new Map();
 
   /** Applies a new multi-region configuration. `members` are the members of this region, including removed members. */
   configure(regions: Regions | undefined, members: readonly NodeId[] = []): void {
@@ -98,7 +98,7 @@ export class HomeRegions {
     const incoming = homes.filter(
       ({ state, home, from }) => state === 'filling' && home === regions?.here && from !== home,
     );
-    this.previousHomes = new Map(
+    this.handoffBoundsMs = new Map(
       incoming.map(({ from }) => [from, Math.max(...incoming.map(({ sinceMs }) => sinceMs))]),
     );
     this.isReconciling =
@@ -142,8 +142,8 @@ export class HomeRegions {
     const isPartOfTransaction =
       version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
     const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
-    const mayBeHidden = entry.isReconciling === true && version.wallMs > hadUpToMs;
-    return isLate || mayBeHidden ? { sinceMs, isPartOfTransaction, isMergeable: !isLate } : undefined;
+    const mayBeSuperseded = entry.isReconciling === true && version.wallMs > hadUpToMs;
+    return isLate || mayBeSuperseded ? { sinceMs, isPartOfTransaction, isMergeable: !isLate } : undefined;
   }
 
   /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */
@@ -158,7 +158,7 @@ export class HomeRegions {
   }
 
   /** Whether this node still has work to do before keys can change their home region. */
-  get isBusy(): boolean {
+  get hasTransferWork(): boolean {
     return this.#mustClearPromises || this.#needsFetch;
   }
 

@@ -111,7 +111,7 @@ export function startTransfers(
         `${currentHome} is the home region of ${description}: send this request to a node in that region`,
       );
     }
-    const group = home === anyRegion ? groups.find((name) => overlaps(name, prefix)) : undefined;
+    const group = home === anyRegion ? groups.find((name) => groupOverlaps(name, prefix)) : undefined;
     if (group !== undefined) {
       throw badRequest(
         `${description} can't be active-active: some are in the group ${JSON.stringify(group)}, which needs a home region`,
@@ -155,14 +155,14 @@ export function finishReconciliation({ here, homes = [] }: Regions): readonly Pr
 }
 
 /**
- * Returns the configuration after removing the region `name`. `since` is the version of the cluster record that removes it. This region
+ * Returns the configuration after removing the region `name`. `sinceVersion` is the version of the cluster record that removes it. This region
  * becomes the home region of all keys except active-active keys. Those keys stay active-active, since a region that is added later may
  * write them too.
  */
 export function withoutRegion(
   { here, homes = [], others, former = [] }: Regions,
   name: string,
-  since: number,
+  sinceVersion: number,
 ): Regions {
   const removed = others.filter((region) => region.name === name);
   const isRetained = ({ founding }: RemovedRegion): boolean =>
@@ -172,9 +172,10 @@ export function withoutRegion(
     home: here,
     homes: homes.filter(({ home, state }) => home === anyRegion && state === 'open'),
     others: others.filter((region) => !removed.includes(region)),
-    former: [...former.filter(isRetained), ...removed.map(({ founding }) => ({ founding, since }))].slice(
-      -removedRegionsMax,
-    ),
+    former: [
+      ...former.filter(isRetained),
+      ...removed.map(({ founding }) => ({ founding, since: sinceVersion })),
+    ].slice(-removedRegionsMax),
   };
 }
 
@@ -184,7 +185,7 @@ export function findActiveActiveOverlap(
   groups: readonly string[],
 ): string | undefined {
   const isOverlapping = ({ home, prefix }: PrefixHome): boolean =>
-    home === anyRegion && groups.some((group) => overlaps(group, prefix));
+    home === anyRegion && groups.some((group) => groupOverlaps(group, prefix));
   return regions?.homes?.find(isOverlapping)?.prefix;
 }
 
@@ -241,7 +242,7 @@ export function isHomeOfAnyKey({ home, homes = [] }: Regions, region: string): b
  * Whether a key group overlaps `prefix`. It does if any of its keys, or the key of its record, may
  * start with `prefix`.
  */
-function overlaps(group: string, prefix: string): boolean {
+function groupOverlaps(group: string, prefix: string): boolean {
   if (group === hashTagGroupName) return prefix === '' || prefix.startsWith('{');
   return group.startsWith(prefix) || prefix.startsWith(group);
 }

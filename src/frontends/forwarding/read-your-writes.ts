@@ -12,7 +12,7 @@ import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 
 /** A key's state after a write. */
-export interface ChangedKey {
+export interface WrittenKey {
   /** The key in its stored form. */
   readonly key: Uint8Array;
   /**
@@ -26,10 +26,10 @@ export interface ChangedKey {
 /** Resolves once local reads return these versions or later ones, or after the timeout. */
 export async function waitUntilVisible(
   { node, after }: Pick<NodeAccess, 'node' | 'after'>,
-  changes: readonly ChangedKey[],
+  changes: readonly WrittenKey[],
 ): Promise<void> {
   /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
-  const changesByRecord = new Map<string, ChangedKey>();
+  const changesByRecord = new Map<string, WrittenKey>();
   for (const change of changes) {
     const recordKey = keyToString(keyBytes(node.groupOf(change.key) ?? change.key));
     if (changesByRecord.get(recordKey)?.isDeleted !== false) changesByRecord.set(recordKey, change);
@@ -42,24 +42,24 @@ export async function waitUntilVisible(
     cleanups.push(after(clientLimits.readYourWritesMsMax, resolve));
     for (const change of changesByRecord.values()) {
       let isWatched = false;
-      const check = async (): Promise<void> => {
+      const checkVisible = async (): Promise<void> => {
         const read = await node.get({ key: change.key });
         if (read.kind === 'unavailable' || isVisible(read, change)) pending.delete(change);
         if (pending.size === 0) resolve();
         if (isDone || isWatched || !pending.has(change)) return;
         isWatched = true;
         cleanups.push(
-          node.watch(change.key, newestVersionOf(read), () => void check().catch(() => resolve())),
+          node.watch(change.key, newestVersionOf(read), () => void checkVisible().catch(() => resolve())),
         );
       };
-      check().catch(() => resolve());
+      checkVisible().catch(() => resolve());
     }
   });
   isDone = true;
   for (const cleanup of cleanups) cleanup();
 }
 
-function isVisible(read: ReadOutcome, { dot, isDeleted }: ChangedKey): boolean {
+function isVisible(read: ReadOutcome, { dot, isDeleted }: WrittenKey): boolean {
   if (isDeleted && read.kind === 'missing') return true;
   const localDot = newestVersionOf(read)?.dot;
   return localDot !== undefined && dot !== undefined && compareDots(localDot, dot) >= 0;

@@ -82,7 +82,7 @@ export function buildStorageFlags(
   return {
     isWritable: state === 'open',
     ...(slowCommitMs === undefined ? {} : { hasSlowDisk: true }),
-    ...(store.homes.isBusy ? { isMovingHomes: true } : {}),
+    ...(store.homes.hasTransferWork ? { isMovingHomes: true } : {}),
   };
 }
 

@@ -41,10 +41,10 @@ export interface HomeApi {
   /** Whether any key's home region is another region. This flag is checked on every request. */
   readonly isRemote: boolean;
   /**
-   * The home region of a key. `record` is the key under which its record is stored: for a key in a key group, the key of the group's
+   * The home region of a key. `recordKey` is the key under which its record is stored: for a key in a key group, the key of the group's
    * record. Undefined if the home region is this region, or if the key is active-active.
    */
-  remoteHomeOf(record: Uint8Array): string | undefined;
+  remoteHomeOf(recordKey: Uint8Array): string | undefined;
   /** The default home region; undefined if it is this region. */
   readonly defaultRemoteHome: string | undefined;
   /** Runs a request in `region`, at most once. Never rejects. */
@@ -83,8 +83,8 @@ export class HomeForwarder implements HomeApi {
     this.isRemote = homes.some((home) => home !== regions?.here && home !== anyRegion);
   }
 
-  remoteHomeOf(record: Uint8Array): string | undefined {
-    const home = this.#homes.getHome(keyBytes(record));
+  remoteHomeOf(recordKey: Uint8Array): string | undefined {
+    const home = this.#homes.getHome(keyBytes(recordKey));
     return home.kind === 'remote' ? home.region : undefined;
   }
 

@@ -63,8 +63,8 @@ export class HomeMoves {
     const remoteHomes = peers.records.flatMap((other) => other.regions?.homes ?? []);
     // Adopting another region's entry advances this node's clock to the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
     // than the allowed clock skew.
-    const latestMs = nodeClock.wallNow + config.timing.clockSkewMsMax;
-    const adoptableHomes = remoteHomes.filter((entry) => !isHandingOff(entry) && entry.sinceMs <= latestMs);
+    const sinceMsMax = nodeClock.wallNow + config.timing.clockSkewMsMax;
+    const adoptableHomes = remoteHomes.filter((entry) => !isHandingOff(entry) && entry.sinceMs <= sinceMsMax);
     const mergedHomes = mergeHomeEntries(homes, adoptableHomes);
     if (JSON.stringify(mergedHomes) !== JSON.stringify(homes))
       return (current) => withHomes(current, mergedHomes);

@@ -88,11 +88,11 @@ export class RegionAntiEntropy {
     const { nodeContext, regions } = this.#options;
     // Records with timestamps ahead of the local clock are not fetched yet, so add the other region's clock offset to the lag.
     const nowMs = nodeContext.clock.monotonicNow() + Math.max(0, regions.clockAheadMs);
-    const ages = [...this.#assignedPartitions()].map(
+    const lagsMs = [...this.#assignedPartitions()].map(
       (partition) => nowMs - (this.#comparedAtMs.get(partition) ?? -Infinity),
     );
-    if (ages.length === 0) return undefined;
-    return { ms: Math.max(...ages), partitions: ages.filter((ms) => ms > regionLimits.lagMsMax).length };
+    if (lagsMs.length === 0) return undefined;
+    return { ms: Math.max(...lagsMs), partitions: lagsMs.filter((ms) => ms > regionLimits.lagMsMax).length };
   }
 
   /**
@@ -100,7 +100,7 @@ export class RegionAntiEntropy {
    * a forced failover there is no such bound, so comparisons are exhaustive instead.
    */
   #lastWriteBoundMs({ name }: ActiveRegion): number {
-    return this.#homes?.previousHomes.get(name) ?? (this.#homes?.isReconciling === true ? 0 : Infinity);
+    return this.#homes?.handoffBoundsMs.get(name) ?? (this.#homes?.isReconciling === true ? 0 : Infinity);
   }
 
   async #syncWith(region: ActiveRegion, signal: AbortSignal): Promise<void> {
@@ -165,10 +165,10 @@ export class RegionAntiEntropy {
         ...eligibleReplicas.filter((replicaId) => !isAuthoritative(replicaId)),
       ];
       const rank = rankedReplicas.indexOf(config.id);
-      const isNext =
+      const isNextInRank =
         !isAuthoritative(config.id) &&
         rankedReplicas.slice(0, rank).every((replicaId) => !authority.needsComparison(partition, replicaId));
-      return rank === 0 || (rank > 0 && isNext);
+      return rank === 0 || (rank > 0 && isNextInRank);
     };
     return new Set(this.#ownedPartitions.filter(isAssigned));
   }
@@ -185,8 +185,8 @@ export class RegionAntiEntropy {
     const startedAtMs = clock.monotonicNow();
     // A comparison skips versions younger than `inFlightGraceMs`. So it counts towards moving keys here only if the former home region's last
     // versions are at least that old.
-    const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs;
-    const countsForMove = latestMs >= this.#lastWriteBoundMs(region);
+    const comparedUpToMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs;
+    const countsForMove = comparedUpToMs >= this.#lastWriteBoundMs(region);
     const isExhaustive = this.#homes?.isReconciling === true && this.#homes.needsFetch;
     const { unresolvedCount } = arrivals;
     const session = new AntiEntropySession({

@@ -125,7 +125,7 @@ export class RegionPeers {
    * The connected nodes of other regions, each with the fingerprint that identifies its region (`founding`). The local cluster record may
    * not list these nodes yet.
    */
-  readonly #unlistedNodes = new Map<NodeId, number>();
+  readonly #foundingIdByNode = new Map<NodeId, number>();
   #regions: readonly RegionState[] = [];
   #localRecord: ClusterRecord | undefined;
   #localLag: RegionLag | undefined;
@@ -267,11 +267,11 @@ export class RegionPeers {
   get clockAheadMs(): number {
     const { clock } = this.#options;
     const localOffsetMs = clock.wallNow() - clock.monotonicNow();
-    const differences = [...this.#regionByNode.keys()].flatMap((id) => {
+    const offsetsMs = [...this.#regionByNode.keys()].flatMap((id) => {
       const offsetMs = this.statusOf(id) && this.#clockOffsetsMs.get(id);
       return offsetMs === undefined ? [] : offsetMs - localOffsetMs;
     });
-    const [smallestOffsetMs = 0] = differences.toSorted((left, right) => Math.abs(left) - Math.abs(right));
+    const [smallestOffsetMs = 0] = offsetsMs.toSorted((left, right) => Math.abs(left) - Math.abs(right));
     return Math.abs(smallestOffsetMs) > regionLimits.clockOffsetMsMin ? smallestOffsetMs : 0;
   }
 
@@ -311,7 +311,7 @@ export class RegionPeers {
    * cluster record from such a node.
    */
   #resolveUnlistedNodes(): void {
-    for (const [id, foundingId] of this.#unlistedNodes) {
+    for (const [id, foundingId] of this.#foundingIdByNode) {
       const regionState = this.#regions.find(({ region }) => region.founding === foundingId);
       if (regionState !== undefined && !this.#regionByNode.has(id)) this.#regionByNode.set(id, regionState);
     }
@@ -438,7 +438,7 @@ export class RegionPeers {
 
   onConnected(peer: PeerIdentity): void {
     if (peer.founding !== undefined) {
-      this.#unlistedNodes.set(peer.id, peer.founding);
+      this.#foundingIdByNode.set(peer.id, peer.founding);
       this.#resolveUnlistedNodes();
     }
     this.#health.onConnected(peer, this.#options.clock.monotonicNow());
@@ -449,7 +449,7 @@ export class RegionPeers {
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    this.#unlistedNodes.delete(peer.id);
+    this.#foundingIdByNode.delete(peer.id);
     this.#health.onDisconnected(peer);
     this.#cancelRequests(peer);
     this.activeRegionOf(peer.id)?.calls.onDisconnected(peer);
@@ -537,7 +537,7 @@ export class RegionPeers {
     const remoteRecord = reply.kind === 'record' ? reply.record : undefined;
     if (
       remoteRecord?.founding !== regionState.region.founding ||
-      !this.#isNewerRecord(remoteRecord, regionState)
+      !this.#supersedesCached(remoteRecord, regionState)
     )
       return;
     // Look up the region again, since the local cluster record may have changed during the request.
@@ -555,7 +555,7 @@ export class RegionPeers {
   }
 
   /** Whether `remoteRecord` is the region's current cluster record, and differs from the cached record. */
-  #isNewerRecord(remoteRecord: ClusterRecord, { region, record }: RegionState): boolean {
+  #supersedesCached(remoteRecord: ClusterRecord, { region, record }: RegionState): boolean {
     if (record === undefined || remoteRecord.version > record.version) return true;
     // A lost region may have been re-created, so a record with a lower version can be current. But the record may also come from a lagging
     // node. In that case other nodes of the region report a higher version, and the record is ignored.
@@ -570,10 +570,10 @@ export class RegionPeers {
     if (localRecord === undefined) return 'this region is applying a cluster change';
     if (record === undefined) return "the remote region's cluster record has not been fetched yet";
     if (!this.#isListedIn(record)) return `region ${region.name} does not list this region as a peer`;
-    const isSame =
+    const hasSameConfig =
       record.owners.length === localRecord.owners.length &&
       serializeSharedConfig(record) === serializeSharedConfig(localRecord);
-    return isSame ? undefined : "the two regions' settings differ";
+    return hasSameConfig ? undefined : "the two regions' settings differ";
   }
 
   /** Starts or stops replication with a region, depending on both regions' current cluster records. */

@@ -79,12 +79,12 @@ export class RegionReceiver {
     const lateVersions = incomingRecords.map((record) =>
       siblingKeys.has(record) ? undefined : homes?.detectLateVersion(record),
     );
-    const indexes = incomingRecords.flatMap((record, index) => {
+    const mergeableIndexes = incomingRecords.flatMap((record, index) => {
       const isExcluded = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
-    const mergeableRecords = indexes.flatMap((index) => incomingRecords[index] ?? []);
-    const { replicaCounts, refusals } = await this.#merge(mergeableRecords, from, pages);
+    const mergeableRecords = mergeableIndexes.flatMap((index) => incomingRecords[index] ?? []);
+    const { replicaCounts, refusals } = await this.#storeOnReplicas(mergeableRecords, from, pages);
     await Promise.all(
       incomingRecords.map(async (record, index) => {
         const lateVersion = lateVersions[index];
@@ -92,14 +92,16 @@ export class RegionReceiver {
           this.unresolvedCount++;
       }),
     );
-    const countsByIndex = new Map(indexes.map((index, position) => [index, replicaCounts[position] ?? 0]));
+    const countsByIndex = new Map(
+      mergeableIndexes.map((index, position) => [index, replicaCounts[position] ?? 0]),
+    );
     return {
       replicaCounts: incomingRecords.map((_, index) => countsByIndex.get(index) ?? 0),
-      refusals: refusals.map((refusal) => ({ ...refusal, index: indexes[refusal.index] ?? 0 })),
+      refusals: refusals.map((refusal) => ({ ...refusal, index: mergeableIndexes[refusal.index] ?? 0 })),
     };
   }
 
-  async #merge(
+  async #storeOnReplicas(
     incomingRecords: readonly StoredRecord[],
     from: NodeId,
     pages?: readonly RunPage[],

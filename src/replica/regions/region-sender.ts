@@ -119,7 +119,7 @@ export class RegionSender {
       queue.inFlightMessages < regionLimits.inFlightMessagesMax
     ) {
       const batches = new Map<NodeId | undefined, QueuedRecord[]>();
-      for (const queuedRecord of queue.queuedRecords.splice(0, this.#countBatchSize(queue.queuedRecords))) {
+      for (const queuedRecord of queue.queuedRecords.splice(0, this.#nextBatchSize(queue.queuedRecords))) {
         const [replicaId] = this.#liveReplicas(region, queuedRecord.record);
         batches.set(replicaId, [...(batches.get(replicaId) ?? []), queuedRecord]);
       }
@@ -128,7 +128,7 @@ export class RegionSender {
   }
 
   /** How many of these records fit in one RPC; always at least one. */
-  #countBatchSize(queuedRecords: readonly QueuedRecord[]): number {
+  #nextBatchSize(queuedRecords: readonly QueuedRecord[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);
     return countFitting(queuedRecords.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);

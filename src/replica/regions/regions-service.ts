@@ -113,7 +113,7 @@ export class RegionsService implements RegionsApi {
     const problem = findLinkProblem(this.offer(), remoteRegion);
     if (problem !== undefined)
       throw badRequest(`${localName} and ${name} can't be connected as regions: ${problem}`);
-    this.#checkMembers();
+    this.#checkMembersInSync();
     if (isEmpty) await this.#checkEmpty(localName);
     const {
       siblings,
@@ -215,7 +215,7 @@ export class RegionsService implements RegionsApi {
 
   /** Throws unless each destination region can take over its keys promptly, because keys can't be written while they move. */
   #checkNewHomes(moves: readonly PrefixHome[]): void {
-    this.#checkMembers();
+    this.#checkMembersInSync();
     for (const region of this.#options.peers.status()) {
       if (!moves.some(({ home }) => home === region.name)) continue;
       const reason = findMoveBlocker(region);
@@ -251,7 +251,7 @@ export class RegionsService implements RegionsApi {
    * recovering lost writes could cause a deadlock: after the regions have changed, it would wait for the other region, which may itself be
    * waiting for this region.
    */
-  #checkMembers(): void {
+  #checkMembersInSync(): void {
     const { membership, isUp, statusOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
     const unsyncedIds = ids.filter((id) => !isUp(id) || statusOf(id)?.isAuthoritative !== true);

@@ -15,7 +15,7 @@ import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { findRemoteHome, encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
+import { waitUntilVisible, type WrittenKey } from '../../forwarding/read-your-writes.ts';
 import { parseLatestEntityTag } from './entity-tag.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from '../connection/error-reply.ts';
 import type { BodyBudget, IncomingBody, KeyExchange } from './key-exchange.ts';
@@ -82,7 +82,7 @@ interface HomeTarget {
 }
 
 interface HomeRequest extends HomeTarget {
-  readonly changes: readonly Omit<ChangedKey, 'dot'>[];
+  readonly changes: readonly Omit<WrittenKey, 'dot'>[];
   readonly body: Uint8Array;
 }
 

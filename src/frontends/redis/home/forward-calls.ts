@@ -14,7 +14,7 @@ import {
   decodeForwarded,
   type ForwardedMessage,
 } from '../../forwarding/forwarded-message.ts';
-import { waitUntilVisible, type ChangedKey } from '../../forwarding/read-your-writes.ts';
+import { waitUntilVisible, type WrittenKey } from '../../forwarding/read-your-writes.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import { errorReply, integerReply, type Reply } from '../protocol/reply.ts';
@@ -158,7 +158,7 @@ async function send(
     .map(toEncodedReply);
   if (replies.length === 0)
     throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
-  const changes = responseParts.slice(replies.length).map((key, index): ChangedKey => {
+  const changes = responseParts.slice(replies.length).map((key, index): WrittenKey => {
     const dot = parseDot(responseHeader.changed[index] ?? '');
     return { key, dot, isDeleted: dot === undefined };
   });
