@@ -20,7 +20,7 @@ export class GroupKeys {
    */
   isMigrated = true;
   /** True while a new cluster waits for its configured groups to be enabled. Until then, clients cannot access the keys in those groups. */
-  isPending = false;
+  isAwaitingGroups = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {
     this.#siblings = siblings;
@@ -28,8 +28,8 @@ export class GroupKeys {
   }
 
   /** Applies a new list of group names. `migrated` lists the groups whose migration is complete. */
-  configure(names: readonly string[], migrated = names, isPending = false): void {
-    this.isPending = isPending;
+  configure(names: readonly string[], migrated = names, isAwaitingGroups = false): void {
+    this.isAwaitingGroups = isAwaitingGroups;
     this.isMigrated = names.every((name) => migrated.includes(name));
     this.#groups = new NamedGroups(names);
   }
@@ -62,7 +62,7 @@ export class GroupKeys {
   }
 
   /** Whether this is the key of the record that stores a group. */
-  isGroupName(key: KeyBytes): boolean {
+  isGroupRecordKey(key: KeyBytes): boolean {
     const group = this.hasGroups ? this.groupOf(key) : undefined;
     return group !== undefined && equalBytes(group, keyView(key));
   }

@@ -29,7 +29,7 @@ const databasePrefixes = Array.from({ length: 16 }, (_, index) => (index === 0 ?
  * Builds an index filter that finds the keys that still have to be migrated into the named group. Returns undefined for `{}` and the
  * catch-all group, because their keys have no common prefix.
  */
-export function memberFilter(name: string): KeyFilter | undefined {
+export function unmigratedKeysFilter(name: string): KeyFilter | undefined {
   if (name === hashTagGroupName || name === '') return undefined;
   const prefixes = databasePrefixes.map((database) => new TextEncoder().encode(database + name));
   return { prefixes, hasTags: false, tokens: [] };

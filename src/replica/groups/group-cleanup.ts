@@ -40,7 +40,7 @@ export class GroupCleanup {
   /** Must be called regularly. Does nothing unless a migration has completed. */
   async iterate(): Promise<void> {
     const { keys, isFirstLiveMember, hasSettled } = this.#options;
-    if (!keys.isMigrated) this.#needsCleanup ||= !keys.isPending;
+    if (!keys.isMigrated) this.#needsCleanup ||= !keys.isAwaitingGroups;
     else if (this.#needsCleanup && isFirstLiveMember() && hasSettled())
       this.#needsCleanup = !(await cleanUpAll(this.#options));
   }
@@ -62,7 +62,7 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
     const page = await records.scan({ from: position, limit: replicaLimits.groupsPerBatch, filter });
     if (page.kind !== 'page') return false;
     const results = await Promise.all(
-      page.entries.filter(needsCleanup).map(({ key }) => cleanUp(options, key)),
+      page.entries.filter(needsCleanup).map(({ key }) => cleanUpGroup(options, key)),
     );
     isDone &&= !results.includes(false);
     position = page.next;
@@ -70,7 +70,7 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   return isDone;
 }
 
-async function cleanUp({ records, keys }: GroupCleanupOptions, group: Uint8Array): Promise<boolean> {
+async function cleanUpGroup({ records, keys }: GroupCleanupOptions, group: Uint8Array): Promise<boolean> {
   for (;;) {
     const outcome = await records.updateRecords(
       toMultiKeyRequest({

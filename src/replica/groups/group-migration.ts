@@ -15,7 +15,7 @@
 import type { SharedSettings } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { memberFilter } from '../../core/groups/named-groups.ts';
+import { unmigratedKeysFilter } from '../../core/groups/named-groups.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { copyKey, keyBytes } from '../../core/record/key-bytes.ts';
@@ -100,8 +100,8 @@ export class GroupMigration {
     const settings = JSON.stringify(record.settings);
     // While old writes may still arrive or a record is corrupt, no pass can be the final one. Scans are slow, so do not repeat a successful
     // pass in that state.
-    const isClean = this.#lastCleanSettings === settings;
-    if (isClean && ((await hasCorruptRecords()) || !wasSettled)) return replicaLimits.migrationIdleMs;
+    const hadCleanPass = this.#lastCleanSettings === settings;
+    if (hadCleanPass && ((await hasCorruptRecords()) || !wasSettled)) return replicaLimits.migrationIdleMs;
     const pass =
       this.#pass?.version === record.version ? this.#pass : createPass(record, { isSettled: wasSettled });
     this.#pass = pass;
@@ -175,7 +175,7 @@ function createPass(
   { isSettled }: { readonly isSettled: boolean },
 ): MigrationPass {
   const { groups = [], wholeGroups: migratedGroups = [] } = settings ?? {};
-  const filters = groups.filter((name) => !migratedGroups.includes(name)).map(memberFilter);
+  const filters = groups.filter((name) => !migratedGroups.includes(name)).map(unmigratedKeysFilter);
   const scans = filters.includes(undefined) ? [undefined] : filters;
   return {
     version,

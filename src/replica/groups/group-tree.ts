@@ -370,12 +370,12 @@ function encodeHeader(dot: Dot, contentType: string, flags: number, times?: Writ
     (times === undefined ? 0 : writtenFlag) | (valueWritten === undefined ? 0 : valueWrittenFlag);
   const actorStart = actorOffset(timesFlags);
   const header = new Uint8Array(actorStart + actor.length + contentType.length);
-  writeTime(header, 0, dot);
+  encodeTime(header, 0, dot);
   header[8] = actor.length;
   header[9] = contentType.length;
   header[10] = flags | timesFlags;
-  if (times !== undefined) writeTime(header, headerBytes, times.written);
-  if (valueWritten !== undefined) writeTime(header, headerBytes + timeBytes, valueWritten);
+  if (times !== undefined) encodeTime(header, headerBytes, times.written);
+  if (valueWritten !== undefined) encodeTime(header, headerBytes + timeBytes, valueWritten);
   writeText(header, actorStart, actor);
   writeText(header, actorStart + actor.length, contentType);
   return header;
@@ -387,12 +387,12 @@ function actorOffset(flags: number): number {
   return headerBytes + ((flags & valueWrittenFlag) === 0 ? timeBytes : 2 * timeBytes);
 }
 
-function writeTime(target: Uint8Array, offset: number, { wallMs, counter }: HlcTime): void {
+function encodeTime(target: Uint8Array, offset: number, { wallMs, counter }: HlcTime): void {
   writeUint48(target, offset, wallMs);
   writeUint16(target, offset + 6, counter);
 }
 
-function readTime(source: Uint8Array, offset: number): HlcTime {
+function decodeTime(source: Uint8Array, offset: number): HlcTime {
   return { wallMs: readUint48(source, offset), counter: readUint16(source, offset + 6) };
 }
 
@@ -407,7 +407,7 @@ function decodeEntry(tree: BTree, entry: Entry): DecodedEntry {
   const [actorBytes = 0, typeBytes = 0, flags = 0] = bytes.subarray(8, headerBytes);
   const actorStart = actorOffset(flags);
   const typeStart = actorStart + actorBytes;
-  const { wallMs, counter } = readTime(bytes, 0);
+  const { wallMs, counter } = decodeTime(bytes, 0);
   const dot = { wallMs, counter, actor: readText(actorInterner, bytes, actorStart, actorBytes) };
   return {
     dot,
@@ -416,8 +416,8 @@ function decodeEntry(tree: BTree, entry: Entry): DecodedEntry {
     trees,
     mayHaveUngroupedCopy: (flags & ungroupedCopyFlag) !== 0,
     times: {
-      written: (flags & writtenFlag) === 0 ? originalWriteTime(dot) : readTime(bytes, headerBytes),
-      valueWritten: (flags & valueWrittenFlag) === 0 ? undefined : readTime(bytes, headerBytes + timeBytes),
+      written: (flags & writtenFlag) === 0 ? originalWriteTime(dot) : decodeTime(bytes, headerBytes),
+      valueWritten: (flags & valueWrittenFlag) === 0 ? undefined : decodeTime(bytes, headerBytes + timeBytes),
     },
   };
 }

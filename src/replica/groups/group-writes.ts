@@ -55,8 +55,8 @@ export class GroupWrites {
 
   /** Queues writes to a group. Never throws: errors are reported through each write's `onOutcome`. */
   add(group: Uint8Array, writes: readonly WriteRequest[]): void {
-    const name = keyToString(keyBytes(group));
-    const queues = this.#queues.get(name) ?? new Map<object, QueuedWrite[]>();
+    const groupId = keyToString(keyBytes(group));
+    const queues = this.#queues.get(groupId) ?? new Map<object, QueuedWrite[]>();
     const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
       const problem = validateValue({ valueBytesMax: this.#options.valueBytesMax() }, write);
@@ -69,22 +69,22 @@ export class GroupWrites {
       if (queue !== undefined) queue.push(toQueuedWrite(write, queuedAtMs));
       else {
         queues.set(writer, [toQueuedWrite(write, queuedAtMs)]);
-        this.#queues.set(name, queues);
+        this.#queues.set(groupId, queues);
         // Defer the start until this loop has finished, so that all of `writes` can share an update.
-        void Promise.resolve().then(() => this.#drain(name, writer));
+        void Promise.resolve().then(() => this.#drain(groupId, writer));
       }
     }
   }
 
-  async #drain(name: string, writer: object): Promise<void> {
-    const queues = this.#queues.get(name);
+  async #drain(groupId: string, writer: object): Promise<void> {
+    const queues = this.#queues.get(groupId);
     const queue = queues?.get(writer) ?? [];
     while (queue.length > 0) {
       await this.#write(queue.splice(0, countFitting(queue, this.#options.valueBytesMax(), estimateBytes)));
       this.#refuseTimedOut(queue);
     }
     queues?.delete(writer);
-    if (queues?.size === 0) this.#queues.delete(name);
+    if (queues?.size === 0) this.#queues.delete(groupId);
   }
 
   #refuseTimedOut(queue: QueuedWrite[]): void {

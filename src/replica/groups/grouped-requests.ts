@@ -70,10 +70,10 @@ export class GroupedRequests implements ClientRequests {
     const ungrouped = requests.filter((request, index) => {
       const group = this.#options.groupOf(request);
       if (group === undefined) return true;
-      const name = keyToString(keyBytes(group)) + (needsOwnBatch(request) ? `\0${index}` : '');
-      const known = groupBatches.get(name);
-      if (known === undefined) groupBatches.set(name, { group: copyKey(group), requests: [request] });
-      else known.requests.push(request);
+      const batchKey = keyToString(keyBytes(group)) + (needsOwnBatch(request) ? `\0${index}` : '');
+      const batch = groupBatches.get(batchKey);
+      if (batch === undefined) groupBatches.set(batchKey, { group: copyKey(group), requests: [request] });
+      else batch.requests.push(request);
       return false;
     });
     return { ungrouped, groupBatches: groupBatches.values() };

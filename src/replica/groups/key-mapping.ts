@@ -69,7 +69,7 @@ export class RequestRecords {
    * error, so this flag records it too.
    */
   accessedDisabledGroup = false;
-  readonly mayHaveOthers: boolean;
+  readonly allowsMultiRecord: boolean;
   #accessByGroup: Map<string, GroupAccess> | undefined;
   #firstAccess: GroupAccess | undefined;
 
@@ -78,7 +78,7 @@ export class RequestRecords {
     this.key = key;
     this.group = groups.groupOf(key);
     this.record = this.group ?? key;
-    this.mayHaveOthers = recordLimit === 'any';
+    this.allowsMultiRecord = recordLimit === 'any';
   }
 
   /** Whether the first key has joined a group since the request started. The request must then restart. */
@@ -111,14 +111,14 @@ export class RequestRecords {
     const group = key === this.key ? this.group : this.groups.groupOf(key);
     if (equalBytes(group ?? key, this.record))
       return group && (this.#firstAccess ??= this.#accessGroup(group));
-    if (!this.mayHaveOthers) throw createCrossGroupError(key);
+    if (!this.allowsMultiRecord) throw createCrossGroupError(key);
     this.isMultiRecord = true;
     return group && this.#accessGroup(group);
   }
 
   #accessGroup(record: Uint8Array): GroupAccess {
     const { keys } = this.groups;
-    if (keys.isPending) {
+    if (keys.isAwaitingGroups) {
       this.accessedDisabledGroup = true;
       throw new StoreError(groupsNotEnabledRefusal.code, groupsNotEnabledRefusal.message);
     }
@@ -190,10 +190,10 @@ export class KeyView {
     for (const { key } of mutations) request.groupOf(key);
     return request.group === undefined && !request.isMultiRecord
       ? mutations
-      : this.#changesOfRecords(mutations, dot);
+      : this.#combineByRecord(mutations, dot);
   }
 
-  #changesOfRecords(mutations: readonly KeyMutation[], dot: Dot): readonly KeyMutation[] {
+  #combineByRecord(mutations: readonly KeyMutation[], dot: Dot): readonly KeyMutation[] {
     const request = this.#request;
     const recordMutations: KeyMutation[] = [];
     const mutationsByGroup = new Map<GroupAccess, KeyMutation[]>();

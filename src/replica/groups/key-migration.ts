@@ -82,15 +82,15 @@ export class KeyMigration {
 
   /**
    * Migrates a key. Resolves to undefined on success, or to a refusal. If the outside record holds a late write that has not reached the
-   * group, the outside record is kept until `replay` applies the write. If `isFinal` is true, the outside record is always deleted.
+   * group, the outside record is kept until `replay` applies the write. If `forcesDelete` is true, the outside record is always deleted.
    */
-  async migrate(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
+  async migrate(group: Uint8Array, key: Uint8Array, forcesDelete = false): Promise<Refusal | undefined> {
     const readOutcome = await this.#options.read({ key });
-    if (readOutcome.kind === 'unavailable' || (readOutcome.kind === 'missing' && !isFinal))
+    if (readOutcome.kind === 'unavailable' || (readOutcome.kind === 'missing' && !forcesDelete))
       return findFailure(readOutcome);
     const migration = readOutcome.kind === 'found' ? await this.#copyIntoGroup(group, key) : {};
     if ('code' in migration) return migration;
-    return await this.#deleteUngrouped(key, isFinal ? 'now' : migration.times?.written);
+    return await this.#deleteUngrouped(key, forcesDelete ? 'now' : migration.times?.written);
   }
 
   /** Migrates a key that a request accesses. `deletesOrExpires` is true if the request deletes the key or gives it an expiry. */

@@ -80,7 +80,7 @@ export class NodeGroups extends GroupedKeys {
       configuredGroups: fileConfig.groups ?? [],
       keyMigration: this.keyMigration,
       isFirstLiveMember,
-      isSettled: () => this.#isSettled(),
+      isSettled: () => this.#areOldWritesDelivered(),
       hasCorruptRecords: async () => (await store.listCorrupt(allTokens, 1)).length > 0,
       observer,
     });
@@ -127,7 +127,7 @@ export class NodeGroups extends GroupedKeys {
 
   /** Whether the cluster is new and has not yet enabled the groups that its nodes file defines. */
   get arePending(): boolean {
-    return this.#keys.isPending;
+    return this.#keys.isAwaitingGroups;
   }
 
   /** Applies the group settings of the current cluster configuration. */
@@ -152,7 +152,7 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
-  async #isSettled(): Promise<boolean> {
+  async #areOldWritesDelivered(): Promise<boolean> {
     const { node } = this.#options;
     if (!this.#hasGraceElapsed()) return false;
     const { spare: isSafeToStop, possible: isStopPossible } = await node.operator.checkSafeToStop();

@@ -78,15 +78,15 @@ export async function readSnapshot(
     return { values, trees, pages: DelegatingPageLoader.all(trees.flatMap((item) => item ?? [])) };
   };
   let view = createView(firstReads);
-  let hasFailed = false;
+  let hasRetried = false;
   const isOutdated = (): boolean => recordKeys.size > view.trees.length || request.needsMigration;
   const load = async (): Promise<boolean> => {
     if (!isOutdated()) {
       if (await view.pages.load()) return true;
       // Loading pages can fail during a membership change, or because the pages belong to an outdated version and have been deleted. So
       // read the records again, but only once.
-      if (hasFailed) return false;
-      hasFailed = true;
+      if (hasRetried) return false;
+      hasRetried = true;
     }
     if ((await request.migrate()) !== undefined) return false;
     // Read the records again: the request may now need more records, and `migrate` may have migrated keys into their key groups.

@@ -381,7 +381,7 @@ export class AntiEntropySession {
    */
   #conflictsWithGroup(record: StoredRecord, refusal: RefusedRecord | undefined): boolean {
     const { replica, groupKeys } = this.#dependencies.nodeContext;
-    if (!groupKeys.isGroupName(record)) return false;
+    if (!groupKeys.isGroupRecordKey(record)) return false;
     if (!record.isConsensus) return refusal?.code === 'NOT_READY';
     return refusal === undefined && isGroupRecord(record) && !replica.hasConsensusVersion(record.token);
   }

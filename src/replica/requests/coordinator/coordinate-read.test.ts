@@ -129,7 +129,7 @@ async function startCoordinator(
     checksum: crc32,
     partitioner: murmur3,
     siblingKeys: new SiblingKeys(),
-    groupKeys: { has: () => false, isGroupName: () => false, isMigrated: true },
+    groupKeys: { has: () => false, isGroupRecordKey: () => false, isMigrated: true },
     observer,
     isUp: () => true,
     silentMs: () => 0,
