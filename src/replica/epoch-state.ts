@@ -313,7 +313,7 @@ function createRegionReceiver(
   { messages, groupKeys }: Pick<NodeServices, 'messages' | 'groupKeys'>,
 ): RegionReceiver {
   return new RegionReceiver(nodeContext, (records) =>
-    messages.keyNotifications.onArrival(records, (record) => groupKeys.has(record)),
+    messages.keyNotifications.onRemoteRecords(records, (record) => groupKeys.has(record)),
   );
 }
 

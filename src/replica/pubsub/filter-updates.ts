@@ -36,7 +36,7 @@ export class FilterUpdates {
   }
 
   /** Resolves once the peer's copy of the filter includes `bit` (every bit, for `'all'`). Returns undefined if no wait is needed. */
-  include(bit: number | 'all'): Promise<void> | undefined {
+  whenIncluded(bit: number | 'all'): Promise<void> | undefined {
     const lastSent = this.#lastSent;
     if (lastSent === undefined || this.#isClosed) return undefined;
     const isIncluded = bit === 'all' ? lastSent.length === 0 : hasBit(lastSent, bit);

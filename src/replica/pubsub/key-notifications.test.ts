@@ -85,10 +85,10 @@ test('records from another region cause notifications, and the record of a group
     const heard = await listen(stage, 1);
     await stage.world.sleep(2 * second);
     const { keyNotifications } = stage.node(2).messages;
-    keyNotifications.onArrival([record], () => false);
+    keyNotifications.onRemoteRecords([record], () => false);
     await stage.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0']);
-    keyNotifications.onArrival([record], () => true);
+    keyNotifications.onRemoteRecords([record], () => true);
     await stage.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0', 'gap']);
   }));

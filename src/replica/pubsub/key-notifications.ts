@@ -96,13 +96,13 @@ export class KeyNotifications {
   readonly #interestedPeers = new Map<string, number>();
   readonly #readFloorMs: () => number;
   /** The floor as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
-  #floorMs = 0;
+  #tombstoneFloorMs = 0;
   /**
-   * The floor when this node started listening. `#floorsMs` holds, for each peer, the floor when that peer's last notification
+   * The floor when this node started listening. `#floorMsByPeer` holds, for each peer, the floor when that peer's last notification
    * arrived.
    */
-  #firstFloorMs = 0;
-  readonly #floorsMs = new Map<string, number>();
+  #floorAtListenMs = 0;
+  readonly #floorMsByPeer = new Map<string, number>();
   #listeningSinceMs = 0;
   #sequence = 0;
   #pendingChanges: ChangeEntry[] = [];
@@ -132,8 +132,8 @@ export class KeyNotifications {
     if (this.#listeners.size === 0) {
       this.#listeningSinceMs = this.#clock.monotonicNow();
       this.#progressByPeer.clear();
-      this.#floorsMs.clear();
-      this.#firstFloorMs = this.#readFloorMs();
+      this.#floorMsByPeer.clear();
+      this.#floorAtListenMs = this.#readFloorMs();
     }
     this.#listeners.add(listener);
     await this.#sendHeartbeat();
@@ -224,7 +224,7 @@ export class KeyNotifications {
   }
 
   /** Sends notifications for records that were replicated from another region. */
-  onArrival(records: readonly StoredRecord[], isGroupRecord: (record: StoredRecord) => boolean): void {
+  onRemoteRecords(records: readonly StoredRecord[], isGroupRecord: (record: StoredRecord) => boolean): void {
     if (!this.hasInterest) return;
     if (records.some(isGroupRecord)) {
       // A key group's record does not show which keys changed. So report a gap instead. Local
@@ -282,7 +282,7 @@ export class KeyNotifications {
     this.#cancelHeartbeat?.();
     this.#cancelHeartbeat = undefined;
     if (!this.hasInterest) return;
-    this.#floorMs = this.#readFloorMs();
+    this.#tombstoneFloorMs = this.#readFloorMs();
     this.#cancelHeartbeat = this.#clock.startTimer(heartbeatMs, () => {
       this.#checkSilentPeers();
       void this.#sendHeartbeat();
@@ -302,9 +302,10 @@ export class KeyNotifications {
   /** Reports to the listeners that notifications from a node may have been missed. */
   #reportGap(node: string): void {
     const lastContactFloorMs =
-      node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
+      node === this.#id ? Infinity : (this.#floorMsByPeer.get(node) ?? this.#floorAtListenMs);
     // Use the lower of the two floors, because floors are reset to zero when a cluster becomes a new region.
-    for (const listener of this.#listeners) listener.onGap(Math.min(lastContactFloorMs, this.#floorMs));
+    for (const listener of this.#listeners)
+      listener.onGap(Math.min(lastContactFloorMs, this.#tombstoneFloorMs));
   }
 
   #onNotification({
@@ -332,7 +333,7 @@ export class KeyNotifications {
         : last.incarnation === incarnation && sequence === last.number + Number(changes.length > 0);
     this.#progressByPeer.set(node, { incarnation, number: sequence, atMs: nowMs });
     if (!isInSequence) this.#reportGap(node);
-    this.#floorsMs.set(node, this.#floorMs);
+    this.#floorMsByPeer.set(node, this.#tombstoneFloorMs);
     this.#notifyListeners(changes);
   }
 }

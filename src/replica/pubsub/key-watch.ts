@@ -74,13 +74,13 @@ export class KeyWatch {
    */
   watch(key: Uint8Array, knownVersion: VersionFingerprint | undefined, onChange: () => void): () => void {
     const token = this.#options.partitioner.tokenOf(key);
-    const name = formatToken(token);
-    const watchedKey: WatchedKey = this.#watchedKeys.get(name) ?? {
+    const tokenId = formatToken(token);
+    const watchedKey: WatchedKey = this.#watchedKeys.get(tokenId) ?? {
       token,
       listeners: new Set(),
       pendingPolls: new Map(),
     };
-    this.#watchedKeys.set(name, watchedKey);
+    this.#watchedKeys.set(tokenId, watchedKey);
     watchedKey.listeners.add(onChange);
     const fingerprint = toFingerprints(knownVersion);
     const isStale = [...watchedKey.pendingPolls.values()].some(

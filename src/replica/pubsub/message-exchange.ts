@@ -182,20 +182,20 @@ export class MessageExchange implements MessagesApi {
   }
 
   #validate({ channel, content }: ChannelMessage): void {
-    checkName(channel);
+    checkChannelName(channel);
     if (content.length <= this.#valueBytesMax) return;
     const text = `the message has ${content.length} bytes; at most ${this.#valueBytesMax} are allowed`;
     throw new StoreError('VALUE_TOO_LARGE', text);
   }
 
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
-    checkName(name);
+    checkChannelName(name);
     this.#subscriptions.add(kind, name, subscriber);
     if (kind === 'nodes') return;
     const bit = kind === 'patterns' ? 'all' : channelBit(name);
     const livePeers = new Set(this.#peers().flatMap(({ id, isUp }) => (isUp ? [id] : [])));
     const acknowledgements = [...this.#outbound].flatMap(([id, { filterUpdates }]) => {
-      const acknowledgement = filterUpdates.include(bit);
+      const acknowledgement = filterUpdates.whenIncluded(bit);
       return acknowledgement !== undefined && livePeers.has(id) ? [acknowledgement] : [];
     });
     if (acknowledgements.length === 0) return;
@@ -350,7 +350,7 @@ export class MessageExchange implements MessagesApi {
   }
 }
 
-function checkName(name: Uint8Array): void {
+function checkChannelName(name: Uint8Array): void {
   if (name.length <= limits.keyBytesMax) return;
   const message = `the channel name has ${name.length} bytes; at most ${limits.keyBytesMax} are allowed`;
   throw new StoreError('KEY_TOO_LARGE', message);

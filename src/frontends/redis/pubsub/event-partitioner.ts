@@ -20,7 +20,7 @@ import { slotRanges, type ClusterMember } from '../cluster/cluster-slots.ts';
 interface Subscription {
   readonly client: string;
   readonly name: string;
-  readonly atMs: number;
+  readonly subscribedAtMs: number;
   /**
    * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number,
    * or to undefined if the client has since unsubscribed there.
@@ -80,7 +80,7 @@ export class EventPartitioner {
       sessionSubscriptions.set(subscriptionName, {
         client,
         name: subscriptionName,
-        atMs: this.#server.wallNow(),
+        subscribedAtMs: this.#server.wallNow(),
         otherNodes: new Map(),
       }),
     );
@@ -145,8 +145,8 @@ export class EventPartitioner {
     const { id } = this.#server.node;
     if (node === id || (to !== undefined && to !== id)) return;
     let isShared = false;
-    for (const { atMs, otherNodes } of this.#findMatching({ client, name })) {
-      const isRecent = this.#server.wallNow() - atMs < sameClientWindowMs;
+    for (const { subscribedAtMs, otherNodes } of this.#findMatching({ client, name })) {
+      const isRecent = this.#server.wallNow() - subscribedAtMs < sameClientWindowMs;
       // Whether the client is resubscribing on the announcing node, after that node restarted or the connection closed.
       const isResubscribing = otherNodes.has(node) && otherNodes.get(node) !== incarnation;
       if (isUnsubscribed ? !otherNodes.has(node) : !isRecent && !isResubscribing) continue;

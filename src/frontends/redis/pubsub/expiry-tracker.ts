@@ -62,9 +62,9 @@ export class ExpiryTracker implements KeyChangeListener {
     this.#deadlines = new KeyDeadlines({
       wallNow: () => server.wallNow(),
       after: (delayMs, callback) => server.after(delayMs, callback),
-      onDue: (name, atMs) => {
-        this.#dueKeys.set(name, atMs);
-        void this.#confirmExpiry(name, atMs);
+      onDue: (keyText, atMs) => {
+        this.#dueKeys.set(keyText, atMs);
+        void this.#confirmExpiry(keyText, atMs);
       },
     });
     server.node.messages.subscribe('nodes', channel, {
@@ -100,15 +100,16 @@ export class ExpiryTracker implements KeyChangeListener {
 
   /** Tracks a key, and schedules a check at its expiry time. */
   #track(key: Uint8Array, expiresAtMs: number): void {
-    const name = keyToString(keyBytes(key));
-    if (!this.#isTracking || this.#dueKeys.get(name) === expiresAtMs) return;
-    this.#dueKeys.delete(name);
-    if (!this.#isFull || this.#deadlines.get(name) !== undefined) this.#deadlines.set(name, expiresAtMs);
+    const keyText = keyToString(keyBytes(key));
+    if (!this.#isTracking || this.#dueKeys.get(keyText) === expiresAtMs) return;
+    this.#dueKeys.delete(keyText);
+    if (!this.#isFull || this.#deadlines.get(keyText) !== undefined)
+      this.#deadlines.set(keyText, expiresAtMs);
   }
 
-  #untrack(name: string): void {
-    this.#deadlines.delete(name);
-    this.#dueKeys.delete(name);
+  #untrack(keyText: string): void {
+    this.#deadlines.delete(keyText);
+    this.#dueKeys.delete(keyText);
   }
 
   get #isFull(): boolean {
@@ -116,29 +117,29 @@ export class ExpiryTracker implements KeyChangeListener {
   }
 
   /** Confirms with a quorum read that a key has expired, since a write through another node may have changed its value or expiry. */
-  async #confirmExpiry(name: string, atMs: number): Promise<void> {
-    const key = Buffer.from(name, 'latin1');
+  async #confirmExpiry(keyText: string, atMs: number): Promise<void> {
+    const key = Buffer.from(keyText, 'latin1');
     const read = await this.#server.node.get({ key });
-    if (this.#dueKeys.get(name) !== atMs) return;
+    if (this.#dueKeys.get(keyText) !== atMs) return;
     if (read.kind === 'unavailable') {
-      this.#server.after(retryMs, () => void this.#confirmExpiry(name, atMs));
+      this.#server.after(retryMs, () => void this.#confirmExpiry(keyText, atMs));
       return;
     }
     const isExpired = read.kind === 'missing' && read.fingerprint?.tombstone !== true;
     if (!isExpired) {
-      this.#dueKeys.delete(name);
+      this.#dueKeys.delete(keyText);
       if (read.kind === 'found' && read.version.expiresAtMs !== 0) this.#track(key, read.version.expiresAtMs);
       return;
     }
     const { onExpired, isEventEnabled } = this.#options;
     onExpired(key);
-    if (isEventEnabled()) this.#announceByRank(name, atMs);
-    else this.#dueKeys.delete(name);
+    if (isEventEnabled()) this.#announceByRank(keyText, atMs);
+    else this.#dueKeys.delete(keyText);
   }
 
-  #announceByRank(name: string, atMs: number): void {
+  #announceByRank(keyText: string, atMs: number): void {
     const { node, after, wallNow } = this.#server;
-    const key = Buffer.from(name, 'latin1');
+    const key = Buffer.from(keyText, 'latin1');
     const livePeerIds = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const replicaIds = node
       .placementOf(key)
@@ -148,8 +149,8 @@ export class ExpiryTracker implements KeyChangeListener {
     // arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const emit = (): void => {
-      if (this.#dueKeys.get(name) !== atMs) return;
-      const content = Buffer.from(JSON.stringify([name, atMs]));
+      if (this.#dueKeys.get(keyText) !== atMs) return;
+      const content = Buffer.from(JSON.stringify([keyText, atMs]));
       void node.messages.publish({ channel, content, isSharded: false, isInternal: true });
       this.#options.emit(key);
     };

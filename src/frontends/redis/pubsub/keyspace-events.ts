@@ -47,15 +47,15 @@ interface Server {
 export class KeyspaceEvents {
   readonly #server: Server;
   /** Called whenever `flags` is assigned. */
-  readonly #onFlags: () => void;
+  readonly #onFlagsSet: () => void;
   #flags = '';
   /** Whether any events are enabled. */
   isEnabled = false;
   #unwatch = (): void => {};
 
-  constructor(server: Server, onFlags: () => void) {
+  constructor(server: Server, onFlagsSet: () => void) {
     this.#server = server;
-    this.#onFlags = onFlags;
+    this.#onFlagsSet = onFlagsSet;
   }
 
   /** Loads the stored setting, and reloads it whenever a client changes it on any node. */
@@ -110,7 +110,7 @@ export class KeyspaceEvents {
     const expanded = flags.replace('A', () => classFlags.join(''));
     this.#flags = allFlags.filter((flag) => expanded.includes(flag)).join('');
     this.isEnabled = this.#flags !== '';
-    this.#onFlags();
+    this.#onFlagsSet();
   }
 
   /**

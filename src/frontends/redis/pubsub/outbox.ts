@@ -18,15 +18,15 @@ interface Publisher {
 }
 
 /** The maximum number of commands buffered for `MONITOR`, since a script may run any number of commands. */
-const callsMax = 1_000;
+const monitorLinesMax = 1_000;
 
 export class Outbox {
-  readonly #session: Publisher;
+  readonly #publisher: Publisher;
   readonly #messages: ChannelMessage[] = [];
-  readonly #calls: string[] = [];
+  readonly #monitorLines: string[] = [];
 
-  constructor(session: Publisher) {
-    this.#session = session;
+  constructor(publisher: Publisher) {
+    this.#publisher = publisher;
   }
 
   /**
@@ -34,22 +34,22 @@ export class Outbox {
    * the client may not use the channel, and `StoreError` if the message is too large.
    */
   add(message: ChannelMessage): number {
-    if (!this.#session.mayUseChannel(message.channel))
+    if (!this.#publisher.mayUseChannel(message.channel))
       throw new CommandError('NOPERM No permissions to access a channel');
-    const receiverCount = this.#session.node.messages.countLocalReceivers(message);
+    const receiverCount = this.#publisher.node.messages.countLocalReceivers(message);
     this.#messages.push(message);
     return receiverCount;
   }
 
   /** Buffers a command that a script has run, for `MONITOR`. */
-  recordCall(call: DisplayedCall): void {
-    if (this.#calls.length < callsMax) this.#calls.push(formatCall(call));
+  addMonitorLine(call: DisplayedCall): void {
+    if (this.#monitorLines.length < monitorLinesMax) this.#monitorLines.push(formatCall(call));
   }
 
   /** Sends the buffered output. Returns the number of receivers of each pub/sub message. */
   send(): readonly Promise<number>[] {
-    const { server } = this.#session;
-    for (const call of this.#calls) server?.monitors.broadcast({ server, address: 'lua' }, call);
-    return this.#messages.map((message) => this.#session.node.messages.publish(message));
+    const { server } = this.#publisher;
+    for (const line of this.#monitorLines) server?.monitors.broadcast({ server, address: 'lua' }, line);
+    return this.#messages.map((message) => this.#publisher.node.messages.publish(message));
   }
 }

@@ -114,7 +114,7 @@ function defineSubscribe(name: string, kind: SubscriptionKind, summary: string, 
           } catch (error) {
             return errorToReply(error);
           }
-          return confirmationReply(name, channel, countSubscriptions(subscriptions, kind));
+          return confirmationReply(name, channel, confirmationCount(subscriptions, kind));
         });
         const reply = { kind: 'sequence', replies } as const;
         return session.node.messages.whenSubscribed()?.then(() => reply) ?? reply;
@@ -134,9 +134,9 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind, summary: string
         const channels = args.length > 1 ? args.slice(1) : subscriptions.listNames(kind);
         const replies = channels.map((channel) => {
           subscriptions.remove(kind, channel);
-          return confirmationReply(name, channel, countSubscriptions(subscriptions, kind));
+          return confirmationReply(name, channel, confirmationCount(subscriptions, kind));
         });
-        const emptyConfirmation = confirmationReply(name, undefined, countSubscriptions(subscriptions, kind));
+        const emptyConfirmation = confirmationReply(name, undefined, confirmationCount(subscriptions, kind));
         return { kind: 'sequence', replies: replies.length === 0 ? [emptyConfirmation] : replies };
       },
     },
@@ -154,7 +154,7 @@ function noPermissionError(session: Session, name: string): CommandError {
  * The subscription count that a confirmation reports. As in Redis, channels and patterns are counted together, and sharded channels
  * separately.
  */
-function countSubscriptions(subscriptions: Session['subscriptions'], kind: SubscriptionKind): number {
+function confirmationCount(subscriptions: Session['subscriptions'], kind: SubscriptionKind): number {
   if (kind === 'shards') return subscriptions.count('shards');
   return subscriptions.count('channels') + subscriptions.count('patterns');
 }

@@ -208,7 +208,7 @@ export class ScriptMachine {
     if (call.isReadOnly && isWrite) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.operation.isMonitored === true) cell.outbox.recordCall({ command, args });
+    if (cell.operation.isMonitored === true) cell.outbox.addMonitorLine({ command, args });
     const { keyless, onKey, event, keyIndex } = command;
     if (cell.operation.ensureOrdered !== undefined && !isIndependent(cell, command, args))
       cell.operation.ensureOrdered();
