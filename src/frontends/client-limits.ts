@@ -5,7 +5,7 @@ const mebibyte = 1024 * kibibyte;
 
 export const clientLimits = {
   /** A node aborts its part of a backup if the backup command has been silent for this long. The command was probably killed. */
-  consistentCutMsMax: 60_000,
+  backupIdleMsMax: 60_000,
   /** Default limit on how long a backup pauses transaction commits while the nodes finish their copies. */
   commitPauseMsDefault: 500,
   /** The longest commit pause that a backup command may request, for example on a slow network. */
@@ -31,13 +31,13 @@ export const clientLimits = {
   /** The largest size of the reply budget (memory/reply-budget.ts). It is smaller in a process with less memory. */
   replyBudgetBytesMax: 512 * mebibyte,
   /** An update is forwarded to another worker only up to this size. A larger one would be copied for little gain. */
-  workerRequestBytesMax: mebibyte,
+  forwardedBytesMax: mebibyte,
   /** One request may reserve at least this much, however small the budget: the largest reply, and what it is built from. */
   replyReservationBytesMin: 128 * mebibyte,
   /** How long a request waits for reply memory. This outlasts several rounds of disconnecting clients that do not read. */
   replyWaitMsMax: 30_000,
   /** Replies up to this size are not counted in the budget. A full pipeline of them takes less than the buffers of its socket. */
-  replyUncountedBytesMax: 2 * kibibyte,
+  unreservedBytesMax: 2 * kibibyte,
   /** A reply up to this size never waits for other clients. */
   replySmallBytesMax: 64 * kibibyte,
   /** A connection may always hold this many bytes of replies, even if the budget is exhausted. */
@@ -89,7 +89,7 @@ export const clientLimits = {
   /** Maximum entries in one page of `/internal/keys`. */
   keysPageMax: 1_000,
   /** Time limit for filling one page of keys when the user may read only some keys. If it expires, the page may be empty. */
-  keysSearchMs: 250,
+  keysPageTimeoutMs: 250,
   /** Maximum length of an inline command or a length header in the Redis protocol, as in Redis. */
   redisLineBytesMax: 64 * kibibyte,
   /**
@@ -128,13 +128,13 @@ export const clientLimits = {
    * A script or transaction that cannot yield is aborted after this long. It blocks the event loop, and peers consider a node dead after
    * 1.5 seconds of silence.
    */
-  uninterruptedMsMax: 1_000,
+  blockingRunMsMax: 1_000,
   /** A script checks the clock after this many Lua loop iterations, which take less than a millisecond. */
   scriptIterationsPerCheck: 10_000,
   /** Maximum memory for one script, including its arguments and their copies. */
   scriptMemoryBytesMax: 64 * mebibyte,
   /** Maximum number of scripts that stay loaded, at about 150 KB each. A job queue library regularly uses fewer scripts than this. */
-  scriptsLoadedMax: 32,
+  scriptSnapshotsMax: 32,
   /** A loaded script may be evicted once this many script runs have passed since it was last used. */
   scriptEvictionAgeRuns: 1_000,
   /** Maximum number and total size of the scripts that a node caches for `EVALSHA`. Applications typically have a few dozen. */

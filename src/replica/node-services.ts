@@ -11,7 +11,7 @@ import type { MasterTracker } from './advertised-node/master-tracker.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { Counters } from './operator/counters.ts';
 import { createHedgePolicy } from './requests/coordinator/hedge-policy.ts';
-import { HintAdmission } from './requests/admission/hint-admission.ts';
+import { HintRateLimiter } from './requests/admission/hint-admission.ts';
 import { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
 import type { PeerLiveness } from './peers/peer-liveness.ts';
@@ -84,7 +84,7 @@ export function createNodeServices(
     health,
     suspicion,
     hedgePolicy: createHedgePolicy(config.timing, suspicion),
-    hintAdmission: new HintAdmission(),
+    hintAdmission: new HintRateLimiter(),
     inFlightWrites,
     closedTimestamp: new ClosedTimestamp({ config, identity, store, clock, nodeClock, inFlightWrites }),
     leases: new LeaseKeeper(clock, config.timing, (peer) =>

@@ -38,7 +38,7 @@ test('the pages about Redis name the limits that hold', () => {
     `${clientLimits.clientPipelineMax} requests in flight per connection`,
     `up to ${clientLimits.clientOutputBytesMax / 1024 ** 2} MiB`,
     `may take ${clientLimits.operationCpuMsMax / 1_000} s of CPU time`,
-    `after ${clientLimits.uninterruptedMsMax / 1_000} s without yielding`,
+    `after ${clientLimits.blockingRunMsMax / 1_000} s without yielding`,
     `for ${clientLimits.clientReadStallMs / 1_000} seconds`,
     `over ${grouped(clientLimits.redisKeysListedMax)} keys match`,
     `A script has ${clientLimits.scriptMemoryBytesMax / 1024 ** 2} MiB`,

@@ -7,8 +7,8 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'reply-waits-for-budget',
     guarantee: 'a large reply is not built while the reply budget is exhausted',
     file: 'src/frontends/memory/reservation.ts',
-    find: 'if (extraBytes <= account.spareFreeBytes) return this.#add(0, extraBytes);',
-    replace: 'return this.#add(0, extraBytes);',
+    find: 'if (extraBytes <= account.spareFreeBytes) return this.#adjust(0, extraBytes);',
+    replace: 'return this.#adjust(0, extraBytes);',
     tests: ['src/frontends/memory/reservation.test.ts'],
   },
   {
@@ -79,8 +79,8 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'own-pause-refuses-nobody',
     guarantee: 'a node refuses no client because of its own stall',
     file: 'src/replica/requests/admission/admission-gate.ts',
-    find: 'const isSuspended = wasStalled || this.#closeCount > 0;',
-    replace: 'const isSuspended = this.#closeCount > 0;',
+    find: 'const ignoresWaitLimit = wasStalled || this.#closeDepth > 0;',
+    replace: 'const ignoresWaitLimit = this.#closeDepth > 0;',
     tests: ['src/replica/requests/admission/admission-gate.test.ts'],
   },
   {

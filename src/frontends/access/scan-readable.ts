@@ -27,7 +27,7 @@ export async function scanReadable(
 ): Promise<ScanOutcome> {
   const { isVisible, ...scanRequest } = request;
   const { from, limit } = scanRequest;
-  const deadlineMs = now() + clientLimits.keysSearchMs;
+  const deadlineMs = now() + clientLimits.keysPageTimeoutMs;
   const visible: { readonly entry: KeyEntry; readonly token: Token }[] = [];
   let next: Token | undefined = from;
   for (

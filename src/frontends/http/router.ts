@@ -209,7 +209,7 @@ export class Router {
     const handle = async (meter?: ReadMeter): Promise<RouteResponse | undefined> => {
       if (meter !== undefined) await nextSlice();
       const response = await route.handle({ ...target, body, reply });
-      meter?.require(response?.body?.length ?? 0);
+      meter?.reserveOrThrow(response?.body?.length ?? 0);
       return response;
     };
     const response = await (listingRoutes.has(route.name)

@@ -6,7 +6,7 @@ import { DelegatingPageLoader, type PageLoader } from '../../replica/pages/tree-
 import type { ReadMemoryBudget } from '../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from './reservation.ts';
 
-const deferredRefusal = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
+const mustWaitRefusal = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
 
 /** The memory of one attempt. */
 export class ReadMeter implements ReadMemoryBudget {
@@ -23,24 +23,24 @@ export class ReadMeter implements ReadMemoryBudget {
   admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     this.#readBytes = Math.max(this.#readBytes, bytes);
     try {
-      return this.#tryReserve(1) ? undefined : deferredRefusal;
+      return this.#tryReserve(1) ? undefined : mustWaitRefusal;
     } catch (error) {
       return { code: errorCodeOf(error), message: errorMessageOf(error) };
     }
   }
 
   /** Reserves `bytes` for the reply, or throws. `mayGrow` means that the reply may need more, so a wait asks for twice as much. */
-  require(bytes: number, mayGrow?: 'growing'): void {
+  reserveOrThrow(bytes: number, mayGrow?: 'growing'): void {
     this.#replyBytes = Math.max(this.#replyBytes, bytes);
     if (!this.#tryReserve(mayGrow === undefined ? 1 : 2))
-      throw new StoreError(deferredRefusal.code, deferredRefusal.message);
+      throw new StoreError(mustWaitRefusal.code, mustWaitRefusal.message);
   }
 
   /** Wraps the pages of a large collection, so that each load is reserved first. */
   meterPages(pages: PageLoader): PageLoader {
     const load = (): Promise<boolean> => {
       this.#readBytes = Math.max(this.#readBytes, pages.bytes ?? 0);
-      this.require(0, 'growing');
+      this.reserveOrThrow(0, 'growing');
       return pages.load();
     };
     return new DelegatingPageLoader(() => pages.hasMissing, load);
@@ -97,7 +97,7 @@ export async function readSummaries<Key, Summary>(
   const readSmall = async (key: Key): Promise<{ readonly summary: Summary } | undefined> => {
     let isLarge = false;
     try {
-      return { summary: await read(key, { admit: () => ((isLarge = true), deferredRefusal) }) };
+      return { summary: await read(key, { admit: () => ((isLarge = true), mustWaitRefusal) }) };
     } catch (error) {
       if (!isLarge) throw error;
       return undefined;

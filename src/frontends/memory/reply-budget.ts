@@ -96,10 +96,10 @@ export class ReplyBudget {
   }
 
   /** Takes bytes from the pools unconditionally. Negative amounts return them. */
-  add(mainBytes: number, spareBytes: number): void {
+  adjust(mainBytes: number, spareBytes: number): void {
     this.#mainBytes += mainBytes;
     this.#spareBytes += spareBytes;
-    if (mainBytes < 0) this.#grant();
+    if (mainBytes < 0) this.#grantWaiters();
   }
 
   nextTicket(): number {
@@ -110,17 +110,17 @@ export class ReplyBudget {
   enqueue(waiter: BudgetWaiter): void {
     const previousIndex = this.#waiters.findLastIndex(({ ticket }) => ticket <= waiter.ticket);
     this.#waiters.splice(previousIndex + 1, 0, waiter);
-    this.#grant();
+    this.#grantWaiters();
   }
 
   /** Removes a waiter that has not been granted. */
   dequeue(waiter: BudgetWaiter): void {
     const index = this.#waiters.indexOf(waiter);
     if (index >= 0) this.#waiters.splice(index, 1);
-    this.#grant();
+    this.#grantWaiters();
   }
 
-  #grant(): void {
+  #grantWaiters(): void {
     for (let next = this.#waiters[0]; next && this.#fits(next.bytes, 0); next = this.#waiters[0]) {
       this.#waiters.shift();
       next.onGranted();

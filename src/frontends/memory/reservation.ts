@@ -11,7 +11,7 @@ import { formatExactSize } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
 
-const { replyUncountedBytesMax, replySmallBytesMax, replySmallBytesPerConnection } = clientLimits;
+const { unreservedBytesMax, replySmallBytesMax, replySmallBytesPerConnection } = clientLimits;
 
 /** A request's place in the reply order of its connection. */
 export interface ReplyOrder {
@@ -48,11 +48,11 @@ export class ReplyAccount {
   }
 
   /** Takes bytes from the pools unconditionally. Negative amounts return them. Does nothing once the account is closed. */
-  add(mainBytes: number, spareBytes: number): void {
+  adjust(mainBytes: number, spareBytes: number): void {
     if (this.isClosed) return;
     this.mainBytes += mainBytes;
     this.spareBytes += spareBytes;
-    this.budget.add(mainBytes, spareBytes);
+    this.budget.adjust(mainBytes, spareBytes);
   }
 
   /** Returns everything that the connection holds, and refuses its waiting requests. */
@@ -60,7 +60,7 @@ export class ReplyAccount {
     if (this.isClosed) return;
     this.isClosed = true;
     for (const abort of this.abortCallbacks) abort();
-    this.budget.add(-this.mainBytes, -this.spareBytes);
+    this.budget.adjust(-this.mainBytes, -this.spareBytes);
   }
 }
 
@@ -94,15 +94,15 @@ export class Reservation {
    */
   tryGrow(bytes: number): boolean {
     const extraBytes = bytes - this.bytes;
-    if (extraBytes <= 0 || bytes <= replyUncountedBytesMax) return true;
+    if (extraBytes <= 0 || bytes <= unreservedBytesMax) return true;
     const { account } = this;
     const { budget } = account;
     if (bytes > budget.limits.requestBytesMax) throw tooLargeError(budget);
     if (account.isClosed) return false;
     const { isNext } = this.#replyOrder;
-    if (isNext && bytes <= replySmallBytesMax) return this.#add(0, extraBytes);
+    if (isNext && bytes <= replySmallBytesMax) return this.#adjust(0, extraBytes);
     if (isNext && this.upfrontBytes === 0 && this.#takeMain(extraBytes)) return true;
-    if (extraBytes <= account.spareFreeBytes) return this.#add(0, extraBytes);
+    if (extraBytes <= account.spareFreeBytes) return this.#adjust(0, extraBytes);
     return (
       isNext &&
       this.upfrontBytes > 0 &&
@@ -113,15 +113,15 @@ export class Reservation {
   #takeMain(bytes: number): boolean {
     const { budget, mainBytes } = this.account;
     const isWithinShare = mainBytes === this.#mainBytes || mainBytes + bytes <= budget.connectionBytesMax;
-    return isWithinShare && budget.hasMainCapacity(bytes, this.#mainBytes) && this.#add(bytes, 0);
+    return isWithinShare && budget.hasMainCapacity(bytes, this.#mainBytes) && this.#adjust(bytes, 0);
   }
 
   /** Sets the reservation to `bytes`, even if that overdraws the budget. Use it for a reply that exists and must be sent. */
   resize(bytes: number): void {
-    const countedBytes = bytes <= replyUncountedBytesMax ? 0 : bytes;
+    const countedBytes = bytes <= unreservedBytesMax ? 0 : bytes;
     if (countedBytes === this.bytes) return;
     const mainBytes = countedBytes <= replySmallBytesMax ? 0 : Math.min(this.#mainBytes, countedBytes);
-    this.#add(mainBytes - this.#mainBytes, countedBytes - mainBytes - this.#spareBytes);
+    this.#adjust(mainBytes - this.#mainBytes, countedBytes - mainBytes - this.#spareBytes);
   }
 
   release(): void {
@@ -142,7 +142,7 @@ export class Reservation {
     const { budget } = this.account;
     const hasUpfront = this.upfrontBytes > 0 && this.#mainBytes > 0;
     if (!hasUpfront) this.resize(retainedBytes);
-    await this.#waitFor((resolve) => this.#replyOrder.whenNext(resolve));
+    await this.#waitUnlessClosed((resolve) => this.#replyOrder.whenNext(resolve));
     if (this.tryGrow(bytes)) return;
     if (this.#ticket === 0) {
       this.#ticket = budget.nextTicket();
@@ -159,9 +159,9 @@ export class Reservation {
     let waiter: BudgetWaiter | undefined;
     let timer: NodeJS.Timeout | undefined;
     try {
-      await this.#waitFor((resolve) => {
+      await this.#waitUnlessClosed((resolve) => {
         const onGranted = (): void => {
-          this.#add(bytes, 0);
+          this.#adjust(bytes, 0);
           resolve();
         };
         timer = setTimeout(resolve, Math.max(0, this.#deadlineMs - performance.now()));
@@ -175,7 +175,7 @@ export class Reservation {
   }
 
   /** Resolves when `start` calls its argument. Rejects if the connection closes first. */
-  async #waitFor(start: (resolve: () => void) => void): Promise<void> {
+  async #waitUnlessClosed(start: (resolve: () => void) => void): Promise<void> {
     const { account } = this;
     let wake = (): void => undefined;
     if (!account.isClosed) {
@@ -188,10 +188,10 @@ export class Reservation {
     if (account.isClosed) throw outOfMemoryError();
   }
 
-  #add(mainBytes: number, spareBytes: number): true {
+  #adjust(mainBytes: number, spareBytes: number): true {
     this.#mainBytes += mainBytes;
     this.#spareBytes += spareBytes;
-    this.account.add(mainBytes, spareBytes);
+    this.account.adjust(mainBytes, spareBytes);
     return true;
   }
 }

@@ -56,7 +56,7 @@ export async function loadFullValue(
   const { isJson } = chooseRepresentation(contentType, accept);
   const pages = isTree === true ? node.pagesOf(outcome) : undefined;
   if (pages === undefined) {
-    meter.require(value.length);
+    meter.reserveOrThrow(value.length);
     const hash = isJson ? decodeExpiringHash(outcome.version) : undefined;
     if (hash === undefined) return outcome;
     return {
@@ -94,7 +94,7 @@ class ChunkReader {
   }
 
   require(bytes: number, mayGrow?: 'growing'): void {
-    this.#meter.require(this.#heapBytes + bytes, mayGrow);
+    this.#meter.reserveOrThrow(this.#heapBytes + bytes, mayGrow);
   }
 
   /** Reserves memory for decoded elements, in addition to the reply. */

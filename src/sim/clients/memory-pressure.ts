@@ -19,7 +19,7 @@ export function injectMemoryPressure(session: Session, world: World, random: Sim
   session.request = {
     reservation,
     order: 0,
-    usedBytes: clientLimits.replyUncountedBytesMax,
+    usedBytes: clientLimits.unreservedBytesMax,
     isSimulated: true,
   };
 }

@@ -11,6 +11,6 @@ export function createBudget(bytesMax: number, waitMsMax = 60_000): ReplyBudget 
 export function exhaust(budget: ReplyBudget): () => void {
   const account = new ReplyAccount(budget);
   new Reservation(account, alwaysNext).tryGrow(budget.limits.bytesMax);
-  account.add(0, budget.spareFreeBytes);
+  account.adjust(0, budget.spareFreeBytes);
   return () => account.close();
 }

@@ -49,7 +49,7 @@ export class ConsistentCut {
           'REQUEST_TIMEOUT',
           'the backup command stopped responding before the copy was finished',
         );
-        this.#idleTimer = setTimeout(() => reject(timeoutError), clientLimits.consistentCutMsMax).unref();
+        this.#idleTimer = setTimeout(() => reject(timeoutError), clientLimits.backupIdleMsMax).unref();
         this.#finish = resolve;
       });
     } finally {

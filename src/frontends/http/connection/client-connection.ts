@@ -55,7 +55,7 @@ export interface ConnectionContext {
 /** The estimated memory of a queued reply, excluding its body: the headers and a few objects. */
 export const replyOverheadBytes = 1_024;
 
-const { replyUncountedBytesMax, replySmallBytesMax } = clientLimits;
+const { unreservedBytesMax, replySmallBytesMax } = clientLimits;
 
 /**
  * Times a client that holds reply memory and reads nothing. It has `stallMs`, like any client, but only `readStallMs` while other requests
@@ -162,7 +162,7 @@ export class ClientConnection implements ReplyConnection {
     reply.phase = 'answered';
     this.#context.replyRecorder.record(reply, performance.now() - reply.startedAtMs, reply.failure);
     reply.queuedBytes = bodyBytes + replyOverheadBytes;
-    if (bodyBytes > replyUncountedBytesMax || reply.activeReservation !== undefined)
+    if (bodyBytes > unreservedBytesMax || reply.activeReservation !== undefined)
       reply.reservation.resize(bodyBytes);
     if (bodyBytes > replySmallBytesMax) this.#stallTimer.start();
     this.#running--;

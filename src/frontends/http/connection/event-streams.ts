@@ -110,7 +110,7 @@ export class EventStreams {
   #countUnsent(reply: ClientReply): void {
     const stream = this.#open.get(reply);
     if (stream === undefined) return;
-    this.#account.add(0, reply.writableLength - stream.unsentBytes);
+    this.#account.adjust(0, reply.writableLength - stream.unsentBytes);
     stream.unsentBytes = reply.writableLength;
   }
 
@@ -121,7 +121,7 @@ export class EventStreams {
 
   /** Unregisters a stream. Returns false if it was already unregistered. */
   #unregister(reply: ClientReply): boolean {
-    this.#account.add(0, -(this.#open.get(reply)?.unsentBytes ?? 0));
+    this.#account.adjust(0, -(this.#open.get(reply)?.unsentBytes ?? 0));
     if (!this.#open.delete(reply)) return false;
     if (this.#open.size === 0) {
       clearInterval(this.#timer);

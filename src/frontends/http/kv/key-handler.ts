@@ -71,7 +71,7 @@ type Mutable<Type> = { -readonly [Field in keyof Type]: Type[Field] };
 const keyMethods: readonly string[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
 const allowHeader = [...keyMethods, 'OPTIONS'].join(', ');
 const noValue = new Uint8Array(0);
-const { replyUncountedBytesMax } = clientLimits;
+const { unreservedBytesMax } = clientLimits;
 
 export class KeyHandler {
   readonly #options: KeyHandlerOptions;
@@ -353,7 +353,7 @@ class BatchedKeyRequest implements BatchedRead, BatchedWrite {
 async function read({ batcher }: NodeAccess, request: PutRequest, memory: ReadMeter): Promise<ReadOutcome> {
   const outcome = await batcher.get({ ...request, memory });
   if (outcome.kind === 'found' && outcome.version.isTree !== true)
-    memory.require(outcome.version.value.length);
+    memory.reserveOrThrow(outcome.version.value.length);
   return outcome;
 }
 
@@ -380,9 +380,7 @@ async function sendFullValue(
 
 /** Whether a value is sent as it is stored, and needs no reservation. */
 function isSmallRawValue(version: Version): boolean {
-  return (
-    version.value.length <= replyUncountedBytesMax && version.isTree !== true && !isExpiringHash(version)
-  );
+  return version.value.length <= unreservedBytesMax && version.isTree !== true && !isExpiringHash(version);
 }
 
 function sendRead(reply: KeyExchange, outcome: FullRead): void {

@@ -93,7 +93,7 @@ export class RangeHandler {
   ): Promise<void> {
     const { dot, contentType, expiresAtMs } = found.version;
     const pages = this.#store.node.pagesOf(found);
-    meter.require(chunkBytesMax);
+    meter.reserveOrThrow(chunkBytesMax);
     await nextSlice();
     const read = await withPages(pages && meter.meterPages(pages), () => {
       const value = openLargeValue({ trees: pages?.trees ?? [], contentType });
@@ -111,7 +111,7 @@ export class RangeHandler {
       const error = { code: 'BAD_REQUEST', status: 416, message: `item ${first} is out of range` } as const;
       return reply.sendError(error, ['Content-Range', `items */${size}`]);
     }
-    meter.require(part.value.length);
+    meter.reserveOrThrow(part.value.length);
     if (part.end === size) this.#cachedVersions.delete(cacheKey);
     else this.#cache(cacheKey, found);
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];

@@ -101,7 +101,7 @@ export class SiblingHandler {
     const read = async (memory: ReadMeter): Promise<SiblingsOutcome> => {
       const outcome = await this.#options.node.siblings.read({ ...request, memory });
       const siblings = outcome.kind === 'found' ? outcome.siblings : [];
-      memory.require(
+      memory.reserveOrThrow(
         siblings.reduce((sum, { value }) => sum + value.length, 0) * Math.min(siblings.length, 3),
       );
       return outcome;

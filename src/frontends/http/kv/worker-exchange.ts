@@ -33,7 +33,7 @@ export function findWorkerForKeys(
   requestBytes: number,
 ): NodeId | undefined {
   const [record, ...others] = keys.map((key) => node.groupOf(key) ?? key);
-  if (record === undefined || !(requestBytes <= clientLimits.workerRequestBytesMax)) return undefined;
+  if (record === undefined || !(requestBytes <= clientLimits.forwardedBytesMax)) return undefined;
   return others.every((other) => Buffer.compare(record, other) === 0)
     ? node.workers?.workerFor(record)
     : undefined;

@@ -95,13 +95,13 @@ export class TimeSlicedOperation<Result> {
 /** Runs the work to completion without pausing. Throws `OperationAbortedError` if it uses too much CPU time. */
 function runToCompletion<Result>(work: MaybeSliced<Result>): Result {
   if (!isSliced(work)) return work;
-  const deadlineMs = operationClock.cpuMs() + clientLimits.uninterruptedMsMax;
+  const deadlineMs = operationClock.cpuMs() + clientLimits.blockingRunMsMax;
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;
     if (operationClock.cpuMs() <= deadlineMs) continue;
     work.return(undefined as Result);
-    throw cpuLimitError(clientLimits.uninterruptedMsMax);
+    throw cpuLimitError(clientLimits.blockingRunMsMax);
   }
 }
 

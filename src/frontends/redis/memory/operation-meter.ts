@@ -20,7 +20,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 
-const { replyUncountedBytesMax, clientOutputBytesMax } = clientLimits;
+const { unreservedBytesMax, clientOutputBytesMax } = clientLimits;
 
 /** A client's request, which runs one or more operations. */
 export interface MeteredRequest {
@@ -247,8 +247,7 @@ export class OperationMeter implements ReadMemoryBudget {
     this.#updateUsage();
     const bytes = Math.max(this.#loadedBytes, this.#replyBytes + expectedBytes) + this.#scratchBytes;
     const total = request.usedBytes - this.#usedBytes + bytes;
-    if (!this.isDeferred && (total <= replyUncountedBytesMax || request.reservation.tryGrow(total)))
-      return true;
+    if (!this.isDeferred && (total <= unreservedBytesMax || request.reservation.tryGrow(total))) return true;
     this.#defer(Math.min(growthFactor * bytes, bytes + clientOutputBytesMax));
     return false;
   }

@@ -17,7 +17,7 @@ import {
 } from '../protocol/reply.ts';
 import type { OperationMeter } from './operation-meter.ts';
 
-const { replyUncountedBytesMax, redisOutputSlabBytes, clientOutputBytesMax } = clientLimits;
+const { unreservedBytesMax, redisOutputSlabBytes, clientOutputBytesMax } = clientLimits;
 /** The size of the items that are encoded together, by `measureReply`. Producing and encoding them takes a few milliseconds at most. */
 const pageBytes = 64 * 1024;
 /** A reply that is expected to be larger than this waits for a time slice before its first page, since many may start in one tick. */
@@ -41,7 +41,7 @@ export function chargeReply(reply: Reply, meter: OperationMeter): Reply {
   // An encoded reply was charged by its builder.
   if (reply.kind === 'chunks') return reply;
   const bytes = measureReply(reply);
-  const staysOnHeap = bytes <= objectBytes || meter.replyBytes + bytes <= replyUncountedBytesMax;
+  const staysOnHeap = bytes <= objectBytes || meter.replyBytes + bytes <= unreservedBytesMax;
   meter.chargeReply(Math.max(bytes, objectBytes), meter.replyBytes === 0 ? 'last' : undefined);
   return staysOnHeap ? reply : moveOffHeap(reply, meter.protocol);
 }
@@ -87,7 +87,7 @@ export class ReplyBuilder {
   /** Returns the reply. If it is encoded, it has been charged. */
   finish(): Reply {
     const meter = this.#meter;
-    if (meter === undefined || (this.#encodedItems === 0 && this.#itemBytes <= replyUncountedBytesMax))
+    if (meter === undefined || (this.#encodedItems === 0 && this.#itemBytes <= unreservedBytesMax))
       return aggregateReply(this.#shape, this.#items);
     this.#encodePage(meter, 'last');
     encoder.encodeHeader(this.#shape, this.#encodedItems, meter.protocol);
@@ -125,7 +125,7 @@ function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeSl
     if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
     return meter === undefined ? result : chargeReply(result, meter);
   };
-  if (expectedBytes > replyUncountedBytesMax) meter?.expectReply(expectedBytes);
+  if (expectedBytes > unreservedBytesMax) meter?.expectReply(expectedBytes);
   const isImmediate = expectedBytes <= immediateBytesMax || meter?.isReadOnly !== true;
   return (isImmediate ? nextPage() : undefined) ?? buildPages(nextPage);
 }

@@ -236,10 +236,10 @@ export class LuaMachine {
     const nowMs = operationClock.monotonicMs();
     if (nowMs <= this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + clientLimits.timeSliceMsMax;
-    if (operationClock.cpuMs() - this.#sliceStartCpuMs > clientLimits.uninterruptedMsMax) {
+    if (operationClock.cpuMs() - this.#sliceStartCpuMs > clientLimits.blockingRunMsMax) {
       // Keep `stopped after` in this message: `load-library.ts` matches it.
       throw new CommandError(
-        `ERR the script was stopped after ${clientLimits.uninterruptedMsMax} ms of blocking its node, and ` +
+        `ERR the script was stopped after ${clientLimits.blockingRunMsMax} ms of blocking its node, and ` +
           'has changed nothing. Scripts pause automatically, except inside pcall, table.sort, string.gsub or a coroutine',
       );
     }

@@ -119,7 +119,7 @@ export class ScriptRunner {
   }
 
   #tryEvict(run: number): boolean {
-    const [oldest] = this.#snapshots.size < clientLimits.scriptsLoadedMax ? [] : this.#snapshots;
+    const [oldest] = this.#snapshots.size < clientLimits.scriptSnapshotsMax ? [] : this.#snapshots;
     if (oldest === undefined) return true;
     if (run - oldest[1].run < clientLimits.scriptEvictionAgeRuns) return false;
     return this.#snapshots.delete(oldest[0]);

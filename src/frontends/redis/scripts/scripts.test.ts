@@ -101,17 +101,20 @@ test('a script does the same when it runs again, whatever ran before', () => {
 test('scripts stay loaded, and a rarely run script does not displace them', (context) => {
   const run = scriptsOn(new ScriptRunner(lookupCommand));
   const keep = context.mock.method(ScriptMachine.prototype, 'snapshot');
-  const sources = Array.from({ length: clientLimits.scriptsLoadedMax + 1 }, (_, index) => `return ${index}`);
+  const sources = Array.from(
+    { length: clientLimits.scriptSnapshotsMax + 1 },
+    (_, index) => `return ${index}`,
+  );
   for (let round = 0; round < 4; round++) {
     for (const [index, source] of sources.entries()) {
       assert.deepEqual(run(source).reply, { kind: 'integer', value: index });
     }
   }
-  assert.equal(keep.mock.callCount(), clientLimits.scriptsLoadedMax);
+  assert.equal(keep.mock.callCount(), clientLimits.scriptSnapshotsMax);
   const [first = '', ...others] = sources;
   for (let count = 0; count < clientLimits.scriptEvictionAgeRuns; count++) run(first);
   assert.deepEqual(run(others.at(-1) ?? '').reply, { kind: 'integer', value: others.length });
-  assert.equal(keep.mock.callCount(), clientLimits.scriptsLoadedMax + 1);
+  assert.equal(keep.mock.callCount(), clientLimits.scriptSnapshotsMax + 1);
 });
 
 test('the Lua VM is created before consensus starts', async (context) => {

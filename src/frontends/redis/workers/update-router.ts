@@ -55,7 +55,7 @@ function recordOf(session: Session, key: Buffer): Uint8Array {
 
 const routers = new WeakMap<Session, UpdateRouter>();
 
-const { workerRequestBytesMax } = clientLimits;
+const { forwardedBytesMax } = clientLimits;
 /** The heap that the receiver needs for each argument, apart from its bytes. */
 const argumentHeapBytes = 100;
 
@@ -156,7 +156,7 @@ class UpdateRouter {
       for (const { length } of args) bytes += length + argumentHeapBytes;
       portable.push({ command, args });
     }
-    return bytes > workerRequestBytesMax ? undefined : { calls: portable, bytes };
+    return bytes > forwardedBytesMax ? undefined : { calls: portable, bytes };
   }
 
   #openMessage(worker: NodeId): Message {
@@ -176,7 +176,7 @@ class UpdateRouter {
     const { watched } = entry.update;
     message.updates.push({ entry, calls, ...(watched && { watched }) });
     message.bytes += bytes;
-    if (message.bytes > workerRequestBytesMax) this.#open.delete(message.worker);
+    if (message.bytes > forwardedBytesMax) this.#open.delete(message.worker);
   }
 
   /** Never rejects. */

@@ -116,11 +116,11 @@ export class AdmissionGate {
   #head = 0;
   #cancelSweep: CancelTimer | undefined;
   /** The number of `close` calls that `open` has yet to undo. */
-  #closeCount = 0;
+  #closeDepth = 0;
   #isStopping = false;
   // The current measurement window, and the average of the previous one.
   #windowEndsMs = 0;
-  #inFlightMax = 0;
+  #inFlightPeak = 0;
   #startedCount = 0;
   #servedCount = 0;
   #sampleCount = 0;
@@ -168,14 +168,14 @@ export class AdmissionGate {
 
   /** Suspends admission: all requests are queued until each call of `close` is undone by a call of `open`. */
   close(): void {
-    this.#closeCount++;
+    this.#closeDepth++;
     this.#effectiveLimit = 0;
   }
 
   /** Undoes one `close`. Once all have been undone, admission resumes, starting with the queued requests. */
   open(): void {
-    this.#closeCount--;
-    if (this.#closeCount > 0) return;
+    this.#closeDepth--;
+    if (this.#closeDepth > 0) return;
     this.#effectiveLimit = this.#limit.value;
     this.#admitWaiting(this.#clock.monotonicNow());
   }
@@ -183,7 +183,7 @@ export class AdmissionGate {
   /** Admits a request if there is capacity, and returns true if so. The caller must then call `leave` once. */
   tryEnter(): boolean {
     if (this.#inFlight >= this.#effectiveLimit) return false;
-    if (++this.#inFlight > this.#inFlightMax) this.#inFlightMax = this.#inFlight;
+    if (++this.#inFlight > this.#inFlightPeak) this.#inFlightPeak = this.#inFlight;
     return true;
   }
 
@@ -244,10 +244,10 @@ export class AdmissionGate {
     if (this.#servedCount > 0 && this.#sampleCount === 0) return;
     this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
     this.#averageMs = this.#sampleCount === 0 ? undefined : this.#sampledTotalMs / this.#sampleCount;
-    this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightMax });
-    if (this.#closeCount === 0) this.#effectiveLimit = this.#limit.value;
+    this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightPeak });
+    if (this.#closeDepth === 0) this.#effectiveLimit = this.#limit.value;
     this.#windowEndsMs = nowMs + replicaLimits.admissionWindowMs;
-    this.#inFlightMax = this.#inFlight;
+    this.#inFlightPeak = this.#inFlight;
     this.#servedCount = 0;
     this.#sampleCount = 0;
     this.#sampledTotalMs = 0;
@@ -257,7 +257,7 @@ export class AdmissionGate {
     while (this.#inFlight < this.#effectiveLimit) {
       const waiter = this.#isLifo(nowMs) ? this.#dequeueNewest() : this.#dequeueOldest();
       if (waiter === undefined) return;
-      if (this.#checkOrRefuse(waiter, nowMs)) {
+      if (this.#keepOrRefuse(waiter, nowMs)) {
         this.tryEnter();
         waiter.resolve({ kind: 'admitted', waitedMs: nowMs - waiter.queuedAtMs });
       }
@@ -273,7 +273,7 @@ export class AdmissionGate {
    * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `cutoffMs`. Otherwise refuses
    * the request.
    */
-  #checkOrRefuse(waiter: QueuedRequest, nowMs: number, cutoffMs = Number.NEGATIVE_INFINITY): boolean {
+  #keepOrRefuse(waiter: QueuedRequest, nowMs: number, cutoffMs = Number.NEGATIVE_INFINITY): boolean {
     if (waiter.client?.isDisconnected === true) {
       this.#observer.count('admission.dropped');
       this.#clientTimeoutMs += disconnectWeight * (nowMs - waiter.queuedAtMs - this.#clientTimeoutMs);
@@ -282,7 +282,7 @@ export class AdmissionGate {
     }
     if (nowMs < waiter.deadlineMs && waiter.queuedAtMs > cutoffMs) return true;
     this.#observer.count('admission.refused.late');
-    refuse(waiter, this.#closeCount > 0 ? 'no-peers' : 'too-late', nowMs);
+    refuse(waiter, this.#closeDepth > 0 ? 'no-peers' : 'too-late', nowMs);
     return false;
   }
 
@@ -320,10 +320,10 @@ export class AdmissionGate {
     this.#cancelSweep = undefined;
     const nowMs = this.#clock.monotonicNow();
     const wasStalled = nowMs - dueMs > replicaLimits.admissionSweepMs;
-    const isSuspended = wasStalled || this.#closeCount > 0;
-    const cutoffMs = isSuspended ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
+    const ignoresWaitLimit = wasStalled || this.#closeDepth > 0;
+    const cutoffMs = ignoresWaitLimit ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
     const waiting = this.#queue.slice(this.#head);
-    this.#queue = waiting.filter((waiter) => this.#checkOrRefuse(waiter, nowMs, cutoffMs));
+    this.#queue = waiting.filter((waiter) => this.#keepOrRefuse(waiter, nowMs, cutoffMs));
     this.#head = 0;
     if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
     this.#admitWaiting(nowMs);

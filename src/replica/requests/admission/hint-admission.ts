@@ -9,13 +9,13 @@
 import type { NodeId } from '../../../core/config.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 
-interface Bucket {
+interface TokenBucket {
   tokens: number;
   filledAtMs: number;
 }
 
-export class HintAdmission {
-  readonly #buckets = new Map<NodeId, Bucket>();
+export class HintRateLimiter {
+  readonly #buckets = new Map<NodeId, TokenBucket>();
 
   /** Returns true if one more hint may be stored now for a replica that is up. */
   admit(replicaId: NodeId, nowMs: number): boolean {
@@ -28,10 +28,10 @@ export class HintAdmission {
     return true;
   }
 
-  #getBucket(replicaId: NodeId, nowMs: number): Bucket {
+  #getBucket(replicaId: NodeId, nowMs: number): TokenBucket {
     const existing = this.#buckets.get(replicaId);
     if (existing !== undefined) return existing;
-    const bucket: Bucket = { tokens: replicaLimits.hintsPerSecondWhileUp, filledAtMs: nowMs };
+    const bucket: TokenBucket = { tokens: replicaLimits.hintsPerSecondWhileUp, filledAtMs: nowMs };
     this.#buckets.set(replicaId, bucket);
     return bucket;
   }

@@ -34,7 +34,7 @@ import { BatchedCalls } from '../../peers/rpc/batched-calls.ts';
 import { HedgePolicy } from './hedge-policy.ts';
 import type { ReadKind } from './read-fan-out.ts';
 import { RequestRoutes } from './request-routes.ts';
-import { HintAdmission } from '../admission/hint-admission.ts';
+import { HintRateLimiter } from '../admission/hint-admission.ts';
 import { placementFor } from '../../../../test/support/core/placement-for.ts';
 import { InFlightWrites } from '../../floor/closed-timestamp.ts';
 import { PeerSuspicion } from '../../peers/liveness/peer-suspicion.ts';
@@ -135,7 +135,7 @@ async function startCoordinator(
     silentMs: () => 0,
     suspicion,
     hedgePolicy: new HedgePolicy({ delayMsMax: 50, tailLatencyMs: () => suspicion.tailLatencyMs }),
-    hintAdmission: new HintAdmission(),
+    hintAdmission: new HintRateLimiter(),
     inFlightWrites: new InFlightWrites(),
     leases: new LeaseKeeper(clock, defaultTiming),
     consensus: {
