@@ -27,10 +27,10 @@ export interface Viewer {
 }
 
 interface WatchedKey {
-  untilMs: number;
+  expiresAtMs: number;
   /** Recent changes, newest first. */
   changes: readonly RecentWrite[];
-  readonly viewers: Map<string, Viewer & { readonly untilMs: number }>;
+  readonly viewers: Map<string, Viewer & { readonly expiresAtMs: number }>;
 }
 
 const slotCount = 2 ** 14;
@@ -41,7 +41,7 @@ const changesMax = 20;
 const viewersMax = 100;
 
 function createWatchedKey(): WatchedKey {
-  return { untilMs: 0, changes: [], viewers: new Map() };
+  return { expiresAtMs: 0, changes: [], viewers: new Map() };
 }
 
 export class KeyActivity {
@@ -92,15 +92,16 @@ export class KeyActivity {
     viewer: Viewer,
   ): Pick<WatchedKey, 'changes'> & { readonly viewers: readonly Viewer[] } {
     const nowMs = this.#wallNow();
-    for (const [name, { untilMs }] of this.#watchedKeys) if (untilMs < nowMs) this.#watchedKeys.delete(name);
-    const name = keyToString(keyBytes(key));
-    const watchedKey = this.#watchedKeys.get(name) ?? createWatchedKey();
-    if (this.#watchedKeys.size < watchedKeysMax) this.#watchedKeys.set(name, watchedKey);
-    watchedKey.untilMs = nowMs + watchTtlMs;
-    for (const { window, untilMs } of watchedKey.viewers.values())
-      if (untilMs < nowMs) watchedKey.viewers.delete(window);
+    for (const [keyId, { expiresAtMs }] of this.#watchedKeys)
+      if (expiresAtMs < nowMs) this.#watchedKeys.delete(keyId);
+    const keyId = keyToString(keyBytes(key));
+    const watchedKey = this.#watchedKeys.get(keyId) ?? createWatchedKey();
+    if (this.#watchedKeys.size < watchedKeysMax) this.#watchedKeys.set(keyId, watchedKey);
+    watchedKey.expiresAtMs = nowMs + watchTtlMs;
+    for (const { window, expiresAtMs } of watchedKey.viewers.values())
+      if (expiresAtMs < nowMs) watchedKey.viewers.delete(window);
     if (watchedKey.viewers.size < viewersMax || watchedKey.viewers.has(viewer.window))
-      watchedKey.viewers.set(viewer.window, { ...viewer, untilMs: watchedKey.untilMs });
+      watchedKey.viewers.set(viewer.window, { ...viewer, expiresAtMs: watchedKey.expiresAtMs });
     return { changes: watchedKey.changes, viewers: [...watchedKey.viewers.values()] };
   }
 }

@@ -13,7 +13,7 @@ import {
   type SimHarness,
 } from '../../../test/support/replica/sim-harness.ts';
 import { statusAdvice } from '../../cli/output/status-advice.ts';
-import { floorJson } from '../../frontends/http/monitoring/status-routes.ts';
+import { tombstoneFloorJson } from '../../frontends/http/monitoring/status-routes.ts';
 import { floorSchema, repairWarnings } from '../../frontends/http/monitoring/status-summary.ts';
 import type { Store } from '../../storage/store.ts';
 import { blockingAfterMs } from './blocking-keys.ts';
@@ -83,7 +83,7 @@ test('status names the key of a hint that its target keeps refusing, and a remed
     });
     await stage.node(1).put({ key: bytes('cart/7'), value: someValue });
     await stage.world.sleep(3 * blockingAfterMs * 1_000);
-    const floor = floorSchema.parse(floorJson(stage.node(1).floor()));
+    const floor = floorSchema.parse(tombstoneFloorJson(stage.node(1).floor()));
     assert.match(
       repairWarnings('n1', undefined, floor).join('\n'),
       /n1: a hint of key "cart\/7" could not be delivered to n3 for \d+s \(DISK_FULL\), which holds back the tombstone floor/,

@@ -13,7 +13,7 @@ const listedUnreadableKeysMax = 100;
 /** Builds the response. Corrupt keys are listed only if `user` may read them. Without a user, the list is not filtered. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
   const { isEnabled, intervalMs, nonAuthoritative, lastSession, peers, misplaced, unreadable } = status;
-  const visible =
+  const visibleKeys =
     user === undefined || user.mayReadAll
       ? unreadable
       : unreadable.filter(({ key }) => key !== undefined && user.mayRead(key));
@@ -49,13 +49,15 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     },
     unreadable: {
       count: unreadable.length,
-      keys: visible.slice(0, listedUnreadableKeysMax).map(({ key, token, partition, wallMs, reason }) => ({
-        ...(key === undefined ? {} : toKeyFields(key)),
-        token: formatToken(token),
-        partition,
-        ts: wallMs,
-        reason,
-      })),
+      keys: visibleKeys
+        .slice(0, listedUnreadableKeysMax)
+        .map(({ key, token, partition, wallMs, reason }) => ({
+          ...(key === undefined ? {} : toKeyFields(key)),
+          token: formatToken(token),
+          partition,
+          ts: wallMs,
+          reason,
+        })),
     },
   };
 }

@@ -26,7 +26,7 @@ import {
   authoritativeCell,
   type AntiEntropyPage,
 } from './status-summary.ts';
-import { floorJson, loadJson } from './status-routes.ts';
+import { tombstoneFloorJson, loadJson } from './status-routes.ts';
 
 export { statsSchema };
 export type MemberStats = z.infer<typeof statsSchema>;
@@ -75,14 +75,14 @@ function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
   const health = node.health();
   const hints = node.hints();
   const load = loadSchema.parse(loadJson(node));
-  const floor = floorSchema.parse(floorJson(node.floor()));
+  const floor = floorSchema.parse(tombstoneFloorJson(node.floor()));
   const antiEntropy = antiEntropySchema.parse(antiEntropyJson(node.antiEntropy()));
   // A replica that is down is expected to be out of sync, so it is not reported.
-  const down = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [] : [peer.id])));
+  const downIds = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [] : [peer.id])));
   const owners = antiEntropy.owners.filter(
-    (replica) => !down.has(replica.id) && !hasOnlyInFlightWrites(replica),
+    (replica) => !downIds.has(replica.id) && !hasOnlyInFlightWrites(replica),
   );
-  const persistentState = { ...antiEntropy, owners };
+  const settledAntiEntropy = { ...antiEntropy, owners };
   return {
     id,
     ...(softwareVersion === undefined ? {} : { program: softwareVersion }),
@@ -91,14 +91,14 @@ function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
     recent,
     keys: node.storage().keys,
     hints: Object.fromEntries(hints.targets.map(({ target, count }) => [target, count])),
-    level: inSyncCell(persistentState),
+    level: inSyncCell(settledAntiEntropy),
     floor: floorCell(floor, node.wallNow()),
     witness: authoritativeCell(antiEntropy),
     remarks: [
       ...(health.ok ? [] : [`${id}: ${health.message}`]),
       ...loadWarnings(id, load),
       // A stalled tombstone floor is not urgent, so only `mini-dynamo status` warns about it.
-      ...repairWarnings(id, persistentState, undefined),
+      ...repairWarnings(id, settledAntiEntropy, undefined),
       ...hintWarnings(id, { count: hints.count, last_error: hints.lastError }),
     ],
   };

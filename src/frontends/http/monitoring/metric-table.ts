@@ -52,7 +52,7 @@ export interface Metric {
   readonly read: (sources: MetricsSources) => readonly Sample[] | number | LatencyHistogram | undefined;
 }
 
-const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
+const toSeconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
 
 const loadMetrics: readonly Metric[] = [
   {
@@ -102,13 +102,13 @@ const loadMetrics: readonly Metric[] = [
     name: 'mini_dynamo_admission_queue_age_seconds',
     type: 'gauge',
     help: 'How long the oldest queued request has waited.',
-    read: ({ node }) => seconds(node.admission().oldestMs),
+    read: ({ node }) => toSeconds(node.admission().oldestMs),
   },
   {
     name: 'mini_dynamo_admission_latency_seconds',
     type: 'gauge',
     help: 'Average latency of client requests in the latest admission control window.',
-    read: ({ node }) => seconds(node.admission().averageMs),
+    read: ({ node }) => toSeconds(node.admission().averageMs),
   },
   {
     name: 'mini_dynamo_connections',
@@ -192,7 +192,7 @@ const replicationMetrics: readonly Metric[] = [
     name: 'mini_dynamo_floor_lag_seconds',
     type: 'gauge',
     help: "Age of the oldest tombstone GC watermark (floor) of any partition. For a partition with no floor yet, the node's uptime is used.",
-    read: floorLag,
+    read: tombstoneFloorLagSeconds,
   },
   {
     name: 'mini_dynamo_messages_published_total',
@@ -241,13 +241,13 @@ const replicationMetrics: readonly Metric[] = [
     name: 'mini_dynamo_peer_certificate_expires_timestamp_seconds',
     type: 'gauge',
     help: "When this node's peer certificate or its CA expires; absent without TLS.",
-    read: ({ certificateExpiresMs }) => seconds(certificateExpiresMs),
+    read: ({ certificateExpiresMs }) => toSeconds(certificateExpiresMs),
   },
   {
     name: 'mini_dynamo_client_certificate_expires_timestamp_seconds',
     type: 'gauge',
     help: 'When the certificate presented to clients, or its CA, expires; absent without TLS.',
-    read: ({ clientCertificateExpiresMs }) => seconds(clientCertificateExpiresMs),
+    read: ({ clientCertificateExpiresMs }) => toSeconds(clientCertificateExpiresMs),
   },
 ];
 
@@ -292,7 +292,7 @@ const machineMetrics: readonly Metric[] = [
     name: 'mini_dynamo_last_backup_timestamp_seconds',
     type: 'gauge',
     help: 'When the last cluster-wide backup finished; 0 if no backup has included this node.',
-    read: ({ process }) => process && seconds(process.lastBackupWallMs ?? 0),
+    read: ({ process }) => process && toSeconds(process.lastBackupWallMs ?? 0),
   },
   {
     name: 'mini_dynamo_cache_limit_bytes',
@@ -370,7 +370,7 @@ const machineMetrics: readonly Metric[] = [
     name: 'process_start_time_seconds',
     type: 'gauge',
     help: 'When the process started, in Unix time.',
-    read: ({ process }) => seconds(process?.startedWallMs),
+    read: ({ process }) => toSeconds(process?.startedWallMs),
   },
 ];
 
@@ -412,7 +412,7 @@ function sumCounters({ node, componentCounters }: MetricsSources, ...names: read
   return names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
 }
 
-function floorLag({ node, process }: MetricsSources): number | undefined {
+function tombstoneFloorLagSeconds({ node, process }: MetricsSources): number | undefined {
   const floorsMs = node.floor().partitions.map(({ floorMs }) => floorMs || process?.startedWallMs);
   const knownFloorsMs = floorsMs.filter((floorMs) => floorMs !== undefined);
   return knownFloorsMs.length === 0

@@ -4,7 +4,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import {
   recentWindowMs,
-  redactTokens,
+  redactSecrets,
   getVisibleArgs,
   type Failure,
   type RecordedRequest,
@@ -56,7 +56,7 @@ function requestJson(
     client,
     address,
     request: getVisibleArgs(request, viewer).map(formatArg).join(' '),
-    ...(keys[0] === undefined ? {} : toKeyFields(redactTokens(keys[0]))),
+    ...(keys[0] === undefined ? {} : toKeyFields(redactSecrets(keys[0]))),
     code,
     ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
     outcome: formatOutcome(failure),

@@ -42,7 +42,7 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
 
   return [
     route('GET /debug/requests', 'user', async ({ query, reply: { user, requestHeaders } }) => {
-      const isLocalOnly = isNodeScope(parseQueryFields(query, ['of']).of);
+      const isLocalOnly = isLocalScope(parseQueryFields(query, ['of']).of);
       const local = requestsPage(node, history, user);
       if (isLocalOnly) return json(local);
       const pages = await fetchFromPeers(
@@ -61,7 +61,7 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
       const { window = 'none', name = remoteAddress, changed = '' } = decodeFields(fields);
       const viewer = { window, name: user?.name ?? name, hasChanged: changed === 'yes' };
       const local = activityPage(node, history, key, viewer);
-      if (isNodeScope(fields.of)) return json(local);
+      if (isLocalScope(fields.of)) return json(local);
       const peerQuery = new URLSearchParams({
         of: 'node',
         key_base64: encodeBase64(key),
@@ -129,7 +129,7 @@ function parseKeyQuery({
   return checkKeyLength(bytes);
 }
 
-function isNodeScope(scope: Uint8Array | undefined): boolean {
+function isLocalScope(scope: Uint8Array | undefined): boolean {
   if (scope === undefined) return false;
   if (Buffer.from(scope).toString() !== 'node')
     throw badRequest('query parameter "of" must be "node"; omit it to query all nodes');

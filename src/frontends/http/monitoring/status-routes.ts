@@ -86,7 +86,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     route('GET /debug/load', 'monitor', () => json(loadJson(node))),
     route('GET /debug/hints', 'monitor', () => json(hintsJson(node, paths))),
     route('GET /debug/ae', 'monitor', ({ reply }) => json(antiEntropyJson(node.antiEntropy(), reply.user))),
-    route('GET /debug/floor', 'monitor', ({ reply }) => json(floorJson(node.floor(), reply.user))),
+    route('GET /debug/floor', 'monitor', ({ reply }) => json(tombstoneFloorJson(node.floor(), reply.user))),
     route('GET /debug/persist', 'monitor', () =>
       json({
         ...persistenceJson(node.storage(), paths),
@@ -196,7 +196,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
 }
 
 /** The tombstone floor of each partition. A blocking key is named only if `user` may read it. */
-export function floorJson(status: FloorStatus, user?: User): Record<string, unknown> {
+export function tombstoneFloorJson(status: FloorStatus, user?: User): Record<string, unknown> {
   return {
     promise_ms: status.closedTimestampMs,
     strays_refused: status.straysRefused,
@@ -262,9 +262,9 @@ function peersJson(
 /** Parses the key from `?key=` or `?key_base64=`. Uses the raw query, because keys need not be valid text. */
 function parseKeyQuery(query: string): Uint8Array | undefined {
   if (query === '') return undefined;
-  const equals = query.indexOf('=');
-  const name = query.slice(0, Math.max(equals, 0));
-  const text = query.slice(equals + 1);
+  const equalsIndex = query.indexOf('=');
+  const name = query.slice(0, Math.max(equalsIndex, 0));
+  const text = query.slice(equalsIndex + 1);
   // HTML forms and most libraries encode a space as `+`, but in base64 `+` is a literal character.
   const value = percentDecode(name === 'key' ? text.replaceAll('+', ' ') : text);
   if ((name !== 'key' && name !== 'key_base64') || query.includes('&')) {

@@ -8,7 +8,7 @@ import {
   hintWarnings,
   inSyncCell,
   loadWarnings,
-  peersCell,
+  peerTlsCell,
   authoritativeCell,
   type AntiEntropyPage,
   type FloorPage,
@@ -111,14 +111,14 @@ function expiring(certificate_expires_ms: number): NonNullable<PeersPage['tls']>
 
 test('the cell of peers shows TLS or plain, and the number of plain peers if TLS is optional', () => {
   const tls = expiring(dayMs);
-  assert.equal(peersCell(undefined), '-');
-  assert.equal(peersCell(peersPage(null)), '-', 'a node alone has no peers');
-  assert.equal(peersCell(peersPage(null, false, false)), 'plain');
-  assert.equal(peersCell(peersPage(tls, true, true)), 'TLS');
-  assert.equal(peersCell(peersPage(tls, true, false)), 'TLS (1 plain)');
+  assert.equal(peerTlsCell(undefined), '-');
+  assert.equal(peerTlsCell(peersPage(null)), '-', 'a node alone has no peers');
+  assert.equal(peerTlsCell(peersPage(null, false, false)), 'plain');
+  assert.equal(peerTlsCell(peersPage(tls, true, true)), 'TLS');
+  assert.equal(peerTlsCell(peersPage(tls, true, false)), 'TLS (1 plain)');
   const page = peersPage(tls, true, false);
   const down = page.peers.map((peer) => ({ ...peer, up: peer.encrypted }));
-  assert.equal(peersCell({ ...page, peers: down }), 'TLS', 'a peer that is down does not speak plainly');
+  assert.equal(peerTlsCell({ ...page, peers: down }), 'TLS', 'a peer that is down does not speak plainly');
 });
 
 test('a certificate that expires within three weeks, or has expired, has a remark', () => {

@@ -66,8 +66,8 @@ export function inSyncCell(page: AntiEntropyPage | undefined): string {
 /** The age of the oldest tombstone floor among the partitions; `none` if a partition has no floor. */
 export function floorCell(page: FloorPage | undefined, nowWallMs: number): string {
   if (page === undefined || page.partitions.length === 0) return emptyCell;
-  const oldest = Math.min(...page.partitions.map((row) => row.floor_ms));
-  return oldest === 0 ? 'none' : formatDuration(nowWallMs - oldest);
+  const oldestFloorMs = Math.min(...page.partitions.map((row) => row.floor_ms));
+  return oldestFloorMs === 0 ? 'none' : formatDuration(nowWallMs - oldestFloorMs);
 }
 
 /** Whether the node is sure that it has lost no acknowledged write in any partition: `yes`, or `no` with the reason. */
@@ -93,16 +93,16 @@ export function repairWarnings(
     const { incomplete_partitions: count } = antiEntropy.evidence;
     const cause = antiEntropy.evidence.cause ?? 'unknown';
     warnings.push(
-      `${name}: may be missing acknowledged writes in ${formatPartitions(count)} until repair completes (${cause})`,
+      `${name}: may be missing acknowledged writes in ${formatPartitionCount(count)} until repair completes (${cause})`,
     );
   }
   for (const replica of antiEntropy?.owners ?? []) {
     if (replica.level) continue;
     const lag =
       replica.unfinished > 0
-        ? `${formatPartitions(replica.unfinished)} to fetch`
+        ? `${formatPartitionCount(replica.unfinished)} to fetch`
         : replica.ahead > 0
-          ? `that replica is behind in ${formatPartitions(replica.ahead)}`
+          ? `that replica is behind in ${formatPartitionCount(replica.ahead)}`
           : 'some records differ';
     const lastCompared =
       replica.last_compared_ms === null
@@ -113,9 +113,9 @@ export function repairWarnings(
   }
   const { foreign: misplaced, unreadable } = antiEntropy ?? {};
   if (misplaced !== undefined && misplaced.last_error !== '' && misplaced.records + misplaced.hints > 0) {
-    const waiting = `${misplaced.records} records and ${misplaced.hints} hints`;
+    const backlogText = `${misplaced.records} records and ${misplaced.hints} hints`;
     warnings.push(
-      `${name}: ${waiting} are waiting to be handed off to their new owners: ${misplaced.last_error}`,
+      `${name}: ${backlogText} are waiting to be handed off to their new owners: ${misplaced.last_error}`,
     );
   }
   if (unreadable !== undefined && unreadable.count > 0) {
@@ -132,7 +132,7 @@ export function repairWarnings(
     if (reason !== '') reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   }
   for (const [reason, count] of reasons) {
-    warnings.push(`${name}: the tombstone floor of ${formatPartitions(count)} is stalled: ${reason}`);
+    warnings.push(`${name}: the tombstone floor of ${formatPartitionCount(count)} is stalled: ${reason}`);
   }
   const [first, ...others] = floor?.blocking_keys ?? [];
   if (first !== undefined) {
@@ -167,10 +167,10 @@ export const peersSchema = z.object({
 export type PeersPage = z.infer<typeof peersSchema>;
 
 /** How early to warn about an expiring certificate. This leaves time to create new certificates and copy them to all nodes. */
-const renewBeforeMs = 21 * 86_400_000;
+const certificateWarningMs = 21 * 86_400_000;
 
 /** Peer encryption: `TLS` or `plaintextCount`. If TLS is on, also shows how many peers are connected without it, if any. */
-export function peersCell(page: PeersPage | undefined): string {
+export function peerTlsCell(page: PeersPage | undefined): string {
   if (page === undefined || page.peers.length === 0) return emptyCell;
   const livePeers = page.peers.filter((peer) => peer.up);
   const plaintextCount = livePeers.filter((peer) => !peer.encrypted).length;
@@ -190,7 +190,7 @@ export function certificateWarnings(
   ];
   return certificates.flatMap(({ audience, expiresMs = Infinity }) => {
     const remainingMs = expiresMs - nowMs;
-    if (remainingMs > renewBeforeMs) return [];
+    if (remainingMs > certificateWarningMs) return [];
     const certificate = `${name}: its certificate for ${audience}, or its CA,`;
     if (remainingMs <= 0) return [`${certificate} has expired, so ${audience} refuse new connections`];
     return [`${certificate} expires in ${formatDuration(remainingMs)}: replace the certificate files`];
@@ -216,6 +216,6 @@ export function loadWarnings(name: string, page: LoadPage | undefined): readonly
   ];
 }
 
-function formatPartitions(count: number): string {
+function formatPartitionCount(count: number): string {
   return `${count} ${count === 1 ? 'partition' : 'partitions'}`;
 }

@@ -45,28 +45,28 @@ function summarizeCopies({ level: isInSync, newest, nodes, hints }: WhyFields): 
     return `All replicas hold the newest version${newest?.['expired'] === true ? ', which has expired' : ''}.`;
   const staleReplicas = nodes.filter(({ role, copy }) => role === 'owner' && copy?.newest !== true);
   const hasIntactCopy = hints.length > 0 || nodes.some(({ copy }) => copy !== null);
-  const unresponsive = nodes.filter(({ state }) => state !== 'answered').map(({ id }) => id);
+  const unresponsiveIds = nodes.filter(({ state }) => state !== 'answered').map(({ id }) => id);
   const remedy =
-    unresponsive.length === 0
+    unresponsiveIds.length === 0
       ? 'No node has an intact copy: write the key again, or delete it.'
-      : `If an intact copy exists, it is on a node that did not answer. Start ${unresponsive.join(' and ')}.`;
+      : `If an intact copy exists, it is on a node that did not answer. Start ${unresponsiveIds.join(' and ')}.`;
   return staleReplicas
     .map((node) => {
       const isHinted = hints.some(
         (hint) => hint.target === node.id && (hint.newest || hint.siblings !== undefined),
       );
-      const repairPath = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
+      const repairNote = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
       const hasAnswered = node.state === 'answered';
       if (hasAnswered && !hasIntactCopy)
         return `${node.id} ${node.failure === null ? 'has no copy' : `can't read its copy (${node.failure})`}.`;
       if (node.state !== 'answered') {
-        const hint = isHinted ? repairPath : 'no hint is stored for it';
+        const hint = isHinted ? repairNote : 'no hint is stored for it';
         const state = node.state === 'refused' ? 'refused the request' : `is ${node.state}`;
         return `${node.id} ${state} (${node.message}); ${hint}.`;
       }
       if (node.failure !== null)
         return `${node.id} can't read its copy (${node.failure}); the other replicas will repair it.`;
-      return `${node.id} has ${node.copy === null ? 'no copy' : 'an older version'}; ${repairPath}.`;
+      return `${node.id} has ${node.copy === null ? 'no copy' : 'an older version'}; ${repairNote}.`;
     })
     .concat(hasIntactCopy ? [] : [remedy])
     .join('\n');

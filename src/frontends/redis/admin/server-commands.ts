@@ -226,7 +226,7 @@ function configSet(session: Session, args: Args): Reply | Promise<Reply> {
   if (args.length % 2 !== 0) throw arityError('config|set');
   const setters: Readonly<Record<string, ((value: number) => void) | undefined>> = {
     'slowlog-log-slower-than': (value) => (history.recent.slowerThanMicros = value),
-    'slowlog-max-len': (value) => (history.recent.lengthMax = value),
+    'slowlog-max-len': (value) => (history.recent.slowLogMax = value),
   };
   const changes = new Map<string, () => void>();
   const memorySettings: Partial<Record<MemorySetting, string>> = {};
@@ -296,7 +296,7 @@ function getSettings(session: Session): Readonly<Record<string, string | number>
     replicaof: '',
     save: '',
     'slowlog-log-slower-than': session.server.history.recent.slowerThanMicros,
-    'slowlog-max-len': session.server.history.recent.lengthMax,
+    'slowlog-max-len': session.server.history.recent.slowLogMax,
     timeout: 0,
   };
 }

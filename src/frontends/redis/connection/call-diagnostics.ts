@@ -5,7 +5,7 @@ import { extractKeys, type Call } from '../command/command.ts';
 import type { ErrorReply, Reply } from '../protocol/reply.ts';
 import {
   isStoreFault,
-  redactTokens,
+  redactSecrets,
   type FinishedRequest,
   type Failure,
 } from '../../recent/recent-requests.ts';
@@ -87,7 +87,7 @@ export function recordChange(session: Session, call: Call): void {
     if (!activity.isWatching) continue;
     activity.recordChange(key, session.label, () => {
       const [commandName = '', ...restArgs] = formatArgs(call, displayLimits).map((arg) =>
-        String(redactTokens(arg)),
+        String(redactSecrets(arg)),
       );
       // Record only the command name for a multi-key command or a script. Their arguments may hold data that a viewer of this key is not
       // allowed to read.
@@ -107,7 +107,7 @@ function toFinishedRequest(session: Session, { command, args }: Call, tookMs: nu
     client: session.label,
     name: session.name,
     args: formatArgs({ command, args }, displayLimits),
-    privacy: users && {
+    redactedView: users && {
       sender: session.resolveUser(users),
       args: formatPublicArgs(args, keys, displayLimits),
     },
