@@ -20,7 +20,7 @@ import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import type { PeerTlsStatus } from '../frontends/http/monitoring/status-routes.ts';
 import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
 import { createRequestHistory } from '../frontends/recent/request-history.ts';
-import { prepareScripts } from '../frontends/redis/command/command-table.ts';
+import { preloadLua } from '../frontends/redis/command/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
 import { compileLua } from '../frontends/redis/scripts/lua-machine.ts';
 import { SentinelPort } from '../frontends/redis/sentinel/sentinel-port.ts';
@@ -474,7 +474,7 @@ function withLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['ac
   return (socket) => {
     if (!isLoaded) {
       compileLua();
-      clock.startTimer(1, prepareScripts);
+      clock.startTimer(1, preloadLua);
     }
     isLoaded = true;
     accept(socket);

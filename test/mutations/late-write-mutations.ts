@@ -55,10 +55,10 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-expiry-of-redis',
     guarantee: 'an EXPIRE tells the store that it leaves the value as it is',
-    file: 'src/frontends/redis/engine/key-cell.ts',
+    file: 'src/frontends/redis/engine/key-handle.ts',
     find: '    this.#expiryChangeCount++;\n',
     replace: '',
-    tests: ['src/frontends/redis/engine/key-cell.test.ts'],
+    tests: ['src/frontends/redis/engine/key-handle.test.ts'],
   },
   {
     name: 'replay-hint-waits-for-quorum',

@@ -45,7 +45,7 @@ export const batchOpenMsMax = 500;
  * The maximum number of `SCAN` pages that one script may read, because the script is rerun for each page. The limit does not apply to
  * listing a single key group.
  */
-export const listingsMax = 100;
+export const scriptScanPagesMax = 100;
 
 /** The memory overhead of each argument, in addition to its length. */
 export const argumentOverheadBytes = 64;

@@ -176,7 +176,7 @@ export class Session implements WaitingClient {
   /** Closes the connection immediately. The connection installs this function. */
   hangUp: (reason: string) => void = () => {};
   /** Called when the client has closed its side of the connection. */
-  onLeave: (() => void) | undefined = undefined;
+  disconnectHook: (() => void) | undefined = undefined;
   /** If set, the connection closes after replying to the current command and all earlier ones. */
   isClosing = false;
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
@@ -328,7 +328,7 @@ export class Session implements WaitingClient {
   onDisconnect(): void {
     this.isDisconnected = true;
     this.waiter?.onDisconnect();
-    this.onLeave?.();
+    this.disconnectHook?.();
   }
 
   /** Counts a read as a hit or a miss for `INFO`. */
@@ -361,8 +361,8 @@ export class Session implements WaitingClient {
   }
 
   /** Records the number of durable copies of a write, for the next `WAIT`. */
-  recordAckCount(acknowledged: number): void {
-    this.#ackCountMin = Math.min(this.#ackCountMin ?? Infinity, acknowledged);
+  recordAckCount(ackCount: number): void {
+    this.#ackCountMin = Math.min(this.#ackCountMin ?? Infinity, ackCount);
   }
 }
 

@@ -10,7 +10,7 @@ import { argToText } from '../../../src/frontends/redis/collections/elements.ts'
 import { extractKeys, type Command } from '../../../src/frontends/redis/command/command.ts';
 import { matchesArity } from '../../../src/frontends/redis/command/command-table.ts';
 import { toKeyword, arityError } from '../../../src/frontends/redis/command/command-args.ts';
-import { KeyCell } from '../../../src/frontends/redis/engine/key-cell.ts';
+import { KeyHandle } from '../../../src/frontends/redis/engine/key-handle.ts';
 import { splitInlineArguments } from '../../../src/frontends/redis/protocol/inline-arguments.ts';
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/protocol/reply.ts';
@@ -117,11 +117,11 @@ export class CommandKeys {
       outbox: noOutbox,
     };
     const [name = Buffer.alloc(0)] = extractKeys(command, args);
-    const cell = new KeyCell(held && createCurrentValue(held, held.trees), step, { name, database: 0 });
+    const handle = new KeyHandle(held && createCurrentValue(held, held.trees), step, { name, database: 0 });
     try {
       if (!matchesArity(command, args.length)) throw arityError(command.name);
-      const reply = this.#encode(command.onKey?.(cell, args) ?? { kind: 'null' });
-      return { change: cell.mutation, reply };
+      const reply = this.#encode(command.onKey?.(handle, args) ?? { kind: 'null' });
+      return { change: handle.mutation, reply };
     } catch (error) {
       return { change: { kind: 'keep' }, reply: this.#encode(errorToReply(error)) };
     }

@@ -60,7 +60,7 @@ export class CommandStats {
     return this.#errorsTotal;
   }
 
-  get commands(): Rows {
+  get commandRows(): Rows {
     return Array.from(this.#byCommand, ([name, { calls, micros, rejected, failed }]) => {
       const microsPerCall = calls === 0 ? 0 : micros / calls;
       const stats = `calls=${calls},usec=${Math.round(micros)},usec_per_call=${microsPerCall.toFixed(2)}`;
@@ -68,7 +68,7 @@ export class CommandStats {
     });
   }
 
-  get errors(): Rows {
+  get errorRows(): Rows {
     return Array.from(this.#byError, ([kind, count]) => [`errorstat_${kind}`, `count=${count}`]);
   }
 }

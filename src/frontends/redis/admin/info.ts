@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto';
 import os from 'node:os';
 import { Waiter } from '../blocking/blocked-clients.ts';
-import { countDatabases } from '../keys/scan-commands.ts';
+import { countKeysByDatabase } from '../keys/scan-commands.ts';
 import type { Session } from '../session.ts';
 import { getMemoryStatus, type MemoryStatus } from './memory-settings.ts';
 
@@ -54,7 +54,8 @@ export function isInClusterMode(session: Session): boolean {
  * Even then, the counts are estimated if there are too many keys or there is no quorum.
  */
 async function buildKeyspaceSection(session: Session, method: 'count' | 'estimate'): Promise<Section> {
-  const exactCounts = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
+  const exactCounts =
+    method === 'count' ? await countKeysByDatabase(session).catch(() => undefined) : undefined;
   // Count only the keys that the user may read.
   const isVisible = (storedKey: Uint8Array): boolean =>
     session.isPermitted((user) => user.mayRead(storedKey));
@@ -87,7 +88,7 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
   const storage = node.storage();
   const readiness = node.readiness();
   const nowMs = server.wallNow();
-  const rates = stats.rates.compute(nowMs);
+  const rates = stats.rates.perSecond(nowMs);
   const uptimeSeconds = Math.max(0, Math.floor((nowMs - server.startedAtMs) / 1_000));
   const isWritable = storage.state === 'open';
   const memoryStatus = getMemoryStatus(node);
@@ -171,8 +172,8 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
     ],
     CPU: buildCpuSection(),
     Modules: [],
-    Commandstats: stats.commands.commands,
-    Errorstats: stats.commands.errors,
+    Commandstats: stats.commands.commandRows,
+    Errorstats: stats.commands.errorRows,
   };
 }
 

@@ -53,7 +53,7 @@ export class KeySampler {
     const ownedPartitions = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
     const totalReplicas = partitionsPerNode.reduce((sum, member) => sum + member.partitions, 0);
     const localShare = ownedPartitions === 0 ? 1 : Math.min(1, (quorum.n * ownedPartitions) / totalReplicas);
-    const weight =
+    const scaleFactor =
       (isComplete ? 1 : node.storage().keys / entries.length) / (scope === 'share' ? quorum.n : localShare);
     const counts = new Map<number, KeyCounts>();
     const nowMs = wallNow();
@@ -61,9 +61,9 @@ export class KeySampler {
       const { groupKeyCount = 1 } = entry;
       const unscaledKeys = Math.max(0, groupKeyCount - typicalGroupKeysMax);
       getDatabaseCounts(counts, entry.key)?.add(
-        { ...entry, groupKeyCount: groupKeyCount - unscaledKeys + unscaledKeys / weight },
+        { ...entry, groupKeyCount: groupKeyCount - unscaledKeys + unscaledKeys / scaleFactor },
         nowMs,
-        weight,
+        scaleFactor,
       );
     }
     return counts;
@@ -75,14 +75,14 @@ export class KeySampler {
     if (this.#cachedSample !== undefined && Math.abs(atMs - this.#cachedSample.atMs) < sampleTtlMs)
       return this.#cachedSample.sample;
     const page = await node.local.keys({ limit: sampleSize });
-    const entries = await Promise.all(page.entries.map((entry) => this.#withGroupKeys(entry)));
+    const entries = await Promise.all(page.entries.map((entry) => this.#withGroupKeyCount(entry)));
     const sample = { entries, isComplete: page.next === undefined };
     this.#cachedSample = sample.isComplete ? undefined : { sample, atMs };
     return sample;
   }
 
   /** Returns the entry with `groupKeyCount` set to the number of keys in its record: the size of the key group, or 1 for an ordinary key. */
-  async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
+  async #withGroupKeyCount(entry: KeyEntry): Promise<KeyEntry> {
     const { node } = this.#store;
     const group = node.groupOf(entry.key);
     const record =

@@ -65,15 +65,15 @@ export async function setMemorySettings(
   }
   const isGlobalCache = bytes > 0 && policy === lruPolicy;
   if (isGlobalCache !== (globalCache !== undefined) || (isGlobalCache && bytes !== globalCache?.bytes)) {
-    const trimmer = node.caches;
-    if (trimmer === undefined) throw configError('maxmemory', 'this node does not support caches');
-    // A cache that covers all keys must be the only cache. Keep any other caches in the list, so that `trimmer.set` fails with an error
+    const cachesApi = node.caches;
+    if (cachesApi === undefined) throw configError('maxmemory', 'this node does not support caches');
+    // A cache that covers all keys must be the only cache. Keep any other caches in the list, so that `cachesApi.set` fails with an error
     // that names them.
     const newCaches = isGlobalCache
       ? [{ prefix: '', bytes }, ...caches.filter(({ prefix }) => prefix !== '')]
       : [];
     // As in Redis, do not ask for confirmation, even if the new size would evict nearly all keys.
-    await trimmer.set(newCaches, { isConfirmed: true }).catch((error: unknown) => {
+    await cachesApi.set(newCaches, { isConfirmed: true }).catch((error: unknown) => {
       throw configError('maxmemory', error instanceof Error ? error.message : String(error));
     });
   }

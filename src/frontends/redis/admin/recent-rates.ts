@@ -23,7 +23,7 @@ export class RecentRates {
   }
 
   /** The per-second rate of each total; 0 if no input has arrived within the sampling window. */
-  compute(nowMs: number): Totals {
+  perSecond(nowMs: number): Totals {
     const recent = this.#samples.filter(({ atMs }) => atMs <= nowMs && atMs >= nowMs - windowMs);
     const [first, last] = [recent[0], recent.at(-1)];
     const rate = (field: keyof Totals): number =>

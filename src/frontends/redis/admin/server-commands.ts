@@ -50,7 +50,7 @@ const zeroStats = {
 const emptyArrayReply = (): Reply => arrayReply([]);
 const unknownFlagMessage = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 const nodesFileHint = 'edit nodes.json and restart the node to change its configuration';
-const config = createDispatcher(`config ${configSyntax}`, {
+const configDispatcher = createDispatcher(`config ${configSyntax}`, {
   get: configGet,
   set: configSet,
   resetstat: resetStats,
@@ -79,8 +79,8 @@ export const serverCommands: readonly Command[] = [
     {
       changesClusterState: (args) =>
         args.length === 4 && toKeyword(args[1]) === 'set' && toKeyword(args[2]) === 'notify-keyspace-events',
-      checkSubcommand: config.check,
-      run: config,
+      checkSubcommand: configDispatcher.check,
+      run: configDispatcher,
     },
   ),
   defineSubcommands(
@@ -150,7 +150,7 @@ export const serverCommands: readonly Command[] = [
     'waitaof numlocal numreplicas timeout',
     'generic 7.2.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
     'Like WAIT, but counts the replicas that have fsynced the writes. One of them is reported as the local copy, and the rest as replicas.',
-    { run: waitForSync },
+    { run: waitAof },
   ),
 ];
 
@@ -176,7 +176,7 @@ function wait(session: Session, args: Args): Reply {
   return integerReply(Math.max(0, takeAckCount(session, args[2]) - 1));
 }
 
-function waitForSync(session: Session, args: Args): Reply {
+function waitAof(session: Session, args: Args): Reply {
   const [localCount, replicaCount] = [parseInteger(args[1]), parseInteger(args[2])];
   if (localCount !== 0 && localCount !== 1)
     throw new CommandError('ERR value is out of range, value must between 0 and 1');
@@ -262,13 +262,13 @@ function configSet(session: Session, args: Args): Reply | Promise<Reply> {
     if (reason !== undefined) throw configError(name, reason);
     changes.set(name, () => setter(value));
   }
-  const finish = (): Reply | Promise<Reply> => {
+  const applyChanges = (): Reply | Promise<Reply> => {
     for (const change of changes.values()) change();
     return eventFlags === undefined ? okReply : keyspaceEvents.storeFlags(eventFlags).then(writeToReply);
   };
   return Object.keys(memorySettings).length === 0
-    ? finish()
-    : setMemorySettings(session.node, memorySettings).then(finish);
+    ? applyChanges()
+    : setMemorySettings(session.node, memorySettings).then(applyChanges);
 }
 
 function configError(name: string, reason: string): CommandError {

@@ -15,7 +15,7 @@ import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { toStoredKey } from '../databases/database.ts';
-import type { KeyCell, OperationBody } from '../engine/key-cell.ts';
+import type { KeyHandle, OperationBody } from '../engine/key-handle.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, measureReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import type { DatabaseContext, Session, SessionWaiter } from '../session.ts';
@@ -41,7 +41,7 @@ export class Waiter implements SessionWaiter {
   /** The queues in which the client waits, each mapped to the index of its key in `request.keys`. */
   readonly queues = new Map<WaiterQueue, number>();
   /** Whether a queue has a pop in flight for this client. Other queues skip the client in the meantime. */
-  isBusy = false;
+  isPopping = false;
   readonly skippedQueues = new Set<WaiterQueue>();
   cancelTimer: () => void = () => undefined;
   readonly #resolve: (reply: Reply) => void;
@@ -90,12 +90,12 @@ export class Waiter implements SessionWaiter {
 
   #unblockWith(unblock: () => void): void {
     this.#pendingUnblock ??= unblock;
-    if (!this.isBusy) this.#pendingUnblock();
+    if (!this.isPopping) this.#pendingUnblock();
   }
 
   /** Called when a queue's update has popped nothing for this client. */
-  release(): void {
-    this.isBusy = false;
+  onEmptyPop(): void {
+    this.isPopping = false;
     this.#pendingUnblock?.();
     for (const queue of this.skippedQueues) void queue.recheckAll();
     this.skippedQueues.clear();
@@ -178,7 +178,7 @@ class WaiterQueue {
     this.#nextCheck ??= this.#currentCheck.then(() => {
       this.#nextCheck = undefined;
       this.#currentCheck = this.#checkOnce().catch((error: unknown) =>
-        this.#fail(errorToReply(error), false),
+        this.#retryOrFail(errorToReply(error), false),
       );
       return this.#currentCheck;
     });
@@ -205,17 +205,19 @@ class WaiterQueue {
         this.#lastVersion = version;
         return read;
       },
-      work: (cell) =>
+      work: (handle) =>
         this.#findServable(
-          cell,
-          [...candidates].filter((waiter) => !this.#newWaiters.has(waiter) && this.#isAvailable(waiter)),
+          handle,
+          [...candidates].filter(
+            (waiter) => !this.#newWaiters.has(waiter) && this.#isAvailableOrDefer(waiter),
+          ),
         ),
     });
-    if ('kind' in result) return this.#fail(result, isTemporary(result));
+    if ('kind' in result) return this.#retryOrFail(result, isTemporary(result));
     this.failure = undefined;
     for (const [waiter, reply] of result.replies) waiter.unblock(reply);
     // By now, the queue of another key may have served some of these clients, or have a pop in flight for them.
-    const batch = result.batch.filter((waiter) => this.#isAvailable(waiter));
+    const batch = result.batch.filter((waiter) => this.#isAvailableOrDefer(waiter));
     if (batch.length > 0) await this.#serve(batch);
     this.#firstCheckWaiters.clear();
     if (this.#waiters.size === 0) return;
@@ -226,22 +228,22 @@ class WaiterQueue {
     );
   }
 
-  #isAvailable(waiter: Waiter): boolean {
-    if (waiter.isBusy) waiter.skippedQueues.add(this);
-    return waiter.isWaiting && !waiter.isBusy;
+  #isAvailableOrDefer(waiter: Waiter): boolean {
+    if (waiter.isPopping) waiter.skippedQueues.add(this);
+    return waiter.isWaiting && !waiter.isPopping;
   }
 
   /** Finds the clients that would get an element or an error. */
-  #findServable(cell: KeyCell, candidates: readonly Waiter[]): CheckResult {
+  #findServable(handle: KeyHandle, candidates: readonly Waiter[]): CheckResult {
     const replies = new Map<Waiter, Reply>();
     /** Caches one result per class of clients that would get the same result (`TakeRequest.cacheKey`). */
     const resultCache = new Map<string, TakeResult | undefined>();
     const tryTake = (waiter: Waiter): TakeResult | undefined => {
       const cacheKey = waiter.request.cacheKey(waiter.queues.get(this) ?? 0);
       // New clients bypass the cache, because only they get an error if the key has the wrong type.
-      if (this.#firstCheckWaiters.has(waiter) || cacheKey === undefined) return this.#take(waiter, cell);
+      if (this.#firstCheckWaiters.has(waiter) || cacheKey === undefined) return this.#take(waiter, handle);
       if (resultCache.has(cacheKey)) return resultCache.get(cacheKey);
-      const takeResult = this.#take(waiter, cell);
+      const takeResult = this.#take(waiter, handle);
       // An error may apply to this client alone, such as a lack of memory.
       if (takeResult?.reply.kind !== 'error') resultCache.set(cacheKey, takeResult);
       return takeResult;
@@ -279,10 +281,10 @@ class WaiterQueue {
     return end < 0 ? waiters : waiters.slice(0, end);
   }
 
-  #take(waiter: Waiter, cell: KeyCell): TakeResult | undefined {
+  #take(waiter: Waiter, handle: KeyHandle): TakeResult | undefined {
     const isNew = this.#firstCheckWaiters.has(waiter);
     try {
-      return waiter.request.take(cell, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'retry');
+      return waiter.request.take(handle, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'retry');
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       // A client that is already blocked keeps waiting until the key has the right type.
@@ -293,24 +295,24 @@ class WaiterQueue {
   /** In one atomic update, pops elements for the clients of the batch, in order, until the key is empty or the time slice ends. */
   async #serve(batch: readonly Waiter[]): Promise<void> {
     const server = this.#server;
-    for (const waiter of batch) waiter.isBusy = true;
+    for (const waiter of batch) waiter.isPopping = true;
     /**
      * The clients for which any attempt of the update has popped an element. If the update's outcome is unknown, they get an `UNKNOWN`
      * error.
      */
     const attemptedWaiters = new Set<Waiter>();
-    const popForBatch: OperationBody<PopResult> = (cell) => {
-      const { expiresAtMs } = cell;
+    const popForBatch: OperationBody<PopResult> = (handle) => {
+      const { expiresAtMs } = handle;
       const deadlineMs = server.wallNow() + batchCpuMsMax;
       const results = new Map<Waiter, TakeResult>();
       let bytes = 0;
       for (const waiter of batch) {
-        const popped = waiter.isWaiting ? this.#take(waiter, cell) : undefined;
+        const popped = waiter.isWaiting ? this.#take(waiter, handle) : undefined;
         if (popped !== undefined) results.set(waiter, popped);
         // Only the first client of the batch has reserved memory for a large reply.
         bytes += popped === undefined ? 0 : measureReply(popped.reply);
         if (
-          !cell.exists ||
+          !handle.exists ||
           server.wallNow() > deadlineMs ||
           bytes > clientLimits.replySmallBytesPerConnection
         )
@@ -329,14 +331,14 @@ class WaiterQueue {
     for (const waiter of batch) {
       const popped = results.get(waiter);
       if (isUnknown && attemptedWaiters.has(waiter)) waiter.sendReply(failure);
-      else if (popped === undefined) waiter.release();
+      else if (popped === undefined) waiter.onEmptyPop();
       else if (waiter.session.isDisconnected) {
         undelivered.push(popped);
         waiter.sendReply(disconnectedReply);
       } else waiter.sendReply(popped.reply);
     }
     if (undelivered.length > 0) await this.#restore(undelivered, expiresAtMs);
-    if (failure !== undefined) this.#fail(failure, isUnknown || isTemporary(failure));
+    if (failure !== undefined) this.#retryOrFail(failure, isUnknown || isTemporary(failure));
     // Read the key again, since it may still have elements for other clients.
     else if (results.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
   }
@@ -358,10 +360,10 @@ class WaiterQueue {
    * restored too.
    */
   async #restore(undelivered: readonly TakeResult[], expiresAtMs: number): Promise<void> {
-    const work = (cell: KeyCell): Reply => {
-      const { exists } = cell;
-      for (const { restore } of undelivered.toReversed()) restore?.(cell);
-      if (!exists) cell.expireAt(expiresAtMs);
+    const work = (handle: KeyHandle): Reply => {
+      const { exists } = handle;
+      for (const { restore } of undelivered.toReversed()) restore?.(handle);
+      if (!exists) handle.expireAt(expiresAtMs);
       return timeoutReply;
     };
     const outcome = await this.#update([], { work });
@@ -370,7 +372,7 @@ class WaiterQueue {
   }
 
   /** Retries the read later if the error is temporary. Otherwise all blocked clients get the error. */
-  #fail(failure: Reply, isRetryable: boolean): void {
+  #retryOrFail(failure: Reply, isRetryable: boolean): void {
     this.failure = failure;
     this.#lastVersion = undefined;
     if (!isRetryable) for (const waiter of [...this.#waiters]) waiter.unblock(failure);

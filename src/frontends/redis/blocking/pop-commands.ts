@@ -11,12 +11,12 @@ import { pushItems, popListItems, type ListEnd } from '../collections/list.ts';
 import { parseCount } from '../collections/positions.ts';
 import { scoredMemberReplies, getSortedSet, popSortedMembers } from '../collections/sorted-set.ts';
 import { defineCommand, type Traits } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 import { unblockOnError, type TakeResult } from './take-request.ts';
 
-type PopFunction = (cell: KeyCell) => TakeResult | undefined;
+type PopFunction = (handle: KeyHandle) => TakeResult | undefined;
 
 export const popCommands: readonly Command[] = [
   definePop(
@@ -121,16 +121,16 @@ function defineMove(
     syntax,
     traits,
     summary,
-    (cell, args) => moveElement(args, ...parseEnds(args))(cell)?.reply ?? nullReply,
+    (handle, args) => moveElement(args, ...parseEnds(args))(handle)?.reply ?? nullReply,
   );
 }
 
 function popOneItem(end: ListEnd): PopFunction {
-  return (cell) => {
-    const popped = cell.withEvent(popEventName(end), () => popListItems(cell, 1, end));
+  return (handle) => {
+    const popped = handle.withEvent(popEventName(end), () => popListItems(handle, 1, end));
     return (
       popped && {
-        reply: arrayReply([keyNameReply(cell), ...popped.map(elementReply)]),
+        reply: arrayReply([keyNameReply(handle), ...popped.map(elementReply)]),
         restore: createItemRestorer(popped, end),
       }
     );
@@ -140,15 +140,16 @@ function popOneItem(end: ListEnd): PopFunction {
 function popItems(args: Args, numKeysIndex: number): PopFunction {
   const [endArg, count] = parseEndAndCount(args, numKeysIndex);
   const end = parseEnd(endArg);
-  return (cell) => {
-    const popped = cell.withEvent(popEventName(end), () => popListItems(cell, count, end));
-    const reply = arrayReply([keyNameReply(cell), arrayReply((popped ?? []).map(elementReply))]);
+  return (handle) => {
+    const popped = handle.withEvent(popEventName(end), () => popListItems(handle, count, end));
+    const reply = arrayReply([keyNameReply(handle), arrayReply((popped ?? []).map(elementReply))]);
     return popped && { reply, restore: createItemRestorer(popped, end) };
   };
 }
 
-function createItemRestorer(popped: readonly string[], end: ListEnd): (cell: KeyCell) => void {
-  return (cell) => void cell.withEvent(pushEventName(end), () => pushItems(cell, popped.toReversed(), end));
+function createItemRestorer(popped: readonly string[], end: ListEnd): (handle: KeyHandle) => void {
+  return (handle) =>
+    void handle.withEvent(pushEventName(end), () => pushItems(handle, popped.toReversed(), end));
 }
 
 function popEventName(end: ListEnd): string {
@@ -160,11 +161,11 @@ function pushEventName(end: ListEnd): string {
 }
 
 function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, to: ListEnd): PopFunction {
-  return (cell) => {
-    const items = cell.as('list');
+  return (handle) => {
+    const items = handle.as('list');
     if (items === undefined) return undefined;
     const target = unblockOnError(() => {
-      const list = cell.forKey(destination);
+      const list = handle.forKey(destination);
       list.as('list');
       return list;
     });
@@ -172,11 +173,11 @@ function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, t
     const popped = items.slice(index, index + 1);
     // Push before popping. Otherwise, rotating a one-item list would delete the key and lose its expiry.
     pushItems(target, popped, to);
-    popListItems(cell, 1, from);
+    popListItems(handle, 1, from);
     target.events.push(pushEventName(to));
-    cell.events.push(popEventName(from));
-    if (!cell.exists) cell.events.push('del');
-    const restore = (source: KeyCell): void => {
+    handle.events.push(popEventName(from));
+    if (!handle.exists) handle.events.push('del');
+    const restore = (source: KeyHandle): void => {
       const list = source.forKey(destination);
       const items = list.as('list');
       // There is nothing to put back if source and destination are the same list. Also give up if the item is no longer where it was
@@ -190,9 +191,9 @@ function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, t
 }
 
 function popOneMember(end: 'min' | 'max'): PopFunction {
-  return (cell) => {
-    const popped = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, 1, end));
-    const reply = arrayReply([keyNameReply(cell), ...popped.flatMap(scoredMemberReplies)]);
+  return (handle) => {
+    const popped = handle.withEvent(`zpop${end}`, () => popSortedMembers(handle, 1, end));
+    const reply = arrayReply([keyNameReply(handle), ...popped.flatMap(scoredMemberReplies)]);
     return popped.length === 0 ? undefined : { reply, restore: createMemberRestorer(popped) };
   };
 }
@@ -201,25 +202,25 @@ function popMembers(args: Args, numKeysIndex: number): PopFunction {
   const [endArg, count] = parseEndAndCount(args, numKeysIndex);
   const end = toKeyword(endArg);
   if (end !== 'min' && end !== 'max') throw syntaxError();
-  return (cell) => {
-    const popped = cell.withEvent(`zpop${end}`, () => popSortedMembers(cell, count, end));
+  return (handle) => {
+    const popped = handle.withEvent(`zpop${end}`, () => popSortedMembers(handle, count, end));
     const members = arrayReply(popped.map((member) => arrayReply(scoredMemberReplies(member))));
     return popped.length === 0
       ? undefined
-      : { reply: arrayReply([keyNameReply(cell), members]), restore: createMemberRestorer(popped) };
+      : { reply: arrayReply([keyNameReply(handle), members]), restore: createMemberRestorer(popped) };
   };
 }
 
 /** Puts popped members back. A member that was added again in the meantime keeps its new score. */
-function createMemberRestorer(popped: ReturnType<typeof popSortedMembers>): (cell: KeyCell) => void {
-  return (cell) => {
-    const scores = getSortedSet(cell);
+function createMemberRestorer(popped: ReturnType<typeof popSortedMembers>): (handle: KeyHandle) => void {
+  return (handle) => {
+    const scores = getSortedSet(handle);
     for (const [member, score] of popped) if (!scores.has(member)) scores.set(member, score);
-    cell.withEvent('zadd', () => cell.put(scores));
+    handle.withEvent('zadd', () => handle.put(scores));
   };
 }
 
-function keyNameReply({ name }: KeyCell): Reply {
+function keyNameReply({ name }: KeyHandle): Reply {
   return { kind: 'bulk', value: Buffer.from(name) };
 }
 

@@ -6,7 +6,7 @@ import { chargeReply } from '../memory/reply-builder.ts';
 import { CommandError, okReply, measureReply, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
-import { crossGroupError, type OperationMode } from '../engine/operation-cells.ts';
+import { crossGroupError, type OperationMode } from '../engine/operation-handles.ts';
 import { runOperation } from '../engine/operation.ts';
 import { timeoutReply, mergeTakeReplies, type TakeRequest } from './take-request.ts';
 
@@ -40,16 +40,16 @@ export async function takeOrBlock(
  * with `deferredReply`, and joins it again once the memory is reserved.
  */
 function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest {
-  const take: TakeRequest['take'] = (cell, keyIndex, attempt) => {
-    const result = request.take(cell, keyIndex, attempt);
-    if (cell.operation.isDryRun !== true) return result;
+  const take: TakeRequest['take'] = (handle, keyIndex, attempt) => {
+    const result = request.take(handle, keyIndex, attempt);
+    if (handle.operation.isDryRun !== true) return result;
     if (result === undefined) {
       // A client that goes on waiting holds no memory.
       if (attempt === 'retry' || keyIndex === request.keys.length - 1) meter.release();
       return undefined;
     }
     try {
-      meter.restart();
+      meter.resetRunCharges();
       // The dry run of `XREADGROUP` does not build its reply, so deliveries can overdraw the budget. Then assume the largest reply.
       if (result.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
       return { reply: chargeReply(result.reply, meter) };
@@ -60,8 +60,8 @@ function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest 
   };
   // Readers that want the same data share one encoded reply.
   const cacheKey: TakeRequest['cacheKey'] = (keyIndex) => {
-    const name = request.cacheKey(keyIndex);
-    return name === undefined ? undefined : `${meter.protocol} ${name}`;
+    const baseKey = request.cacheKey(keyIndex);
+    return baseKey === undefined ? undefined : `${meter.protocol} ${baseKey}`;
   };
   return { ...request, take, cacheKey };
 }
@@ -82,9 +82,9 @@ export async function takeWithoutBlocking(
       sharesValues: mode === 'dry run',
       keys: [key],
       options: mode === 'update' ? undefined : { memory: meter },
-      work: (cell) => {
+      work: (handle) => {
         if (meter.isDeferred) return deferredReply;
-        const reply = request.take(cell, keyIndex, 'first')?.reply ?? timeoutReply;
+        const reply = request.take(handle, keyIndex, 'first')?.reply ?? timeoutReply;
         // Once data has been taken from one key, the command cannot start again.
         if (!hasTaken)
           meter.chargeReply(heapFactor * measureReply(reply), request.keys.length === 1 ? 'last' : undefined);
@@ -92,7 +92,7 @@ export async function takeWithoutBlocking(
       },
     });
   return await meter.run(async () => {
-    meter.restart();
+    meter.resetRunCharges();
     // Nothing is changed until the first update.
     meter.isReadOnly = true;
     const trackedTake: typeof take = async (mode, keyEntry) => {

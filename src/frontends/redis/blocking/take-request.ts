@@ -3,14 +3,14 @@
  * clients (`blocked-clients.ts`), non-blocking calls, transactions and scripts.
  */
 
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, type Reply } from '../protocol/reply.ts';
 
 /** The data that was taken from a key for a client. */
 export interface TakeResult {
   readonly reply: Reply;
   /** Puts the taken elements back into the key's current value. */
-  readonly restore?: (cell: KeyCell) => void;
+  readonly restore?: (handle: KeyHandle) => void;
 }
 
 export interface TakeRequest {
@@ -20,12 +20,12 @@ export interface TakeRequest {
    * Takes data from `keys[keyIndex]`; returns undefined if the key has no data. `attempt` is `first` for the initial attempt, and `retry` once the
    * client is blocked. Throws `CommandError` if the key has the wrong type, and `UnblockingError` if there will never be data.
    */
-  readonly take: (cell: KeyCell, keyIndex: number, attempt: 'first' | 'retry') => TakeResult | undefined;
+  readonly take: (handle: KeyHandle, keyIndex: number, attempt: 'first' | 'retry') => TakeResult | undefined;
   /**
    * Throws the error that the first call of `take` would throw, without changing anything. A multi-key command checks all keys first,
    * because it must not fail after changing some of them.
    */
-  readonly check?: (cell: KeyCell, keyIndex: number) => void;
+  readonly check?: (handle: KeyHandle, keyIndex: number) => void;
   /** Merges the replies of several keys. If set, every key that has data contributes to the reply. */
   readonly merge?: (replies: readonly Reply[]) => Reply;
   /** The reply of a non-blocking call if no key has data; by default `timeoutReply`. */
@@ -58,12 +58,12 @@ export function unblockOnError<Result>(check: () => Result): Result {
   }
 }
 
-/** Pops or reads within an operation that covers all the keys. `cell` is the working copy of any one of these keys. */
-export function takeInOperation(cell: KeyCell, request: TakeRequest): Reply {
-  for (const [keyIndex, key] of request.keys.entries()) request.check?.(cell.forKey(key), keyIndex);
+/** Pops or reads within an operation that covers all the keys. `handle` is the working copy of any one of these keys. */
+export function takeInOperation(handle: KeyHandle, request: TakeRequest): Reply {
+  for (const [keyIndex, key] of request.keys.entries()) request.check?.(handle.forKey(key), keyIndex);
   const replies: Reply[] = [];
   for (const [keyIndex, key] of request.keys.entries()) {
-    const result = request.take(cell.forKey(key), keyIndex, 'first');
+    const result = request.take(handle.forKey(key), keyIndex, 'first');
     if (result !== undefined && replies.push(result.reply) > 0 && request.merge === undefined) break;
   }
   return mergeTakeReplies(request, replies);

@@ -76,7 +76,7 @@ const clientsMax = 1_000;
  * How long a client is remembered after its last connection closes. The longer period applies if that connection requested the topology,
  * since the client may take a while to open its other connections.
  */
-const graceMs = { normal: 500, afterTopology: 10_000 } as const;
+const retentionMs = { normal: 500, afterTopology: 10_000 } as const;
 /**
  * The number of connections that each client library opens per node; 1 if not listed. Lettuce opens a second connection for some commands,
  * such as `SCAN`.
@@ -142,7 +142,7 @@ export class ClusterClients {
     signals.hasRequestedTopology = true;
     await this.#publish({
       client: session.applicationId,
-      up: liveMembers.map(memberName),
+      up: liveMembers.map(firstWorkerId),
       opens: connectionCount,
       primaries: primaries?.map((node) => liveMembers.indexOf(node)),
     });
@@ -164,7 +164,7 @@ export class ClusterClients {
   }
 
   /** Whether the connection's client has requested the topology. */
-  isKnown({ applicationId }: Connection): boolean {
+  hasTopology({ applicationId }: Connection): boolean {
     return this.#topologies.has(applicationId);
   }
 
@@ -186,7 +186,7 @@ export class ClusterClients {
     const expectedConnection = [...this.#expectedConnections].find(
       ({ client, sinceMs }) => client === applicationId && sinceMs <= connectedAtMs,
     );
-    const isFirstConnection = (): boolean =>
+    const hasTooFewConfirmed = (): boolean =>
       libraryName !== '' &&
       [...this.#server.sessions].filter(
         (other) => other.applicationId === applicationId && isConfirmed(this.#getSignals(other)),
@@ -194,7 +194,7 @@ export class ClusterClients {
     const isExpected = libraryName !== '' && expectedConnection !== undefined;
     if (
       !matchesTopology(signals) ||
-      !(signals.hasRequestedTopology || isConfirmed(signals) || isExpected || isFirstConnection())
+      !(signals.hasRequestedTopology || isConfirmed(signals) || isExpected || hasTooFewConfirmed())
     )
       return undefined;
     if (!signals.isClusterMode && expectedConnection !== undefined)
@@ -208,7 +208,7 @@ export class ClusterClients {
    * `getSlotFilter` misses: many clients share a host and a library, send no keys, and only query subscriber counts.
    */
   async isQueryingAllNodes(session: Connection, queryText: string): Promise<boolean> {
-    if (!this.isKnown(session)) return false;
+    if (!this.hasTopology(session)) return false;
     const query: Query = { client: session.applicationId, question: queryText, node: this.#server.node.id };
     this.#queries.add(query);
     this.#server.after(3 * fanOutWindowMs, () => this.#queries.delete(query));
@@ -222,7 +222,7 @@ export class ClusterClients {
     const { applicationId: client } = session;
     if (!this.#topologies.has(client)) return;
     const { hasRequestedTopology } = this.#getSignals(session);
-    this.#server.after(hasRequestedTopology ? graceMs.afterTopology : graceMs.normal, () => {
+    this.#server.after(hasRequestedTopology ? retentionMs.afterTopology : retentionMs.normal, () => {
       if (this.#isConnected(client)) return;
       void this.#publish({ client }).then((nodeCount) => {
         if (nodeCount === 0) void this.#publish({ client, up: [] });
@@ -245,8 +245,8 @@ export class ClusterClients {
     if (up.length > 0) {
       const topology =
         message.primaries === undefined
-          ? this.#equalShares(up)
-          : this.#partitionShares(up, message.primaries);
+          ? this.#equalShareTopology(up)
+          : this.#partitionTopology(up, message.primaries);
       const otherTopologies = topologies.filter(({ key }) => key !== topology.key);
       this.#topologies.set(client, [...otherTopologies.slice(1 - topologiesMax), topology]);
     }
@@ -259,7 +259,9 @@ export class ClusterClients {
     for (let remaining = connectionCount; remaining > 0; remaining--) {
       const expectedConnection = { client, sinceMs: this.#server.wallNow() };
       this.#expectedConnections.add(expectedConnection);
-      this.#server.after(graceMs.afterTopology, () => this.#expectedConnections.delete(expectedConnection));
+      this.#server.after(retentionMs.afterTopology, () =>
+        this.#expectedConnections.delete(expectedConnection),
+      );
     }
   }
 
@@ -282,24 +284,24 @@ export class ClusterClients {
     return signals;
   }
 
-  #equalShares(up: readonly string[]): Topology {
+  #equalShareTopology(up: readonly string[]): Topology {
     const { members, node } = this.#server;
-    const ranges = slotRanges(members, (member) => up.includes(memberName(member))).filter((range) =>
+    const ranges = slotRanges(members, (member) => up.includes(firstWorkerId(member))).filter((range) =>
       range.node.ids.includes(node.id),
     );
     return { key: up.join(), filter: (slot) => ranges.some(({ from, to }) => from <= slot && slot <= to) };
   }
 
-  #partitionShares(up: readonly string[], primaries: readonly number[]): Topology {
+  #partitionTopology(up: readonly string[], primaries: readonly number[]): Topology {
     const { members, node } = this.#server;
     const self = members.find(({ ids }) => ids.includes(node.id));
-    const ownIndex = self === undefined ? -1 : up.indexOf(memberName(self));
-    const isLocal = primaries.map((index) => Number(index === ownIndex)).join('');
-    const slotsPerPartition = slotCount / isLocal.length;
-    return { key: isLocal, filter: (slot) => isLocal[Math.floor(slot / slotsPerPartition)] === '1' };
+    const ownIndex = self === undefined ? -1 : up.indexOf(firstWorkerId(self));
+    const localBits = primaries.map((index) => Number(index === ownIndex)).join('');
+    const slotsPerPartition = slotCount / localBits.length;
+    return { key: localBits, filter: (slot) => localBits[Math.floor(slot / slotsPerPartition)] === '1' };
   }
 }
 
-function memberName({ ids }: ClusterMember): string {
+function firstWorkerId({ ids }: ClusterMember): string {
   return ids[0] ?? '';
 }

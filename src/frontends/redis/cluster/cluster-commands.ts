@@ -23,7 +23,7 @@ import {
 import type { Session } from '../session.ts';
 import {
   choosePrimaries,
-  partitionRanges,
+  slotRangesByPrimary,
   slotRanges,
   type ClusterMember,
   type SlotRange,
@@ -131,7 +131,8 @@ class ClusterView {
       node.partitioner.name === 'redis-slots' && this.liveNodes.length > 0
         ? choosePrimaries(node.members.record.owners, this.liveNodes, (id) => liveNodeIds.has(id))
         : undefined;
-    this.slots = this.primaries === undefined ? slotRanges(members, isUp) : partitionRanges(this.primaries);
+    this.slots =
+      this.primaries === undefined ? slotRanges(members, isUp) : slotRangesByPrimary(this.primaries);
     this.nodes = members.map((member) => ({
       ...member,
       id: memberClusterId(member),

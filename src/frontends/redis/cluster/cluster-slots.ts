@@ -53,7 +53,7 @@ export function choosePrimaries(
 }
 
 /** The slot ranges of the partitions, in order. Adjacent partitions with the same node form one range. */
-export function partitionRanges<Node>(primaries: readonly Node[]): readonly SlotRange<Node>[] {
+export function slotRangesByPrimary<Node>(primaries: readonly Node[]): readonly SlotRange<Node>[] {
   const ranges: SlotRange<Node>[] = [];
   for (const [partition, node] of primaries.entries()) {
     const previous = ranges.at(-1)?.node === node ? ranges.pop() : undefined;

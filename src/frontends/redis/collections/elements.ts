@@ -4,7 +4,7 @@ import { estimateTreeBytes } from '../../../core/btree/tree-value.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { AnyCollection } from '../../values/collections/collection.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import {
   arrayReply,
   itemBytesMin,
@@ -16,11 +16,11 @@ import {
   type ReplyShape,
 } from '../protocol/reply.ts';
 
-const { clientOutputBytesMax: bytesMax } = clientLimits;
+const { clientOutputBytesMax: replyBytesMax } = clientLimits;
 /** The heap that an element takes in a JavaScript `Map` or `Set`, or in an array of objects, not counting its content. */
 const elementHeapBytes = 128;
 /** The size of a reply with fewer elements than this is not estimated. */
-const estimatedCountMin = 64;
+const elementsToEstimateMin = 64;
 
 /** Converts an argument to the string form that collections store, with one character per byte. */
 export function argToText(arg: Buffer | undefined): BinaryText {
@@ -51,7 +51,7 @@ export function lazyReply<Element, Shape extends ReplyShape>(
  */
 export function estimateReplyBytes(collection: AnyCollection, count = collection.size): number {
   checkReplyCount(count);
-  if (count < estimatedCountMin || collection.size === 0) return 0;
+  if (count < elementsToEstimateMin || collection.size === 0) return 0;
   return Math.ceil(
     Math.max(count * itemBytesMin, (estimateContentBytes(collection) * count) / collection.size),
   );
@@ -61,10 +61,10 @@ export function estimateReplyBytes(collection: AnyCollection, count = collection
  * Like `estimateReplyBytes`, for `count` random elements; a negative count allows repeats. Also reserves the heap for remembering which
  * elements have been chosen.
  */
-export function estimateSampleBytes(cell: KeyCell, collection: AnyCollection, count: number): number {
+export function estimateSampleBytes(handle: KeyHandle, collection: AnyCollection, count: number): number {
   const sampleSize = collection.size === 0 ? 0 : count < 0 ? -count : Math.min(count, collection.size);
   const bytes = estimateReplyBytes(collection, sampleSize);
-  if (count > 0 && bytes > 0) cell.operation.meter?.reserveScratch((sampleSize * elementHeapBytes) / 2);
+  if (count > 0 && bytes > 0) handle.operation.meter?.reserveScratch((sampleSize * elementHeapBytes) / 2);
   return bytes;
 }
 
@@ -79,10 +79,10 @@ function estimateContentBytes(collection: AnyCollection): number {
 }
 
 /** Reserves the heap for holding every element of these collections at once, as sorting or set algebra does. May abort the operation. */
-export function reserveElements(cell: KeyCell, collections: readonly AnyCollection[]): void {
+export function reserveElementHeap(handle: KeyHandle, collections: readonly AnyCollection[]): void {
   const estimateHeapBytes = (collection: AnyCollection): number =>
     collection.isLarge ? collection.size * elementHeapBytes + estimateContentBytes(collection) : 0;
-  cell.operation.meter?.reserveScratch(
+  handle.operation.meter?.reserveScratch(
     collections.reduce((sum, collection) => sum + estimateHeapBytes(collection), 0),
   );
 }
@@ -109,23 +109,23 @@ export function collectPopped(elements: Iterable<BinaryText>): BinaryText[] {
   let bytes = 0;
   for (const element of elements) {
     bytes += element.length + itemBytesMin;
-    if (bytes > bytesMax && popped.length > 0) throw replyTooLargeError();
+    if (bytes > replyBytesMax && popped.length > 0) throw replyTooLargeError();
     popped.push(element);
   }
   return popped;
 }
 
 /** Reserves the heap for `count` elements that a command pops, and for their replies. May abort the operation. */
-export function reservePopMemory(cell: KeyCell, collection: AnyCollection, count: number): void {
+export function reservePopMemory(handle: KeyHandle, collection: AnyCollection, count: number): void {
   const popCount = Math.min(count, collection.size);
   const bytes = estimateReplyBytes(collection, popCount);
   if (bytes > 0)
-    cell.operation.meter?.reserveScratch(Math.min(bytes, bytesMax) + popCount * elementHeapBytes);
+    handle.operation.meter?.reserveScratch(Math.min(bytes, replyBytesMax) + popCount * elementHeapBytes);
 }
 
 /** Throws `CommandError` if a reply with `count` elements would be too large even if every element were empty. */
 export function checkReplyCount(count: number): void {
-  if (count * itemBytesMin > bytesMax) throw replyTooLargeError();
+  if (count * itemBytesMin > replyBytesMax) throw replyTooLargeError();
 }
 
 /**
@@ -141,7 +141,7 @@ function mapWithinLimit<Element, Replies extends readonly Reply[]>(
   for (const element of elements) {
     const replies = toReplies(element);
     for (const reply of replies) bytes += measureReply(reply) + itemBytesMin;
-    if (bytes > bytesMax && items.length > 0) throw replyTooLargeError();
+    if (bytes > replyBytesMax && items.length > 0) throw replyTooLargeError();
     items.push(replies);
   }
   return items;

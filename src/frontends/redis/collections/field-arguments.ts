@@ -30,7 +30,7 @@ export function parseFieldArguments(
   { firstIndex = 2, optionGroups = [], hasValues = false, isExpire = false }: FieldSyntax = {},
 ): FieldArguments {
   const options = new Map<string, Buffer | undefined>();
-  const step = hasValues ? 2 : 1;
+  const argsPerField = hasValues ? 2 : 1;
   let fieldArgs: Args | undefined;
   for (let index = firstIndex; index < args.length; index++) {
     const option = toKeyword(args[index]);
@@ -39,8 +39,8 @@ export function parseFieldArguments(
       const count = Number(tryParseInt64(args[++index]) ?? 0);
       if (count < 1 && isExpire) throw new CommandError('ERR Parameter `numFields` should be greater than 0');
       if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
-      fieldArgs = args.slice(index + 1, (index += count * step) + 1);
-      if (fieldArgs.length < count * step) throw fieldCountError();
+      fieldArgs = args.slice(index + 1, (index += count * argsPerField) + 1);
+      if (fieldArgs.length < count * argsPerField) throw fieldCountError();
     } else if (optionGroup !== undefined && !(isExpire && options.size > 0)) {
       if (optionGroup.some((name) => options.has(name)))
         throw new CommandError(`ERR Only one of ${optionGroup.join(', ').toUpperCase()} can be specified`);
@@ -51,7 +51,7 @@ export function parseFieldArguments(
   }
   if (fieldArgs === undefined) throw missingFieldsError();
   const pickColumn = (offset: number): readonly BinaryText[] =>
-    fieldArgs.filter((_, index) => index % step === offset).map(argToText);
+    fieldArgs.filter((_, index) => index % argsPerField === offset).map(argToText);
   return { names: pickColumn(0), values: hasValues ? pickColumn(1) : [], options };
 }
 

@@ -15,7 +15,7 @@ import {
   type Args,
 } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { toArrayReply, elementReply } from './elements.ts';
@@ -71,7 +71,7 @@ function defineExpire(syntax: string, option: ExpiryOption, timeDescription: str
     `${syntax} [NX | XX | GT | LT] ${fieldList}`,
     'hash write fast 7.4.0',
     `Sets the expiry of fields ${timeDescription}. For each field, returns 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
-    { event: '', onKey: (cell, args) => expire(cell, args, option) },
+    { event: '', onKey: (handle, args) => expire(handle, args, option) },
   );
 }
 
@@ -84,27 +84,27 @@ function defineExpiryQuery(
     `${name} key ${fieldList}`,
     `hash readonly fast 7.4.0${name.endsWith('ttl') ? (' nondeterministic_output' as const) : ''}`,
     `${summary}; -1 if a field has no expiry, -2 if it is missing.`,
-    (cell, args) => {
+    (handle, args) => {
       const { names } = parseFieldArguments(args);
-      const hash = prefetchFields(cell, names);
+      const hash = prefetchFields(handle, names);
       return toArrayReply(names, (field) => {
         if (!hash.has(field)) return integerReply(resultCodes.missing);
         const atMs = hash.getFieldExpiry(field);
-        return integerReply(atMs === 0 ? resultCodes.noExpiry : toResult(atMs, cell.time));
+        return integerReply(atMs === 0 ? resultCodes.noExpiry : toResult(atMs, handle.time));
       });
     },
   );
 }
 
-function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
+function expire(handle: KeyHandle, args: Args, option: ExpiryOption): Reply {
   const { names, options } = parseFieldArguments(args, {
     firstIndex: 3,
     optionGroups: [['nx', 'xx', 'gt', 'lt']],
     isExpire: true,
   });
-  const atMs = parseExpiryTime(cell, args, option, args[2]);
-  const expiry = toNewExpiry(cell, atMs);
-  const hash = prefetchFields(cell, names);
+  const atMs = parseExpiryTime(handle, args, option, args[2]);
+  const expiry = toNewExpiry(handle, atMs);
+  const hash = prefetchFields(handle, names);
   const results = names.map((name) => {
     if (!hash.has(name)) return resultCodes.missing;
     // A field without an expiry is treated as having an infinite TTL.
@@ -120,45 +120,45 @@ function expire(cell: KeyCell, args: Args, option: ExpiryOption): Reply {
     applyExpiry(hash, name, expiry);
     return expiry === 'expired' ? resultCodes.deleted : resultCodes.set;
   });
-  if (results.some((result) => result > 0)) putExpiries(cell, hash, expiry);
+  if (results.some((result) => result > 0)) putExpiries(handle, hash, expiry);
   return arrayReply(results.map(integerReply));
 }
 
-function persist(cell: KeyCell, args: Args): Reply {
+function persist(handle: KeyHandle, args: Args): Reply {
   const { names } = parseFieldArguments(args);
-  const hash = prefetchFields(cell, names);
+  const hash = prefetchFields(handle, names);
   const results = names.map((name) => {
     if (!hash.has(name)) return resultCodes.missing;
     if (hash.getFieldExpiry(name) === 0) return resultCodes.noExpiry;
     hash.expireAt(name, 0);
     return resultCodes.set;
   });
-  if (results.includes(resultCodes.set)) cell.putExpiries(hash);
+  if (results.includes(resultCodes.set)) handle.putExpiries(hash);
   return arrayReply(results.map(integerReply));
 }
 
-function getAndExpire(cell: KeyCell, args: Args): Reply {
+function getAndExpire(handle: KeyHandle, args: Args): Reply {
   const { names, options } = parseFieldArguments(args, { optionGroups: [[...expiryOptions, 'persist']] });
-  const expiry = options.has('persist') ? 0 : parseExpiryOption(cell, args, options);
-  const hash = prefetchFields(cell, names);
+  const expiry = options.has('persist') ? 0 : parseExpiryOption(handle, args, options);
+  const hash = prefetchFields(handle, names);
   // Build the reply first: if it is too large, the call fails before anything changes.
   const reply = toArrayReply(names, (name) => elementReply(hash.get(name)));
   if (expiry === undefined) return reply;
   const changedNames = names.filter((name) => hash.has(name) && hash.getFieldExpiry(name) !== expiry);
   for (const name of changedNames) applyExpiry(hash, name, expiry);
-  if (changedNames.length > 0) putExpiries(cell, hash, expiry);
+  if (changedNames.length > 0) putExpiries(handle, hash, expiry);
   return reply;
 }
 
-function setAndExpire(cell: KeyCell, args: Args): Reply {
+function setAndExpire(handle: KeyHandle, args: Args): Reply {
   const optionGroups = [
     ['nx', 'xx'],
     ['fnx', 'fxx'],
     [...expiryOptions, 'keepttl'],
   ];
   const { names, values, options } = parseFieldArguments(args, { optionGroups, hasValues: true });
-  const expiry = parseExpiryOption(cell, args, options);
-  const hash = prefetchFields(cell, names);
+  const expiry = parseExpiryOption(handle, args, options);
+  const hash = prefetchFields(handle, names);
   const isRefused =
     options.has(hash.size > 0 ? 'nx' : 'xx') ||
     names.some((name) => options.has(hash.has(name) ? 'fnx' : 'fxx'));
@@ -168,23 +168,23 @@ function setAndExpire(cell: KeyCell, args: Args): Reply {
     else hash.set(name, values[index] ?? '');
     if (expiry !== undefined) applyExpiry(hash, name, expiry);
   }
-  cell.put(hash);
-  emitEvents(cell, hash, ['hset', ...(expiry === undefined ? [] : [expiryEventName(expiry)])]);
+  handle.put(hash);
+  emitEvents(handle, hash, ['hset', ...(expiry === undefined ? [] : [expiryEventName(expiry)])]);
   return integerReply(1);
 }
 
 /** The expiry given by `EX`, `PX`, `EXAT` or `PXAT`; undefined if none of these options is present. */
 function parseExpiryOption(
-  cell: KeyCell,
+  handle: KeyHandle,
   args: Args,
   options: FieldArguments['options'],
 ): NewExpiry | undefined {
   const option = [...options.keys()].find(isExpiryOption);
-  return option && toNewExpiry(cell, parseExpiryTime(cell, args, option, options.get(option)));
+  return option && toNewExpiry(handle, parseExpiryTime(handle, args, option, options.get(option)));
 }
 
 function parseExpiryTime(
-  { time }: KeyCell,
+  { time }: KeyHandle,
   [command]: Args,
   option: ExpiryOption,
   amount: Buffer | undefined,
@@ -197,9 +197,9 @@ function parseExpiryTime(
  * Converts an expiry time to a `NewExpiry`. Throws if too few clocks confirm that the time has passed, or if the cluster can't store field
  * expiries yet. Call it before making any change.
  */
-function toNewExpiry(cell: KeyCell, atMs: number): NewExpiry {
-  if (hasPassed(atMs, cell.time)) return 'expired';
-  cell.checkFieldExpiry();
+function toNewExpiry(handle: KeyHandle, atMs: number): NewExpiry {
+  if (hasPassed(atMs, handle.time)) return 'expired';
+  handle.checkFieldExpiry();
   return atMs;
 }
 
@@ -212,11 +212,11 @@ function expiryEventName(expiry: NewExpiry): string {
   return expiry === 'expired' ? 'hdel' : expiry === 0 ? 'hpersist' : 'hexpire';
 }
 
-function putExpiries(cell: KeyCell, hash: Hash, expiry: NewExpiry): void {
-  cell.putExpiries(hash);
-  emitEvents(cell, hash, [expiryEventName(expiry)]);
+function putExpiries(handle: KeyHandle, hash: Hash, expiry: NewExpiry): void {
+  handle.putExpiries(hash);
+  emitEvents(handle, hash, [expiryEventName(expiry)]);
 }
 
-function emitEvents(cell: KeyCell, hash: Hash, events: readonly string[]): void {
-  cell.events.push(...events, ...(hash.size === 0 ? ['del'] : []));
+function emitEvents(handle: KeyHandle, hash: Hash, events: readonly string[]): void {
+  handle.events.push(...events, ...(hash.size === 0 ? ['del'] : []));
 }

@@ -5,7 +5,7 @@ import { Hash } from '../../values/collections/hash.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { addFloats, addIntegers, parseDouble, parseInt64 } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, estimateReplyBytes, estimateSampleBytes, lazyReply, argToText } from './elements.ts';
@@ -24,7 +24,7 @@ export const hashCommands: readonly Command[] = [
     {
       isIdempotent: () => true,
       elements: { argsPerElement: 2 },
-      onKey: (cell, args) => integerReply(setFields(cell, args)),
+      onKey: (handle, args) => integerReply(setFields(handle, args)),
     },
   ),
   defineCommand(
@@ -35,8 +35,8 @@ export const hashCommands: readonly Command[] = [
       event: 'hset',
       isIdempotent: () => true,
       elements: { argsPerElement: 2 },
-      onKey: (cell, args) => {
-        setFields(cell, args);
+      onKey: (handle, args) => {
+        setFields(handle, args);
         return okReply;
       },
     },
@@ -47,19 +47,23 @@ export const hashCommands: readonly Command[] = [
     'Sets a field only if it does not exist.',
     {
       event: 'hset',
-      onKey: (cell, args) => integerReply(getHash(cell).has(argToText(args[2])) ? 0 : setFields(cell, args)),
+      onKey: (handle, args) =>
+        integerReply(getHash(handle).has(argToText(args[2])) ? 0 : setFields(handle, args)),
     },
   ),
-  defineCommand('hget key field', 'hash readonly fast 2.0.0', 'Returns the value of a field.', (cell, args) =>
-    elementReply(getHash(cell).get(argToText(args[2]))),
+  defineCommand(
+    'hget key field',
+    'hash readonly fast 2.0.0',
+    'Returns the value of a field.',
+    (handle, args) => elementReply(getHash(handle).get(argToText(args[2]))),
   ),
   defineCommand(
     'hmget key field [field ...]',
     'hash readonly fast 2.0.0',
     'Returns the values of several fields.',
-    (cell, args) => {
+    (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const fields = prefetchFields(cell, names);
+      const fields = prefetchFields(handle, names);
       return lazyReply('array', names, (name) => elementReply(fields.get(name)));
     },
   ),
@@ -69,7 +73,7 @@ export const hashCommands: readonly Command[] = [
     'Returns all fields and their values.',
     {
       slowHint: fullReadHint,
-      onKey: (cell) => lazyReply('map', getHash(cell), toReplyPair, estimateReplyBytes(getHash(cell))),
+      onKey: (handle) => lazyReply('map', getHash(handle), toReplyPair, estimateReplyBytes(getHash(handle))),
     },
   ),
   defineCommand(
@@ -78,8 +82,8 @@ export const hashCommands: readonly Command[] = [
     'Returns all field names.',
     {
       slowHint: fullReadHint,
-      onKey: (cell) =>
-        lazyReply('array', getHash(cell).keys(), elementReply, estimateReplyBytes(getHash(cell))),
+      onKey: (handle) =>
+        lazyReply('array', getHash(handle).keys(), elementReply, estimateReplyBytes(getHash(handle))),
     },
   ),
   defineCommand(
@@ -88,12 +92,12 @@ export const hashCommands: readonly Command[] = [
     'Returns the values of all fields.',
     {
       slowHint: fullReadHint,
-      onKey: (cell) =>
+      onKey: (handle) =>
         lazyReply(
           'array',
-          getHash(cell),
+          getHash(handle),
           ([, value]) => elementReply(value),
-          estimateReplyBytes(getHash(cell)),
+          estimateReplyBytes(getHash(handle)),
         ),
     },
   ),
@@ -104,11 +108,11 @@ export const hashCommands: readonly Command[] = [
     {
       isIdempotent: () => true,
       elements: { argsPerElement: 1 },
-      onKey: (cell, args) => {
+      onKey: (handle, args) => {
         const names = args.slice(2).map(argToText);
-        const fields = prefetchFields(cell, names);
+        const fields = prefetchFields(handle, names);
         const deletedCount = names.filter((name) => fields.delete(name)).length;
-        if (deletedCount > 0) cell.put(fields);
+        if (deletedCount > 0) handle.put(fields);
         return integerReply(deletedCount);
       },
     },
@@ -123,16 +127,16 @@ export const hashCommands: readonly Command[] = [
     'hexists key field',
     'hash readonly fast 2.0.0',
     'Returns 1 if a field exists, and 0 otherwise.',
-    (cell, args) => integerReply(getHash(cell).has(argToText(args[2])) ? 1 : 0),
+    (handle, args) => integerReply(getHash(handle).has(argToText(args[2])) ? 1 : 0),
   ),
-  defineCommand('hlen key', 'hash readonly fast 2.0.0', 'Returns the number of fields.', (cell) =>
-    integerReply(getHash(cell).size),
+  defineCommand('hlen key', 'hash readonly fast 2.0.0', 'Returns the number of fields.', (handle) =>
+    integerReply(getHash(handle).size),
   ),
   defineCommand(
     'hstrlen key field',
     'hash readonly fast 3.2.0',
     'Returns the length of the value of a field.',
-    (cell, args) => integerReply(getHash(cell).get(argToText(args[2]))?.length ?? 0),
+    (handle, args) => integerReply(getHash(handle).get(argToText(args[2]))?.length ?? 0),
   ),
   defineCommand(
     'hincrby key field increment',
@@ -156,22 +160,22 @@ export const hashCommands: readonly Command[] = [
     'hscan key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     'hash readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching fields with their values. A small hash is returned whole.',
-    (cell, args) => {
+    (handle, args) => {
       parseElementCursor(args);
-      const hash = cell.as('hash');
+      const hash = handle.as('hash');
       return hash === undefined ? emptyScanReply : scanReply(args, hash);
     },
   ),
 ];
 
 /** Returns the key's hash, or an empty hash if the key does not exist. */
-function getHash(cell: KeyCell): Hash {
-  return cell.as('hash') ?? new Hash();
+function getHash(handle: KeyHandle): Hash {
+  return handle.as('hash') ?? new Hash();
 }
 
 /** Like `getHash`, but also prefetches the named fields. For a large hash, their B+tree pages are fetched in one batch. */
-export function prefetchFields(cell: KeyCell, names: readonly BinaryText[]): Hash {
-  const fields = getHash(cell);
+export function prefetchFields(handle: KeyHandle, names: readonly BinaryText[]): Hash {
+  const fields = getHash(handle);
   fields.prefetch(names);
   return fields;
 }
@@ -181,61 +185,62 @@ function toReplyPair([field, value]: readonly [BinaryText, BinaryText]): readonl
 }
 
 /** Sets fields; returns how many are new. */
-function setFields(cell: KeyCell, args: Args): number {
+function setFields(handle: KeyHandle, args: Args): number {
   if (args.length % 2 !== 0) throw arityError(toKeyword(args[0]));
   const fields = prefetchFields(
-    cell,
+    handle,
     args.filter((_, index) => index >= 2 && index % 2 === 0).map(argToText),
   );
   const sizeBefore = fields.size;
   for (let index = 2; index < args.length; index += 2) {
     fields.set(argToText(args[index]), argToText(args[index + 1]));
   }
-  cell.put(fields);
+  handle.put(fields);
   return fields.size - sizeBefore;
 }
 
-function getAndDelete(cell: KeyCell, args: Args): Reply {
+function getAndDelete(handle: KeyHandle, args: Args): Reply {
   const { names } = parseFieldArguments(args);
-  const fields = prefetchFields(cell, names);
+  const fields = prefetchFields(handle, names);
   const sizeBefore = fields.size;
   const values = names.map((name) => {
     const value = fields.get(name);
     fields.delete(name);
     return elementReply(value);
   });
-  if (fields.size < sizeBefore) cell.put(fields);
+  if (fields.size < sizeBefore) handle.put(fields);
   return arrayReply(values);
 }
 
-function incrementInteger(cell: KeyCell, args: Args): Reply {
+function incrementInteger(handle: KeyHandle, args: Args): Reply {
   const increment = parseInt64(args[3]);
-  const fields = getHash(cell);
+  const fields = getHash(handle);
   const field = argToText(args[2]);
   const current = fields.get(field);
   const number = current === undefined ? 0 : tryParseInt64(Buffer.from(current, 'latin1'));
   if (number === undefined) throw new CommandError('ERR hash value is not an integer');
   const sum = addIntegers(number, increment);
-  cell.put(fields.update(field, String(sum)));
+  handle.put(fields.update(field, String(sum)));
   return integerReply(sum);
 }
 
-function incrementFloat(cell: KeyCell, args: Args): Reply {
+function incrementFloat(handle: KeyHandle, args: Args): Reply {
   if (!Number.isFinite(parseDouble(args[3]))) throw new CommandError('ERR value is NaN or Infinity');
-  const fields = getHash(cell);
+  const fields = getHash(handle);
   const field = argToText(args[2]);
   const current = Buffer.from(fields.get(field) ?? '0', 'latin1');
   const sum = addFloats(current, args[3] ?? current, 'hash value is not a float');
-  cell.put(fields.update(field, sum));
+  handle.put(fields.update(field, sum));
   return elementReply(sum);
 }
 
-function randomFields(cell: KeyCell, args: Args): Reply {
+function randomFields(handle: KeyHandle, args: Args): Reply {
   const { count, withValues } = parseRandomRequest(args, 'withvalues');
-  const fields = getHash(cell).elements;
-  if (count === undefined) return fields.length === 0 ? nullReply : elementReply(pickRandom(cell, fields)[0]);
-  const sample = sampleRandom(cell, fields, count);
-  const expectedBytes = estimateSampleBytes(cell, getHash(cell), count);
+  const fields = getHash(handle).elements;
+  if (count === undefined)
+    return fields.length === 0 ? nullReply : elementReply(pickRandom(handle, fields)[0]);
+  const sample = sampleRandom(handle, fields, count);
+  const expectedBytes = estimateSampleBytes(handle, getHash(handle), count);
   if (withValues) return lazyReply('pairs', sample, toReplyPair, expectedBytes);
   return lazyReply('array', sample, ([field]) => elementReply(field), expectedBytes);
 }

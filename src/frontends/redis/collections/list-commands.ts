@@ -4,7 +4,7 @@ import type { BinaryText } from '../../values/text-codec.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, estimateReplyBytes, lazyReply, argToText } from './elements.ts';
@@ -16,13 +16,13 @@ export const listCommands: readonly Command[] = [
     'lpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
     'Prepends elements to a list, one after the other. Returns the length of the list.',
-    { elements: { argsPerElement: 1 }, onKey: (cell, args) => push(cell, args, 'head') },
+    { elements: { argsPerElement: 1 }, onKey: (handle, args) => push(handle, args, 'head') },
   ),
   defineCommand(
     'rpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
     'Appends elements to a list. Returns the length of the list.',
-    { elements: { argsPerElement: 1 }, onKey: (cell, args) => push(cell, args, 'tail') },
+    { elements: { argsPerElement: 1 }, onKey: (handle, args) => push(handle, args, 'tail') },
   ),
   defineCommand(
     'lpushx key element [element ...]',
@@ -30,7 +30,8 @@ export const listCommands: readonly Command[] = [
     'Like LPUSH, but only if the list exists.',
     {
       event: 'lpush',
-      onKey: (cell, args) => (cell.as('list') === undefined ? integerReply(0) : push(cell, args, 'head')),
+      onKey: (handle, args) =>
+        handle.as('list') === undefined ? integerReply(0) : push(handle, args, 'head'),
     },
   ),
   defineCommand(
@@ -39,23 +40,24 @@ export const listCommands: readonly Command[] = [
     'Like RPUSH, but only if the list exists.',
     {
       event: 'rpush',
-      onKey: (cell, args) => (cell.as('list') === undefined ? integerReply(0) : push(cell, args, 'tail')),
+      onKey: (handle, args) =>
+        handle.as('list') === undefined ? integerReply(0) : push(handle, args, 'tail'),
     },
   ),
   defineCommand(
     'lpop key [count]',
     'list write fast 1.0.0',
     'Removes and returns the first element, or the first `count` elements.',
-    (cell, args) => pop(cell, args, 'head'),
+    (handle, args) => pop(handle, args, 'head'),
   ),
   defineCommand(
     'rpop key [count]',
     'list write fast 1.0.0',
     'Removes and returns the last element, or the last `count` elements.',
-    (cell, args) => pop(cell, args, 'tail'),
+    (handle, args) => pop(handle, args, 'tail'),
   ),
-  defineCommand('llen key', 'list readonly fast 1.0.0', 'Returns the length of a list.', (cell) =>
-    integerReply(getList(cell).size),
+  defineCommand('llen key', 'list readonly fast 1.0.0', 'Returns the length of a list.', (handle) =>
+    integerReply(getList(handle).size),
   ),
   defineCommand(
     'lrange key start stop',
@@ -63,9 +65,9 @@ export const listCommands: readonly Command[] = [
     'Returns the elements in a range of indexes.',
     {
       slowHint: 'The command reads many elements. Request a smaller range',
-      onKey: (cell, args) => {
+      onKey: (handle, args) => {
         const bounds = parseBounds(args[2], args[3]);
-        const items = getList(cell);
+        const items = getList(handle);
         const range = toIndexRange(bounds, items.size);
         return lazyReply(
           'array',
@@ -80,8 +82,8 @@ export const listCommands: readonly Command[] = [
     'lindex key index',
     'list readonly 1.0.0',
     'Returns the element at an index.',
-    (cell, args) => {
-      const items = cell.as('list');
+    (handle, args) => {
+      const items = handle.as('list');
       return items === undefined ? nullReply : elementReply(items.at(parseInteger(args[2])));
     },
   ),
@@ -89,7 +91,7 @@ export const listCommands: readonly Command[] = [
     'lset key index element',
     'list write 1.0.0 denyoom',
     'Replaces the element at an index.',
-    replace,
+    setItemAt,
   ),
   defineCommand(
     'linsert key <BEFORE | AFTER> pivot element',
@@ -107,12 +109,12 @@ export const listCommands: readonly Command[] = [
     'ltrim key start stop',
     'list write 1.0.0',
     'Removes the elements outside a range of indexes.',
-    (cell, args) => {
+    (handle, args) => {
       const bounds = parseBounds(args[2], args[3]);
-      const items = getList(cell);
+      const items = getList(handle);
       const { start, end } = toIndexRange(bounds, items.size);
-      if (end < items.size) replaceItems(cell, { start: end, end: items.size });
-      if (start > 0) replaceItems(cell, { start: 0, end: start });
+      if (end < items.size) replaceItems(handle, { start: end, end: items.size });
+      if (start > 0) replaceItems(handle, { start: 0, end: start });
       return okReply;
     },
   ),
@@ -124,51 +126,51 @@ export const listCommands: readonly Command[] = [
   ),
 ];
 
-function push(cell: KeyCell, args: Args, end: ListEnd): Reply {
-  return integerReply(pushItems(cell, args.slice(2).map(argToText), end));
+function push(handle: KeyHandle, args: Args, end: ListEnd): Reply {
+  return integerReply(pushItems(handle, args.slice(2).map(argToText), end));
 }
 
-function pop(cell: KeyCell, args: Args, end: ListEnd): Reply {
+function pop(handle: KeyHandle, args: Args, end: ListEnd): Reply {
   if (args.length > 3) throw arityError(toKeyword(args[0]));
   const count = args.length === 3 ? parseCount(args[2]) : undefined;
-  const popped = popListItems(cell, count ?? 1, end);
+  const popped = popListItems(handle, count ?? 1, end);
   if (popped === undefined) return count === undefined ? nullReply : { kind: 'null-array' };
   return count === undefined ? elementReply(popped[0]) : lazyReply('array', popped, elementReply);
 }
 
-function replace(cell: KeyCell, args: Args): Reply {
-  const items = cell.as('list');
+function setItemAt(handle: KeyHandle, args: Args): Reply {
+  const items = handle.as('list');
   if (items === undefined) throw new CommandError('ERR no such key');
   const index = parseInteger(args[2]);
   const position = index < 0 ? items.size + index : index;
   if (position < 0 || position >= items.size) throw new CommandError('ERR index out of range');
-  replaceItems(cell, { start: position, end: position + 1 }, [argToText(args[3])]);
+  replaceItems(handle, { start: position, end: position + 1 }, [argToText(args[3])]);
   return okReply;
 }
 
-function insert(cell: KeyCell, args: Args): Reply {
+function insert(handle: KeyHandle, args: Args): Reply {
   const side = toKeyword(args[2]);
   if (side !== 'before' && side !== 'after') throw syntaxError();
-  const items = cell.as('list');
+  const items = handle.as('list');
   if (items === undefined) return integerReply(0);
-  const [pivot] = findPositions(items, argToText(args[3]), 1);
-  if (pivot === undefined) return integerReply(-1);
-  const position = side === 'before' ? pivot : pivot + 1;
-  return integerReply(replaceItems(cell, { start: position, end: position }, [argToText(args[4])]));
+  const [pivotIndex] = findPositions(items, argToText(args[3]), 1);
+  if (pivotIndex === undefined) return integerReply(-1);
+  const position = side === 'before' ? pivotIndex : pivotIndex + 1;
+  return integerReply(replaceItems(handle, { start: position, end: position }, [argToText(args[4])]));
 }
 
-function removeMatches(cell: KeyCell, args: Args): Reply {
+function removeMatches(handle: KeyHandle, args: Args): Reply {
   const count = parseInteger(args[2]);
-  const items = getList(cell);
+  const items = getList(handle);
   const matches = findPositions(items, argToText(args[3]));
   const removedPositions =
     count < 0 ? matches.slice(count) : matches.slice(0, count === 0 ? undefined : count);
   for (const position of removedPositions.toReversed())
-    replaceItems(cell, { start: position, end: position + 1 });
+    replaceItems(handle, { start: position, end: position + 1 });
   return integerReply(removedPositions.length);
 }
 
-function findMatches(cell: KeyCell, args: Args): Reply {
+function findMatches(handle: KeyHandle, args: Args): Reply {
   let [rank, count, maxLength]: [number, number | undefined, number] = [1, undefined, 0];
   for (let index = 3; index < args.length; index += 2) {
     const [option, value] = [toKeyword(args[index]), args[index + 1]];
@@ -178,7 +180,7 @@ function findMatches(cell: KeyCell, args: Args): Reply {
     else if (option === 'maxlen') maxLength = parseCount(value, "MAXLEN can't be negative");
     else throw syntaxError();
   }
-  const items = getList(cell);
+  const items = getList(handle);
   const scanLength = maxLength === 0 ? items.size : Math.min(maxLength, items.size);
   const isReverse = rank < 0;
   const start = isReverse ? items.size - scanLength : 0;

@@ -4,38 +4,46 @@ import type { BinaryText } from '../../values/text-codec.ts';
 import { List } from '../../values/collections/list.ts';
 import { reservePopMemory, collectPopped } from './elements.ts';
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 
 export type ListEnd = 'head' | 'tail';
 
 /** Returns the key's list, or an empty list if the key does not exist. */
-export function getList(cell: KeyCell): List {
-  return cell.as('list') ?? new List();
+export function getList(handle: KeyHandle): List {
+  return handle.as('list') ?? new List();
 }
 
 /** Replaces a range of a list with `newItems`; returns the new length. */
-export function replaceItems(cell: KeyCell, range: TreeRange, newItems: readonly BinaryText[] = []): number {
-  const items = getList(cell);
+export function replaceItems(
+  handle: KeyHandle,
+  range: TreeRange,
+  newItems: readonly BinaryText[] = [],
+): number {
+  const items = getList(handle);
   items.replace(range, newItems);
-  cell.put(items);
+  handle.put(items);
   return items.size;
 }
 
 /** Pushes items at one end, one after the other; returns the new length. */
-export function pushItems(cell: KeyCell, newItems: readonly BinaryText[], end: ListEnd): number {
-  const index = end === 'head' ? 0 : getList(cell).size;
-  return replaceItems(cell, { start: index, end: index }, end === 'head' ? newItems.toReversed() : newItems);
+export function pushItems(handle: KeyHandle, newItems: readonly BinaryText[], end: ListEnd): number {
+  const index = end === 'head' ? 0 : getList(handle).size;
+  return replaceItems(
+    handle,
+    { start: index, end: index },
+    end === 'head' ? newItems.toReversed() : newItems,
+  );
 }
 
 /** Pops items from one end, and returns them in the order of removal; undefined if the list does not exist. */
-export function popListItems(cell: KeyCell, count: number, end: ListEnd): BinaryText[] | undefined {
-  const items = cell.as('list');
+export function popListItems(handle: KeyHandle, count: number, end: ListEnd): BinaryText[] | undefined {
+  const items = handle.as('list');
   if (items === undefined) return undefined;
   const { size } = items;
   const popCount = Math.min(count, size);
   const range = end === 'head' ? { start: 0, end: popCount } : { start: size - popCount, end: size };
-  reservePopMemory(cell, items, popCount);
+  reservePopMemory(handle, items, popCount);
   const popped = collectPopped(items.walk(range));
-  if (popCount > 0) replaceItems(cell, range);
+  if (popCount > 0) replaceItems(handle, range);
   return end === 'head' ? popped : popped.reverse();
 }

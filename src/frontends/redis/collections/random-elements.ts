@@ -2,7 +2,7 @@
 
 import type { Indexable } from '../../values/collections/collection.ts';
 import { syntaxError, toKeyword, type Args } from '../command/command-args.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { checkReplyCount } from './elements.ts';
 import { parseSignedCount } from './positions.ts';
@@ -27,20 +27,20 @@ export function parseRandomRequest(args: Args, option: 'withvalues' | 'withscore
 }
 
 /** Returns one random element. The collection must not be empty. */
-export function pickRandom<Element>(cell: KeyCell, elements: Indexable<Element>): Element {
-  return elements.at(Math.floor(cell.random() * elements.length)) as Element;
+export function pickRandom<Element>(handle: KeyHandle, elements: Indexable<Element>): Element {
+  return elements.at(Math.floor(handle.random() * elements.length)) as Element;
 }
 
 /** Yields up to `count` distinct random elements. For a negative count, yields exactly `-count` elements, which may repeat. */
 export function* sampleRandom<Element>(
-  cell: KeyCell,
+  handle: KeyHandle,
   elements: Indexable<Element>,
   count: number,
 ): Generator<Element, void> {
   if (elements.length === 0) return;
   if (count < 0) {
     checkReplyCount(-count);
-    for (let remaining = -count; remaining > 0; remaining--) yield pickRandom(cell, elements);
+    for (let remaining = -count; remaining > 0; remaining--) yield pickRandom(handle, elements);
     return;
   }
   const selectsAll = count >= elements.length;
@@ -49,7 +49,7 @@ export function* sampleRandom<Element>(
   for (let pickedCount = 0; pickedCount < Math.min(count, elements.length); pickedCount++) {
     const index = selectsAll
       ? pickedCount
-      : pickedCount + Math.floor(cell.random() * (elements.length - pickedCount));
+      : pickedCount + Math.floor(handle.random() * (elements.length - pickedCount));
     yield elements.at(swaps.get(index) ?? index) as Element;
     swaps.set(index, swaps.get(pickedCount) ?? pickedCount);
   }

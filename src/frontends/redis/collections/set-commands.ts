@@ -5,7 +5,7 @@ import { MemberSet } from '../../values/collections/member-set.ts';
 import type { Command } from '../command/command.ts';
 import { syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import {
   elementReply,
@@ -28,12 +28,12 @@ export const setCommands: readonly Command[] = [
     {
       isIdempotent: () => true,
       elements: { argsPerElement: 1 },
-      onKey: (cell, args) => {
+      onKey: (handle, args) => {
         const names = args.slice(2).map(argToText);
-        const members = prefetchMembers(cell, names);
+        const members = prefetchMembers(handle, names);
         const sizeBefore = members.size;
         for (const member of names) members.add(member);
-        if (members.size > sizeBefore) cell.put(members);
+        if (members.size > sizeBefore) handle.put(members);
         return integerReply(members.size - sizeBefore);
       },
     },
@@ -45,13 +45,13 @@ export const setCommands: readonly Command[] = [
     {
       isIdempotent: () => true,
       elements: { argsPerElement: 1 },
-      onKey: (cell, args) => integerReply(remove(cell, args.slice(2).map(argToText))),
+      onKey: (handle, args) => integerReply(remove(handle, args.slice(2).map(argToText))),
     },
   ),
   defineCommand('smembers key', 'set readonly 1.0.0 nondeterministic_output_order', 'Returns all members.', {
     slowHint: 'The command reads the whole set. Use SSCAN to read it incrementally',
-    onKey: (cell) => {
-      const members = getSet(cell);
+    onKey: (handle) => {
+      const members = getSet(handle);
       return lazyReply('set', members.keys(), elementReply, estimateReplyBytes(members));
     },
   }),
@@ -59,20 +59,20 @@ export const setCommands: readonly Command[] = [
     'sismember key member',
     'set readonly fast 1.0.0',
     'Returns 1 if a member is in the set, and 0 otherwise.',
-    (cell, args) => integerReply(getSet(cell).has(argToText(args[2])) ? 1 : 0),
+    (handle, args) => integerReply(getSet(handle).has(argToText(args[2])) ? 1 : 0),
   ),
   defineCommand(
     'smismember key member [member ...]',
     'set readonly fast 6.2.0',
     'For each member, returns 1 if it is in the set, and 0 otherwise.',
-    (cell, args) => {
+    (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const members = prefetchMembers(cell, names);
+      const members = prefetchMembers(handle, names);
       return lazyReply('array', names, (name) => integerReply(members.has(name) ? 1 : 0));
     },
   ),
-  defineCommand('scard key', 'set readonly fast 1.0.0', 'Returns the number of members.', (cell) =>
-    integerReply(getSet(cell).size),
+  defineCommand('scard key', 'set readonly fast 1.0.0', 'Returns the number of members.', (handle) =>
+    integerReply(getSet(handle).size),
   ),
   defineCommand(
     'spop key [count]',
@@ -90,57 +90,58 @@ export const setCommands: readonly Command[] = [
     'sscan key cursor [MATCH pattern] [COUNT count]',
     'set readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching members. A small set of integers is returned whole.',
-    (cell, args) => {
+    (handle, args) => {
       parseElementCursor(args);
-      const set = cell.as('set');
+      const set = handle.as('set');
       return set === undefined ? emptyScanReply : scanReply(args, set);
     },
   ),
 ];
 
 /** Returns the key's set, or an empty set if the key does not exist. */
-export function getSet(cell: KeyCell): MemberSet {
-  return cell.as('set') ?? new MemberSet();
+export function getSet(handle: KeyHandle): MemberSet {
+  return handle.as('set') ?? new MemberSet();
 }
 
 /** Like `getSet`, but also prefetches the named members. For a large set, their B+tree pages are fetched in one batch. */
-function prefetchMembers(cell: KeyCell, names: readonly BinaryText[]): MemberSet {
-  const members = getSet(cell);
+function prefetchMembers(handle: KeyHandle, names: readonly BinaryText[]): MemberSet {
+  const members = getSet(handle);
   members.prefetch(names);
   return members;
 }
 
 /** Removes members; returns how many existed. */
-function remove(cell: KeyCell, names: readonly BinaryText[]): number {
-  const members = prefetchMembers(cell, names);
+function remove(handle: KeyHandle, names: readonly BinaryText[]): number {
+  const members = prefetchMembers(handle, names);
   const removedCount = names.filter((name) => members.delete(name)).length;
-  if (removedCount > 0) cell.put(members);
+  if (removedCount > 0) handle.put(members);
   return removedCount;
 }
 
-function popMembers(cell: KeyCell, args: Args): Reply {
+function popMembers(handle: KeyHandle, args: Args): Reply {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 3 ? parseCount(args[2]) : undefined;
-  const members = getSet(cell).elements;
+  const members = getSet(handle).elements;
   if (count === undefined && members.length === 0) return nullReply;
-  reservePopMemory(cell, getSet(cell), count ?? 1);
-  const popped = count === undefined ? [pickRandom(cell, members)] : [...sampleRandom(cell, members, count)];
+  reservePopMemory(handle, getSet(handle), count ?? 1);
+  const popped =
+    count === undefined ? [pickRandom(handle, members)] : [...sampleRandom(handle, members, count)];
   const names = collectPopped(popped.map(([member]) => member));
-  remove(cell, names);
+  remove(handle, names);
   return count === undefined ? elementReply(names[0]) : lazyReply('set', names, elementReply);
 }
 
-function randomMembers(cell: KeyCell, args: Args): Reply {
+function randomMembers(handle: KeyHandle, args: Args): Reply {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 3 ? parseSignedCount(args[2]) : undefined;
-  const set = getSet(cell);
+  const set = getSet(handle);
   const members = set.elements;
   if (count === undefined)
-    return members.length === 0 ? nullReply : elementReply(pickRandom(cell, members)[0]);
+    return members.length === 0 ? nullReply : elementReply(pickRandom(handle, members)[0]);
   return lazyReply(
     'array',
-    sampleRandom(cell, members, count),
+    sampleRandom(handle, members, count),
     ([member]) => elementReply(member),
-    estimateSampleBytes(cell, set, count),
+    estimateSampleBytes(handle, set, count),
   );
 }

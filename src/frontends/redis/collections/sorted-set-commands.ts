@@ -4,7 +4,7 @@ import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, estimateSampleBytes, lazyReply, toPairsReply, argToText } from './elements.ts';
@@ -22,7 +22,7 @@ import {
 } from './sorted-set.ts';
 import { sortedSetRangeCommands } from './sorted-set-range-commands.ts';
 
-const addOptions: ReadonlySet<string> = new Set(['nx', 'xx', 'gt', 'lt', 'ch', 'incr']);
+const zaddOptions: ReadonlySet<string> = new Set(['nx', 'xx', 'gt', 'lt', 'ch', 'incr']);
 
 export const sortedSetCommands: readonly Command[] = [
   defineCommand(
@@ -30,16 +30,16 @@ export const sortedSetCommands: readonly Command[] = [
     'sorted-set write fast 1.2.0 denyoom',
     'Adds members to a sorted set, or updates their scores. Returns the number of new members. With CH, also counts updated members.',
     {
-      isIdempotent: (args) => !addOptions.has(toKeyword(args[2])),
-      elements: { argsPerElement: 2, findFirst: findFirstScore, check: (score) => parseDouble(score) },
-      onKey: (cell, args) => add(cell, args, { isIncrement: false }),
+      isIdempotent: (args) => !zaddOptions.has(toKeyword(args[2])),
+      elements: { argsPerElement: 2, findStartIndex: findScoreIndex, check: (score) => parseDouble(score) },
+      onKey: (handle, args) => add(handle, args, { isIncrement: false }),
     },
   ),
   defineCommand(
     'zincrby key increment member',
     'sorted-set write fast 1.2.0 denyoom',
     'Increments the score of a member.',
-    { event: 'zincr', onKey: (cell, args) => add(cell, args, { isIncrement: true }) },
+    { event: 'zincr', onKey: (handle, args) => add(handle, args, { isIncrement: true }) },
   ),
   defineCommand(
     'zrem key member [member ...]',
@@ -48,25 +48,25 @@ export const sortedSetCommands: readonly Command[] = [
     {
       isIdempotent: () => true,
       elements: { argsPerElement: 1 },
-      onKey: (cell, args) => integerReply(removeMembers(cell, args.slice(2).map(argToText))),
+      onKey: (handle, args) => integerReply(removeMembers(handle, args.slice(2).map(argToText))),
     },
   ),
-  defineCommand('zcard key', 'sorted-set readonly fast 1.2.0', 'Returns the number of members.', (cell) =>
-    integerReply(getSortedSet(cell).size),
+  defineCommand('zcard key', 'sorted-set readonly fast 1.2.0', 'Returns the number of members.', (handle) =>
+    integerReply(getSortedSet(handle).size),
   ),
   defineCommand(
     'zscore key member',
     'sorted-set readonly fast 1.2.0',
     'Returns the score of a member.',
-    (cell, args) => scoreReply(getSortedSet(cell).get(argToText(args[2]))),
+    (handle, args) => scoreReply(getSortedSet(handle).get(argToText(args[2]))),
   ),
   defineCommand(
     'zmscore key member [member ...]',
     'sorted-set readonly fast 6.2.0',
     'Returns the scores of several members.',
-    (cell, args) => {
+    (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const scores = prefetchScores(cell, names);
+      const scores = prefetchScores(handle, names);
       return lazyReply('array', names, (name) => scoreReply(scores.get(name)));
     },
   ),
@@ -74,26 +74,26 @@ export const sortedSetCommands: readonly Command[] = [
     'zrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
     'Returns the rank of a member, counted from the lowest score.',
-    (cell, args) => rankReply(cell, args, 'min'),
+    (handle, args) => rankReply(handle, args, 'min'),
   ),
   defineCommand(
     'zrevrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
     'Returns the rank of a member, counted from the highest score.',
-    (cell, args) => rankReply(cell, args, 'max'),
+    (handle, args) => rankReply(handle, args, 'max'),
   ),
   ...sortedSetRangeCommands,
   defineCommand(
     'zpopmin key [count]',
     'sorted-set write fast 5.0.0',
     'Removes the lowest-scoring members, and returns them with their scores.',
-    (cell, args) => pop(cell, args, 'min'),
+    (handle, args) => pop(handle, args, 'min'),
   ),
   defineCommand(
     'zpopmax key [count]',
     'sorted-set write fast 5.0.0',
     'Removes the highest-scoring members, and returns them with their scores.',
-    (cell, args) => pop(cell, args, 'max'),
+    (handle, args) => pop(handle, args, 'max'),
   ),
   defineCommand(
     'zrandmember key [count [WITHSCORES]]',
@@ -105,16 +105,16 @@ export const sortedSetCommands: readonly Command[] = [
     'zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     'sorted-set readonly 2.8.0 nondeterministic_output',
     'Returns one page of matching members with their scores. A small sorted set is returned whole.',
-    (cell, args) => {
+    (handle, args) => {
       parseElementCursor(args);
-      const zset = cell.as('zset');
+      const zset = handle.as('zset');
       return zset === undefined ? emptyScanReply : scanReply(args, zset);
     },
   ),
 ];
 
-function add(cell: KeyCell, args: Args, { isIncrement }: { readonly isIncrement: boolean }): Reply {
-  const firstScoreIndex = findFirstScore(args);
+function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrement: boolean }): Reply {
+  const firstScoreIndex = findScoreIndex(args);
   const options = new Set([
     ...(isIncrement ? ['incr'] : []),
     ...args.slice(2, firstScoreIndex).map(toKeyword),
@@ -127,7 +127,7 @@ function add(cell: KeyCell, args: Args, { isIncrement }: { readonly isIncrement:
     return [argToText(args[scoreIndex + 1]), parseDouble(args[scoreIndex])];
   });
   const scores = prefetchScores(
-    cell,
+    handle,
     members.map(([member]) => member),
     members.map(([, score]) => score),
   );
@@ -143,15 +143,15 @@ function add(cell: KeyCell, args: Args, { isIncrement }: { readonly isIncrement:
   }
   const addedCount = scores.size - sizeBefore;
   const event = options.has('incr') ? 'zincr' : 'zadd';
-  if (addedCount + changedCount > 0) cell.withEvent(event, () => cell.put(scores));
+  if (addedCount + changedCount > 0) handle.withEvent(event, () => handle.put(scores));
   if (options.has('incr')) return scoreReply(newScore);
   return integerReply(options.has('ch') ? addedCount + changedCount : addedCount);
 }
 
 /** The position of the first score, after the options. */
-function findFirstScore(args: Args): number {
+function findScoreIndex(args: Args): number {
   let firstScoreIndex = 2;
-  while (addOptions.has(toKeyword(args[firstScoreIndex]))) firstScoreIndex++;
+  while (zaddOptions.has(toKeyword(args[firstScoreIndex]))) firstScoreIndex++;
   return firstScoreIndex;
 }
 
@@ -185,11 +185,11 @@ function computeScore(
 }
 
 /** Replies with a member's rank, counted from the lowest score (`min`) or from the highest (`max`). */
-function rankReply(cell: KeyCell, args: Args, from: 'min' | 'max'): Reply {
+function rankReply(handle: KeyHandle, args: Args, from: 'min' | 'max'): Reply {
   if (args.length > 4) throw arityError(toKeyword(args[0]));
   const withScore = args.length === 4;
   if (withScore && toKeyword(args[3]) !== 'withscore') throw syntaxError();
-  const scores = getSortedSet(cell);
+  const scores = getSortedSet(handle);
   const member = argToText(args[2]);
   const score = scores.get(member);
   if (score === undefined) return withScore ? { kind: 'null-array' } : nullReply;
@@ -198,23 +198,23 @@ function rankReply(cell: KeyCell, args: Args, from: 'min' | 'max'): Reply {
   return withScore ? arrayReply([integerReply(rank), scoreReply(score)]) : integerReply(rank);
 }
 
-function pop(cell: KeyCell, args: Args, end: 'min' | 'max'): Reply {
+function pop(handle: KeyHandle, args: Args, end: 'min' | 'max'): Reply {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 3 ? parseCount(args[2]) : undefined;
-  const popped = popSortedMembers(cell, count ?? 1, end);
+  const popped = popSortedMembers(handle, count ?? 1, end);
   return count === undefined
     ? arrayReply(popped.flatMap(scoredMemberReplies))
     : toPairsReply(popped, scoredMemberReplies);
 }
 
-function randomMembers(cell: KeyCell, args: Args): Reply {
+function randomMembers(handle: KeyHandle, args: Args): Reply {
   const { count, withValues } = parseRandomRequest(args, 'withscores');
-  const members = getSortedSet(cell).elements;
+  const members = getSortedSet(handle).elements;
   if (count === undefined)
-    return members.length === 0 ? nullReply : elementReply(pickRandom(cell, members)[0]);
-  const sample = sampleRandom(cell, members, count);
+    return members.length === 0 ? nullReply : elementReply(pickRandom(handle, members)[0]);
+  const sample = sampleRandom(handle, members, count);
   return membersReply(sample, {
     withScores: withValues,
-    expectedBytes: estimateSampleBytes(cell, getSortedSet(cell), count),
+    expectedBytes: estimateSampleBytes(handle, getSortedSet(handle), count),
   });
 }

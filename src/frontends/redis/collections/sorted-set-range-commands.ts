@@ -6,7 +6,7 @@ import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { estimateReplyBytes } from './elements.ts';
@@ -20,87 +20,90 @@ export const sortedSetRangeCommands: readonly Command[] = [
     'Returns the members in a range of ranks, scores or names.',
     {
       slowHint: 'The command reads many members. Request a smaller range',
-      onKey: (cell, args) => readRange(cell, args, {}),
+      onKey: (handle, args) => readRange(handle, args, {}),
     },
   ),
   defineCommand(
     'zrevrange key start stop [WITHSCORES]',
     'sorted-set readonly 1.2.0',
     'Like ZRANGE with REV.',
-    (cell, args) => readRange(cell, args, { kind: 'rank', isReverse: true }),
+    (handle, args) => readRange(handle, args, { kind: 'rank', isReverse: true }),
   ),
   defineCommand(
     'zrangebyscore key min max [WITHSCORES] [LIMIT offset count]',
     'sorted-set readonly 1.0.5',
     'Like ZRANGE with BYSCORE.',
-    (cell, args) => readRange(cell, args, { kind: 'score', isReverse: false }),
+    (handle, args) => readRange(handle, args, { kind: 'score', isReverse: false }),
   ),
   defineCommand(
     'zrevrangebyscore key max min [WITHSCORES] [LIMIT offset count]',
     'sorted-set readonly 2.2.0',
     'Like ZRANGE with BYSCORE and REV.',
-    (cell, args) => readRange(cell, args, { kind: 'score', isReverse: true }),
+    (handle, args) => readRange(handle, args, { kind: 'score', isReverse: true }),
   ),
   defineCommand(
     'zrangebylex key min max [LIMIT offset count]',
     'sorted-set readonly 2.8.9',
     'Like ZRANGE with BYLEX.',
-    (cell, args) => readRange(cell, args, { kind: 'lex', isReverse: false }),
+    (handle, args) => readRange(handle, args, { kind: 'lex', isReverse: false }),
   ),
   defineCommand(
     'zrevrangebylex key max min [LIMIT offset count]',
     'sorted-set readonly 2.8.9',
     'Like ZRANGE with BYLEX and REV.',
-    (cell, args) => readRange(cell, args, { kind: 'lex', isReverse: true }),
+    (handle, args) => readRange(handle, args, { kind: 'lex', isReverse: true }),
   ),
   defineCommand(
     'zcount key min max',
     'sorted-set readonly fast 2.0.0',
     'Returns the number of members in a range of scores.',
-    (cell, args) => integerReply(countRange(cell, args, 'score')),
+    (handle, args) => integerReply(countRange(handle, args, 'score')),
   ),
   defineCommand(
     'zlexcount key min max',
     'sorted-set readonly fast 2.8.9',
     'Returns the number of members in a lexicographical range.',
-    (cell, args) => integerReply(countRange(cell, args, 'lex')),
+    (handle, args) => integerReply(countRange(handle, args, 'lex')),
   ),
   defineCommand(
     'zremrangebyrank key start stop',
     'sorted-set write 2.0.0',
     'Removes the members in a range of ranks. Returns the number removed.',
-    (cell, args) => removeRange(cell, args, 'rank'),
+    (handle, args) => removeRange(handle, args, 'rank'),
   ),
   defineCommand(
     'zremrangebyscore key min max',
     'sorted-set write 1.2.0',
     'Removes the members in a range of scores. Returns the number removed.',
-    (cell, args) => removeRange(cell, args, 'score'),
+    (handle, args) => removeRange(handle, args, 'score'),
   ),
   defineCommand(
     'zremrangebylex key min max',
     'sorted-set write 2.8.9',
     'Removes the members in a lexicographical range. Returns the number removed.',
-    (cell, args) => removeRange(cell, args, 'lex'),
+    (handle, args) => removeRange(handle, args, 'lex'),
   ),
 ];
 
 /** The kind and direction of a range. Each may be set only once, by the command's name or by an option. */
-interface RangeDirection {
+interface RangeMode {
   readonly kind?: RangeKind;
   readonly isReverse?: boolean;
 }
 
-interface RangeRequest extends Required<RangeDirection> {
+interface RangeRequest extends Required<RangeMode> {
   readonly withScores: boolean;
   readonly offset: number;
   /** The maximum number of members to return; negative for no limit. */
   readonly limit: number;
 }
 
-function readRange(cell: KeyCell, args: Args, impliedOptions: RangeDirection): Reply {
-  const { members, count, withScores } = selectRange(cell, args, impliedOptions);
-  return membersReply(members, { withScores, expectedBytes: estimateReplyBytes(getSortedSet(cell), count) });
+function readRange(handle: KeyHandle, args: Args, impliedOptions: RangeMode): Reply {
+  const { members, countMax, withScores } = selectRange(handle, args, impliedOptions);
+  return membersReply(members, {
+    withScores,
+    expectedBytes: estimateReplyBytes(getSortedSet(handle), countMax),
+  });
 }
 
 /**
@@ -108,26 +111,26 @@ function readRange(cell: KeyCell, args: Args, impliedOptions: RangeDirection): R
  * `CommandError`.
  */
 export function selectRange(
-  cell: KeyCell,
+  handle: KeyHandle,
   args: Args,
-  impliedOptions: RangeDirection,
-): { readonly members: Iterable<ScoredMember>; readonly count: number; readonly withScores: boolean } {
+  impliedOptions: RangeMode,
+): { readonly members: Iterable<ScoredMember>; readonly countMax: number; readonly withScores: boolean } {
   const { kind, isReverse, withScores, offset, limit } = parseRangeRequest(args, impliedOptions);
   // With `REV`, score and lexicographical bounds are given as max, then min.
   const [low, high] = isReverse && kind !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
   const selector = parseRangeSelector(kind, low, high);
-  const scores = getSortedSet(cell);
-  if (offset < 0) return { members: [], count: 0, withScores };
+  const scores = getSortedSet(handle);
+  if (offset < 0) return { members: [], countMax: 0, withScores };
   const { size, elements } = scores;
-  const count = limit < 0 ? Infinity : limit;
+  const countMax = limit < 0 ? Infinity : limit;
   let { start, end } = selector(scores);
   // With `REV`, ranks count from the highest score.
   if (isReverse && kind === 'rank') [start, end] = [size - end, size - start];
-  const length = Math.max(0, Math.min(end - start - offset, count));
+  const length = Math.max(0, Math.min(end - start - offset, countMax));
   const first = isReverse ? end - offset - length : start + offset;
   return {
     members: iterateMembers(elements, { start: first, end: first + length }, isReverse),
-    count: length,
+    countMax: length,
     withScores,
   };
 }
@@ -147,7 +150,7 @@ function* iterateMembers(
   }
 }
 
-function parseRangeRequest(args: Args, impliedOptions: RangeDirection): RangeRequest {
+function parseRangeRequest(args: Args, impliedOptions: RangeMode): RangeRequest {
   let { kind, isReverse } = impliedOptions;
   let withScores = false;
   let [offset, limit] = [0, -1];
@@ -180,16 +183,16 @@ function parseRangeRequest(args: Args, impliedOptions: RangeDirection): RangeReq
   return { kind: kind ?? 'rank', isReverse: isReverse ?? false, withScores, offset, limit };
 }
 
-function countRange(cell: KeyCell, args: Args, kind: RangeKind): number {
-  const { start, end } = parseRangeSelector(kind, args[2], args[3])(getSortedSet(cell));
+function countRange(handle: KeyHandle, args: Args, kind: RangeKind): number {
+  const { start, end } = parseRangeSelector(kind, args[2], args[3])(getSortedSet(handle));
   return end - start;
 }
 
-function removeRange(cell: KeyCell, args: Args, kind: RangeKind): Reply {
+function removeRange(handle: KeyHandle, args: Args, kind: RangeKind): Reply {
   const selector = parseRangeSelector(kind, args[2], args[3]);
-  const scores = getSortedSet(cell);
+  const scores = getSortedSet(handle);
   const { start, end } = selector(scores);
   checkRemovalLimit(scores, end - start);
   const members = scores.elements.slice(start, end).map(([member]) => member);
-  return integerReply(removeMembers(cell, members));
+  return integerReply(removeMembers(handle, members));
 }

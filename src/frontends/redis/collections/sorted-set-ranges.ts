@@ -41,9 +41,9 @@ export function parseRangeSelector(
 function parseScoreBound(arg: Buffer | undefined): RangeBound<number> {
   const text = arg?.toString('latin1') ?? '';
   const isExclusive = text.startsWith('(');
-  const number = isExclusive ? text.slice(1) : text;
+  const numberText = isExclusive ? text.slice(1) : text;
   // Redis parses the bound with `strtod`, which reads an empty string as zero.
-  const value = number === '' ? 0 : tryParseDouble(number);
+  const value = numberText === '' ? 0 : tryParseDouble(numberText);
   if (value === undefined) throw new CommandError('ERR min or max is not a float');
   return { value, isExclusive };
 }

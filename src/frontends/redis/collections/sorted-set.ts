@@ -2,7 +2,7 @@
 
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, lazyReply } from './elements.ts';
 
@@ -10,27 +10,27 @@ import { elementReply, lazyReply } from './elements.ts';
 const removalCountMax = 50_000;
 
 /** Returns the key's sorted set, or an empty one if the key does not exist. */
-export function getSortedSet(cell: KeyCell): SortedSet {
-  return cell.as('zset') ?? new SortedSet();
+export function getSortedSet(handle: KeyHandle): SortedSet {
+  return handle.as('zset') ?? new SortedSet();
 }
 
 /** Like `getSortedSet`, but also prefetches the named members. For a large sorted set, their B+tree pages are fetched in one batch. */
 export function prefetchScores(
-  cell: KeyCell,
+  handle: KeyHandle,
   names: readonly BinaryText[],
   newScores: readonly number[] = [],
 ): SortedSet {
-  const scores = getSortedSet(cell);
+  const scores = getSortedSet(handle);
   scores.prefetch(names, newScores);
   return scores;
 }
 
 /** Removes members; returns how many existed. */
-export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): number {
-  checkRemovalLimit(getSortedSet(cell), names.length);
-  const scores = prefetchScores(cell, names);
+export function removeMembers(handle: KeyHandle, names: readonly BinaryText[]): number {
+  checkRemovalLimit(getSortedSet(handle), names.length);
+  const scores = prefetchScores(handle, names);
   const removedCount = names.filter((name) => scores.delete(name)).length;
-  if (removedCount > 0) cell.put(scores);
+  if (removedCount > 0) handle.put(scores);
   return removedCount;
 }
 
@@ -43,14 +43,18 @@ export function checkRemovalLimit({ isLarge }: SortedSet, count: number): void {
 }
 
 /** Removes and returns up to `count` members with the lowest (`min`) or highest (`max`) scores. */
-export function popSortedMembers(cell: KeyCell, count: number, end: 'min' | 'max'): readonly ScoredMember[] {
-  const scores = getSortedSet(cell);
+export function popSortedMembers(
+  handle: KeyHandle,
+  count: number,
+  end: 'min' | 'max',
+): readonly ScoredMember[] {
+  const scores = getSortedSet(handle);
   const { size, elements } = scores;
   checkRemovalLimit(scores, Math.min(count, size));
   const popped =
     end === 'min' ? elements.slice(0, count) : elements.slice(Math.max(0, size - count), size).toReversed();
   removeMembers(
-    cell,
+    handle,
     popped.map(([member]) => member),
   );
   return popped;

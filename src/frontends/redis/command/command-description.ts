@@ -47,7 +47,7 @@ export function listCategories(command: Command): readonly string[] {
   const { group, extraFlags } = command;
   const flags = listFlags(command);
   const declaredCategories = extraFlags.filter((flag) => flag.startsWith('@')).map((flag) => flag.slice(1));
-  const keepsDefault = declaredCategories.every(
+  const keepsGroupCategory = declaredCategories.every(
     (category) => category === 'dangerous' || category === 'admin',
   );
   const candidates = [
@@ -55,7 +55,7 @@ export function listCategories(command: Command): readonly string[] {
       flags.includes(category === 'read' ? 'readonly' : category),
     ),
     ...(flags.includes('admin') ? ['dangerous'] : []),
-    ...(keepsDefault ? [categoryByGroup[group] ?? group] : []),
+    ...(keepsGroupCategory ? [categoryByGroup[group] ?? group] : []),
     ...declaredCategories,
     flags.includes('fast') ? 'fast' : 'slow',
   ];
@@ -79,7 +79,7 @@ function listFlags(command: Command): readonly string[] {
 /** A command's entry in the reply to `COMMAND`. */
 export function commandInfoReply(command: Command): Reply {
   const { keys } = command;
-  const isMovable =
+  const hasMovableKeys =
     keys?.extract !== undefined || keys?.numKeysIndex !== undefined || command.selectVariant !== undefined;
   const isSharded = /^\[?shardchannel/.test(command.syntax);
   const { first, last, step } =
@@ -88,19 +88,19 @@ export function commandInfoReply(command: Command): Reply {
     textReply(command.name),
     integerReply(command.arity),
     // `movablekeys` tells clients to find the keys with `COMMAND GETKEYS`.
-    setReply([...listFlags(command), ...(isMovable ? ['movablekeys'] : [])]),
+    nameSetReply([...listFlags(command), ...(hasMovableKeys ? ['movablekeys'] : [])]),
     // Shard channels hash to slots just as keys do, so channel arguments are reported as key positions.
     ...(isSharded ? [1, command.changesSubscriptions === true ? -1 : 1, 1] : [first, last, step]).map(
       integerReply,
     ),
-    setReply(listCategories(command).map((category) => `@${category}`)),
+    nameSetReply(listCategories(command).map((category) => `@${category}`)),
     arrayReply(command.extraFlags.filter((flag) => tipPattern.test(flag)).map(textReply)),
     keySpecsReply(command),
     arrayReply([]),
   ]);
 }
 
-function setReply(names: readonly string[]): Reply {
+function nameSetReply(names: readonly string[]): Reply {
   return { kind: 'set', items: names.map(simpleReply) };
 }
 

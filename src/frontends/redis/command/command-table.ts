@@ -93,8 +93,8 @@ const introspectionCommand: Command = defineCommand(
 const scripts = new ScriptRunner((args) => lookupCommand(args));
 
 /** Preloads the Lua engine, so that the first script does not wait a few hundred milliseconds for it to load. */
-export function prepareScripts(): void {
-  scripts.prepare();
+export function preloadLua(): void {
+  scripts.warmUp();
 }
 
 /** All commands, in the order in which the documentation lists them. */

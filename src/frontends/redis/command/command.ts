@@ -9,7 +9,7 @@
 
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { Permission } from '../../access/permission.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
@@ -19,10 +19,10 @@ import type { TakeRequest } from '../blocking/take-request.ts';
 export type CommandHandler = (session: Session, args: readonly Buffer[]) => Reply | Promise<Reply>;
 
 /**
- * Runs a command on the value of its first key. The result must depend only on `cell` and `args`. To reject the call, the handler must
+ * Runs a command on the value of its first key. The result must depend only on `handle` and `args`. To reject the call, the handler must
  * throw `CommandError` before it changes the cell.
  */
-export type KeyHandler = (cell: KeyCell, args: readonly Buffer[]) => Reply;
+export type KeyHandler = (handle: KeyHandle, args: readonly Buffer[]) => Reply;
 
 export type CommandFlag = 'readonly' | 'write' | 'fast' | 'admin' | 'loading' | 'stale';
 export type CommandGroup =
@@ -44,7 +44,7 @@ export interface ElementLayout {
   /** The number of arguments per element, such as 2 for a field and its value. */
   readonly argsPerElement: number;
   /** Returns the index of the first element in `args`. By default, the elements start right after the key. */
-  readonly findFirst?: (args: readonly Buffer[]) => number;
+  readonly findStartIndex?: (args: readonly Buffer[]) => number;
   /** Validates the first argument of an element. Throws `CommandError` if the command would reject the element. */
   readonly check?: (arg: Buffer | undefined) => unknown;
 }
@@ -80,15 +80,15 @@ export interface KeylessContext {
  * The kinds of handler. A command has exactly one. `plan.ts` decides whether the handler runs as a read, a plain write or a Paxos update.
  */
 export interface Handlers {
-  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.forKey`). */
+  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyHandle.forKey`). */
   readonly onKey: KeyHandler;
   /**
    * For commands that may block, such as `BLPOP`. Parses the call into a `TakeRequest`, which describes what to pop or read once a key has data.
    * Throws `CommandError` for invalid arguments.
    */
   readonly blocking: (args: readonly Buffer[], keys: readonly Buffer[]) => TakeRequest;
-  /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
-  readonly script: (cell: KeyCell, args: readonly Buffer[]) => Sliced<Reply>;
+  /** Runs a script. `handle` is any cell of the enclosing operation, and gives the script access to the other keys. */
+  readonly script: (handle: KeyHandle, args: readonly Buffer[]) => Sliced<Reply>;
   /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
   readonly keyless: (context: KeylessContext, args: readonly Buffer[]) => Reply;
   /** Runs a command that acts on the connection, the node, or the whole keyspace. */

@@ -26,14 +26,14 @@ import {
 import { takeInOperation } from '../blocking/take-request.ts';
 
 /** A version of Redis, such as `7.0.0`. */
-export type Version = `${number}.${number}.${number}`;
+export type RedisVersion = `${number}.${number}.${number}`;
 type Flags =
   | ''
   | `${CommandFlag} `
   | `${CommandFlag} ${CommandFlag} `
   | `${CommandFlag} ${CommandFlag} ${CommandFlag} `;
 /** The group, flags, version and remarks of a command. */
-export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
+export type Traits = `${CommandGroup} ${Flags}${RedisVersion}${'' | ` ${string}`}`;
 
 /**
  * Properties that can't be derived from the definition. `arity` and `keys` are given only if the values derived from the syntax would be
@@ -58,8 +58,8 @@ export function defineCommand(
   const command = { ...spec, event: '', mayWake: mayWake(spec), ...options };
   const { name, flags, keys, blocking, mergeMode, isPipelineBarrier, isBlind } = command;
   if (blocking !== undefined) {
-    const onKey: KeyHandler = (cell, args) =>
-      takeInOperation(cell, blocking(args, extractKeys(command, args)));
+    const onKey: KeyHandler = (handle, args) =>
+      takeInOperation(handle, blocking(args, extractKeys(command, args)));
     return { isPipelineBarrier: alwaysTrue, ...command, onKey };
   }
   if (command.onKey === undefined) return command;

@@ -8,7 +8,7 @@ import { toKeyword, type Args } from './command-args.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
 /** The flags of commands that use all their keys alike. Any other command has `RO access` if it is read-only, or else `RW update`. */
-const flagsByCommand = invertTable({
+const keyFlagsByName = invertTable({
   RO: 'exists hexists hlen hstrlen llen memory object scard sismember strlen touch type watch xlen zcard',
   'RW access': 'pfcount',
   'RW access update':
@@ -32,7 +32,7 @@ const flagsByCommand = invertTable({
  *   #2         `numkeys` is at index 2          ?            depends on the options
  *   STORE@6    follows that keyword, which is searched for from index 6. After `STREAMS`, half of the remaining arguments are keys
  */
-const irregularCommands = invertTable({
+const irregularSpecsByName = invertTable({
   'RW access delete:1, RW insert:2': 'blmove brpoplpush lmove rpoplpush smove',
   'RW access delete:1, OW update:2': 'rename',
   'RW access delete:1, OW insert:2': 'renamenx',
@@ -54,39 +54,39 @@ const irregularCommands = invertTable({
 
 /** The key specifications in a command's entry of `COMMAND`. */
 export function keySpecsReply(command: Command): Reply {
-  const irregularSpecs = irregularCommands.get(command.name)?.split(', ');
+  const irregularSpecs = irregularSpecsByName.get(command.name)?.split(', ');
   if (irregularSpecs !== undefined) return arrayReply(irregularSpecs.map(parseIrregularSpec));
   const { keys } = command;
   return arrayReply(
-    keys === undefined || keys.extract !== undefined ? [] : [keySpecReply(getCommandFlags(command), keys)],
+    keys === undefined || keys.extract !== undefined ? [] : [keySpecReply(defaultKeyFlags(command), keys)],
   );
 }
 
 /** The reply to `COMMAND GETKEYSANDFLAGS`. */
 export function keysAndFlagsReply(command: Command, args: Args): Reply {
-  const irregularSpecs = irregularCommands
+  const irregularSpecs = irregularSpecsByName
     .get(command.name)
     ?.split(', ')
     .map((text) => text.replace(/:.*/, ''));
   return arrayReply(
     extractKeys(command, args).map((value, index) => {
-      const flags = irregularSpecs?.at(index === 0 ? 0 : -1) ?? getCallFlags(command, args);
+      const flags = irregularSpecs?.at(index === 0 ? 0 : -1) ?? callKeyFlags(command, args);
       return arrayReply([{ kind: 'bulk', value }, flagsReply(flags)]);
     }),
   );
 }
 
-function getCommandFlags({ name, flags }: Command): string {
-  return flagsByCommand.get(name) ?? (flags.includes('readonly') ? 'RO access' : 'RW update');
+function defaultKeyFlags({ name, flags }: Command): string {
+  return keyFlagsByName.get(name) ?? (flags.includes('readonly') ? 'RO access' : 'RW update');
 }
 
-function getCallFlags(command: Command, args: Args): string {
+function callKeyFlags(command: Command, args: Args): string {
   const hasOption = (option: string, from: number): boolean =>
     args.slice(from).some((arg) => toKeyword(arg) === option);
   if (command.name === 'set') return hasOption('get', 3) ? 'RW access update' : 'OW update';
   if (command.name === 'bitfield')
     return hasOption('set', 2) || hasOption('incrby', 2) ? 'RW access update' : 'RO access';
-  return flagsByCommand.get(`${command.name}|${toKeyword(args[1])}`) ?? getCommandFlags(command);
+  return keyFlagsByName.get(`${command.name}|${toKeyword(args[1])}`) ?? defaultKeyFlags(command);
 }
 
 function parseIrregularSpec(text: string): Reply {

@@ -153,13 +153,15 @@ function toFloatBuffer(bytes: Uint8Array): Buffer {
  */
 function toExponential17(value: number): string {
   const text = value.toExponential(16);
-  const end = text.indexOf('e');
+  const exponentIndex = text.indexOf('e');
   // Detect a tie: an exact value of 18 significant digits that ends in 5. The 18th digit is at decimal place `places`. The decimal
   // expansion ends there, with a 5, if and only if the number has exactly `places` binary places.
-  const places = 17 - Number(text.slice(end + 1));
+  const places = 17 - Number(text.slice(exponentIndex + 1));
   const isTie = Number.isInteger(value * 2 ** places) && !Number.isInteger(value * 2 ** (places - 1));
-  const last = Number(text[end - 1]);
-  return isTie && last % 2 === 1 ? `${text.slice(0, end - 1)}${last - 1}${text.slice(end)}` : text;
+  const lastDigit = Number(text[exponentIndex - 1]);
+  return isTie && lastDigit % 2 === 1
+    ? `${text.slice(0, exponentIndex - 1)}${lastDigit - 1}${text.slice(exponentIndex)}`
+    : text;
 }
 
 function trimTrailingZeros(decimal: string): string {

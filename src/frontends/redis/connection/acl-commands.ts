@@ -31,13 +31,13 @@ export function aclCommands(getCommands: () => readonly Command[]): readonly Com
   const run = createDispatcher<Session, Reply>(`acl ${syntax}`, {
     whoami: ({ user }) => textReply(user?.name ?? defaultUser),
     list: (session) =>
-      arrayReply(listUsers(session).map((entry) => textReply(formatRule(entry, getCommands())))),
+      arrayReply(listUsers(session).map((entry) => textReply(formatUser(entry, getCommands())))),
     users: (session) => arrayReply(listUsers(session).map(({ name }) => textReply(name))),
     getuser: (session, args) => {
       const entry = listUsers(session).find(({ name }) => name === args[2]?.toString());
       return entry === undefined ? nullReply : userReply(entry, getCommands());
     },
-    cat: (_session, args) => arrayReply(listCategory(getCommands(), args[2]).map(textReply)),
+    cat: (_session, args) => arrayReply(runAclCat(getCommands(), args[2]).map(textReply)),
     genpass: (_session, args) => textReply(generatePassword(args[2])),
     ...Object.fromEntries(
       'deluser dryrun load log save setuser'.split(' ').map((name) => [name, rejectUnsupported]),
@@ -82,7 +82,7 @@ function buildRules(entry: UserEntry, allCommands: readonly Command[]): Rules {
     // Redis lists the SHA-256 hash of each password. This server uses SHA-256 only for access tokens. Passwords use a slower hash, so they
     // are not listed.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
-    commands: ['+@all', ...listExceptions(user, allCommands)].join(' '),
+    commands: ['+@all', ...listCommandRules(user, allCommands)].join(' '),
     keys: [...toPatterns('~', isAdmin ? [''] : write), ...toPatterns('%R~', isAdmin ? [] : read)].join(' '),
     channels: toPatterns('&', isAdmin ? [''] : channels).join(' '),
   };
@@ -92,7 +92,7 @@ function buildRules(entry: UserEntry, allCommands: readonly Command[]): Rules {
  * Returns a `-name` ACL rule for each command that the user may not run, whatever the key. A subcommand whose permission differs from its
  * command's gets a separate rule, `+name|subcommand` or `-name|subcommand`.
  */
-function listExceptions(user: User, commands: readonly Command[]): readonly string[] {
+function listCommandRules(user: User, commands: readonly Command[]): readonly string[] {
   return commands.flatMap(({ name, permissions, keys }) => {
     // Skip commands that need only key permissions, since the key patterns cover them.
     if (keys !== undefined && !permissions.has('')) return [];
@@ -107,10 +107,10 @@ function listExceptions(user: User, commands: readonly Command[]): readonly stri
   });
 }
 
-function formatRule(entry: UserEntry, allCommands: readonly Command[]): string {
+function formatUser(entry: UserEntry, allCommands: readonly Command[]): string {
   const { flags, passwords, commands, keys, channels } = buildRules(entry, allCommands);
-  const secrets = passwords.map((hash) => `#${hash}`);
-  const rules = [...flags, ...secrets, keys, entry.isAdmin ? '' : 'resetchannels', channels, commands];
+  const hashRules = passwords.map((hash) => `#${hash}`);
+  const rules = [...flags, ...hashRules, keys, entry.isAdmin ? '' : 'resetchannels', channels, commands];
   return ['user', entry.name, ...rules].filter((rule) => rule !== '').join(' ');
 }
 
@@ -127,7 +127,7 @@ function userReply(entry: UserEntry, allCommands: readonly Command[]): Reply {
 }
 
 /** Lists all ACL categories, or the commands in `category` if it is given. */
-function listCategory(commands: readonly Command[], category: Buffer | undefined): readonly string[] {
+function runAclCat(commands: readonly Command[], category: Buffer | undefined): readonly string[] {
   if (category === undefined) return categories;
   const name = toKeyword(category);
   if (!categories.includes(name)) {

@@ -81,8 +81,8 @@ export function recordChange(session: Session, call: Call): void {
   const { command, args } = call;
   const { activity } = session.server.history;
   const keys = extractKeys(command, args);
-  for (const name of keys) {
-    const key = session.toStoredKey(name);
+  for (const clientKey of keys) {
+    const key = session.toStoredKey(clientKey);
     activity.recordWriter(session.node.partitioner.tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.recordChange(key, session.label, () => {
@@ -93,7 +93,7 @@ export function recordChange(session: Session, call: Call): void {
       // allowed to read.
       return keys.length > 1 || command.script !== undefined
         ? [commandName]
-        : [commandName, ...restArgs.filter((_, index) => args[index + 1] !== name)];
+        : [commandName, ...restArgs.filter((_, index) => args[index + 1] !== clientKey)];
     });
   }
 }

@@ -35,7 +35,7 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`client ${
     return okReply;
   },
   setinfo: (session, args) => setLibrary(session, toKeyword(args[2]), args[3] ?? Buffer.alloc(0)),
-  list,
+  list: replyToList,
   info: (session) => ({ kind: 'verbatim', text: formatClient(session) }),
   'no-evict': ignoreSetting,
   'no-touch': ignoreSetting,
@@ -61,12 +61,12 @@ export const clientCommands: readonly Command[] = [
     {
       needsConnection: ['tracking', 'caching', 'reply', 'setname', 'setinfo'],
       checkSubcommand: subcommands.check,
-      run: client,
+      run: runClient,
     },
   ),
 ];
 
-function client(session: Session, args: Args): Reply | Promise<Reply> {
+function runClient(session: Session, args: Args): Reply | Promise<Reply> {
   const name = toKeyword(args[1]);
   // `CLIENT LIST` prints the subcommand in its `cmd` field. Do not record a name whose characters could break that line's format.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
@@ -125,7 +125,7 @@ async function queryAllNodes(session: Session, args: Args): Promise<readonly Cli
   return [localResult, ...(await server.peerClients.queryPeers(args))];
 }
 
-async function list(session: Session, args: Args): Promise<Reply> {
+async function replyToList(session: Session, args: Args): Promise<Reply> {
   return { kind: 'verbatim', text: (await queryAllNodes(session, args)).join('') };
 }
 
@@ -210,8 +210,8 @@ function kill(server: DatabaseContext, args: Args, requester: Session | undefine
         conditions.push((candidate) => candidate.localAddress === text);
         break;
       case 'maxage': {
-        const latestMs = server.wallNow() - 1_000 * parseInteger(value);
-        conditions.push((candidate) => candidate.connectedAtMs <= latestMs);
+        const cutoffMs = server.wallNow() - 1_000 * parseInteger(value);
+        conditions.push((candidate) => candidate.connectedAtMs <= cutoffMs);
         break;
       }
       case 'skipme':

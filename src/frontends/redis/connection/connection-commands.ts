@@ -99,14 +99,14 @@ function select({ client, database }: KeylessContext, args: Args): Reply {
 }
 
 function hello(session: Session, args: Args): Reply | Promise<Reply> {
-  const { protocol = session.protocol, login, name } = parseHello(args);
+  const { protocol = session.protocol, credentials, name } = parseHello(args);
   const completeHandshake = (): Reply => {
     if (name !== undefined) setClientName(session, name);
     session.protocol = protocol;
     return helloReply(session);
   };
-  if (login !== undefined) {
-    const loginResult = logIn(session, login);
+  if (credentials !== undefined) {
+    const loginResult = logIn(session, credentials);
     return loginResult instanceof Promise ? loginResult.then(completeHandshake) : completeHandshake();
   }
   const { users } = session.server.access;

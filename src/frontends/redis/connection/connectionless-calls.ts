@@ -58,8 +58,12 @@ export class ConnectionlessCalls implements Requester {
       // A transaction must not run concurrently with other calls.
       const pending = args === undefined ? new PendingRequest(this) : createPendingRequest(this, args, 0);
       while (pending.reply === undefined && !this.#canStart(pending)) await this.#waitForCompletion();
-      if (this.#isFull && this.#overflow === undefined) break;
-      if (this.#isFull && pending.command?.flags.includes('write') === false && pending.access !== 'publish')
+      if (this.#isOverReplyLimit && this.#overflow === undefined) break;
+      if (
+        this.#isOverReplyLimit &&
+        pending.command?.flags.includes('write') === false &&
+        pending.access !== 'publish'
+      )
         pending.reply ??= this.#overflow?.skippedReply;
       startedRequests.push(pending);
       if (pending.reply !== undefined) continue;
@@ -81,7 +85,7 @@ export class ConnectionlessCalls implements Requester {
     this.#queue.end(pending);
     const bytes = measureReply(reply);
     this.#replyBytes += bytes;
-    const refusal = this.#isFull ? this.#overflow?.tooLargeReply : undefined;
+    const refusal = this.#isOverReplyLimit ? this.#overflow?.tooLargeReply : undefined;
     const { request } = this.session;
     if (refusal !== undefined && request !== undefined)
       request.usedBytes = Math.max(0, request.usedBytes - bytes);
@@ -103,7 +107,7 @@ export class ConnectionlessCalls implements Requester {
     );
   }
 
-  get #isFull(): boolean {
+  get #isOverReplyLimit(): boolean {
     return this.#replyBytes > clientLimits.clientOutputBytesMax;
   }
 

@@ -76,14 +76,14 @@ export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> 
 interface HelloOptions {
   readonly protocol: ProtocolVersion | undefined;
   /** The user name and the password. */
-  readonly login: Args | undefined;
+  readonly credentials: Args | undefined;
   readonly name: Buffer | undefined;
 }
 
 /** Parses the arguments of `HELLO`. Throws `CommandError`. */
 export function parseHello(args: Args): HelloOptions {
   let protocol: ProtocolVersion | undefined;
-  let login: Args | undefined;
+  let credentials: Args | undefined;
   let name: Buffer | undefined;
   if (args.length > 1) {
     const version = parseInteger(args[1], 'Protocol version');
@@ -93,7 +93,7 @@ export function parseHello(args: Args): HelloOptions {
   for (let index = 2; index < args.length; index++) {
     const option = toKeyword(args[index]);
     if (option === 'auth' && index + 2 < args.length) {
-      login = args.slice(index + 1, index + 3);
+      credentials = args.slice(index + 1, index + 3);
       index += 2;
     } else if (option === 'setname' && index + 1 < args.length) {
       name = args[++index];
@@ -104,7 +104,7 @@ export function parseHello(args: Args): HelloOptions {
       );
     }
   }
-  return { protocol, login, name };
+  return { protocol, credentials, name };
 }
 
 export function helloNoAuthError(): CommandError {

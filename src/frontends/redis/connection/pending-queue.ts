@@ -92,11 +92,11 @@ export class PendingQueue {
     if (pending.needsForwarding) this.#runningForwarded--;
     if (pending.access === 'exclusive') this.#runningExclusive--;
     else if (pending.access === 'publish') this.#runningPublishes--;
-    if (this.#waitingScripts !== undefined) this.#resumeFirstWrite(this.#waitingScripts);
+    if (this.#waitingScripts !== undefined) this.#resumeOldestScript(this.#waitingScripts);
   }
 
   /** The number of running requests that later requests may have to wait for. */
-  get blockingCount(): number {
+  get nonPublishCount(): number {
     return this.runningCount - this.#runningPublishes;
   }
 
@@ -120,7 +120,7 @@ export class PendingQueue {
   }
 
   /** Resumes the oldest running write, if it is waiting for earlier ones. */
-  #resumeFirstWrite(waitingScripts: Map<PendingRequest, () => void>): void {
+  #resumeOldestScript(waitingScripts: Map<PendingRequest, () => void>): void {
     let first = this.head;
     while (first !== undefined && !(first.isRunning && first.access === 'write')) first = first.next;
     if (first === undefined) return;

@@ -23,7 +23,7 @@ export class WakingWrites {
   #parkedWrites: PendingRequest[] = [];
   #parkedBytes = 0;
   /** The number of scripts that still wait from the start, because a recent script had to run twice. */
-  #backoffScripts = 0;
+  #backoffRemaining = 0;
 
   constructor(requester: Requester, queue: PendingQueue) {
     this.#requester = requester;
@@ -45,12 +45,12 @@ export class WakingWrites {
   /** Whether a request that may not start yet is a script that can start nevertheless. If so, marks it. */
   tryStartSpeculatively(next: PendingRequest): boolean {
     const queue = this.#queue;
-    if (!next.mayWake || next.command?.script === undefined || this.#backoffScripts > 0) return false;
+    if (!next.mayWake || next.command?.script === undefined || this.#backoffRemaining > 0) return false;
     if (next.needsForwarding || !queue.canStart(next, 'ignore waking')) return false;
     next.earlierWrites = {
       isPending: () => queue.hasWriteBefore(next),
       wait: () => {
-        this.#backoffScripts = speculationBackoffScripts;
+        this.#backoffRemaining = speculationBackoffScripts;
         return queue.waitForWritesBefore(next);
       },
     };
@@ -58,7 +58,7 @@ export class WakingWrites {
   }
 
   onStarted({ command }: PendingRequest): void {
-    if (this.#backoffScripts > 0 && command?.script !== undefined) this.#backoffScripts--;
+    if (this.#backoffRemaining > 0 && command?.script !== undefined) this.#backoffRemaining--;
   }
 
   park(pending: PendingRequest): void {
@@ -70,7 +70,7 @@ export class WakingWrites {
   startIfReady(): void {
     const parkedWrites = this.#parkedWrites;
     const [first] = parkedWrites;
-    if (first === undefined || this.#queue.blockingCount > parkedWrites.length) return;
+    if (first === undefined || this.#queue.nonPublishCount > parkedWrites.length) return;
     this.#parkedWrites = [];
     this.#parkedBytes = 0;
     // Later updates of these keys must wait, because these writes don't pass through the keys' queues at once.

@@ -6,8 +6,8 @@ import { call, startRedisHarness } from '../../../../test/support/redis/test-har
 import { isSliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import { setCommands } from '../collections/set-commands.ts';
-import { KeyCell } from './key-cell.ts';
-import { runOnCell } from './run-call.ts';
+import { KeyHandle } from './key-handle.ts';
+import { runOnHandle } from './run-call.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 
 const many = 4_500;
@@ -60,18 +60,18 @@ test('many elements are added in parts, which together raise one event', () => {
     text: string,
   ): { readonly parts: number; readonly events: readonly string[] } => {
     const command = [...setCommands, ...sortedSetCommands].find((one) => one.name === name);
-    const cell = new KeyCell(undefined, {
+    const handle = new KeyHandle(undefined, {
       time: exactTime(1),
       valueBytesMax: 1 << 20,
       treeThresholdBytes: 8_192,
       random: () => 0,
       outbox: noOutbox,
     });
-    const work = command && runOnCell(cell, { command, args: splitArgs(text) });
+    const work = command && runOnHandle(handle, { command, args: splitArgs(text) });
     assert.ok(work !== undefined);
     let parts = 1;
     if (isSliced(work)) while (work.next().done !== true) parts++;
-    return { parts, events: cell.events };
+    return { parts, events: handle.events };
   };
   assert.deepEqual(partsOf('sadd', `sadd k ${names.slice(0, 4_000).join(' ')}`), {
     parts: 1,

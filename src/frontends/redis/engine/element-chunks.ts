@@ -6,7 +6,7 @@
 import type { MaybeSliced, Sliced } from '../../../core/async/time-slicing.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Call, KeyHandler } from '../command/command.ts';
-import type { KeyCell } from './key-cell.ts';
+import type { KeyHandle } from './key-handle.ts';
 import { CommandError, integerReply, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 
 /** The maximum number of elements per part. Applying this many to a large collection takes about 100 ms, whatever their order. */
@@ -14,16 +14,16 @@ const chunkSize = 4_000;
 
 /** Runs a command on the value of its key, in parts if the call has many elements. */
 export function runInElementChunks(
-  cell: KeyCell,
+  handle: KeyHandle,
   { command, args }: Call,
   onKey: KeyHandler,
 ): MaybeSliced<Reply> {
   const { event, elements = { argsPerElement: 1 } } = command;
-  const { argsPerElement, findFirst = () => 2, check } = elements;
-  const firstIndex = findFirst(args);
+  const { argsPerElement, findStartIndex = () => 2, check } = elements;
+  const firstIndex = findStartIndex(args);
   const count = (args.length - firstIndex) / argsPerElement;
   // If the last element lacks an argument, do not split the command, so that its handler reports the error.
-  if (count <= chunkSize || !Number.isInteger(count)) return cell.withEvent(event, onKey, args);
+  if (count <= chunkSize || !Number.isInteger(count)) return handle.withEvent(event, onKey, args);
   // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
   if (check !== undefined)
     for (let index = firstIndex; index < args.length; index += argsPerElement) check(args[index]);
@@ -32,34 +32,34 @@ export function runInElementChunks(
     const start = firstIndex + chunk * argsPerElement * chunkSize;
     return [...leadingArgs, ...args.slice(start, start + argsPerElement * chunkSize)];
   });
-  const run: KeyHandler = (_, chunk) => cell.withEvent(event, onKey, chunk);
-  return runChunks(cell, chunks, run, command.group === 'list' ? 'last' : 'sum');
+  const run: KeyHandler = (_, chunk) => handle.withEvent(event, onKey, chunk);
+  return runChunks(handle, chunks, run, command.group === 'list' ? 'last' : 'sum');
 }
 
 /** Runs the parts in order. The reply is the sum of their integer replies or, for a list, the final length. */
 function* runChunks(
-  cell: KeyCell,
+  handle: KeyHandle,
   chunks: readonly Args[],
   onKey: KeyHandler,
   replyMode: 'sum' | 'last',
 ): Sliced<Reply> {
-  const initialEventCount = cell.events.length;
+  const initialEventCount = handle.events.length;
   const replies: Reply[] = [];
   for (const args of chunks) {
     if (replies.length > 0) yield;
     try {
-      replies.push(onKey(cell, args));
+      replies.push(onKey(handle, args));
     } catch (error) {
       // Abort the whole operation, so that the changes of the earlier parts are discarded.
       if (replies.length > 0 && error instanceof CommandError) throw new OperationAbortedError(error);
       throw error;
     }
     yield;
-    cell.flushEdits();
+    handle.flushEdits();
   }
   // Each part has raised the same keyspace events, so remove the duplicates.
-  const uniqueEvents = new Set(cell.events.splice(initialEventCount));
-  cell.events.push(...uniqueEvents);
+  const uniqueEvents = new Set(handle.events.splice(initialEventCount));
+  handle.events.push(...uniqueEvents);
   const [last = integerReply(0)] = replies.slice(-1);
   if (replyMode === 'last' || last.kind !== 'integer') return last;
   return integerReply(

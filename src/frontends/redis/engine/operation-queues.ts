@@ -14,7 +14,7 @@ import { mapSliced, type MaybeSliced } from '../../../core/async/time-slicing.ts
 import { ShortLivedMap } from '../../../core/async/short-lived-map.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { currentSpan } from '../command/command-span.ts';
-import type { KeyCell } from './key-cell.ts';
+import type { KeyHandle } from './key-handle.ts';
 import { batchOpenMsMax, batchCpuMsMax } from '../redis-limits.ts';
 import { errorReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import type { DatabaseContext, Session } from '../session.ts';
@@ -52,20 +52,20 @@ const tickMs = 1_000;
 const queuesByDatabase = new WeakMap<DatabaseContext, ShortLivedMap<string, UpdateQueue>>();
 
 /** Whether a queue has updates in flight. */
-export function isQueueBusy(server: DatabaseContext, queue: string): boolean {
-  return queuesByDatabase.get(server)?.has(queue) === true;
+export function isQueueBusy(server: DatabaseContext, queueName: string): boolean {
+  return queuesByDatabase.get(server)?.has(queueName) === true;
 }
 
 /** Queues an update. It runs in a batch with the other updates that are waiting in the same queue. */
 export function enqueueUpdate(
   session: Session,
-  name: string,
+  queueName: string,
   { keys, work }: Pick<OperationRequest, 'keys' | 'work'>,
 ): Promise<Reply> {
   const { server } = session;
   let queues = queuesByDatabase.get(server);
   if (queues === undefined) queuesByDatabase.set(server, (queues = new ShortLivedMap()));
-  const queue = queues.get(name) ?? new UpdateQueue(server, queues, name);
+  const queue = queues.get(queueName) ?? new UpdateQueue(server, queues, queueName);
   const span = server.isTraced ? currentSpan() : undefined;
   return new Promise((resolve) => queue.add({ session, keys, work, resolve, span, queuedAtMs: queue.ageMs }));
 }
@@ -80,10 +80,10 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   readonly #server: DatabaseContext;
   readonly #queues: ShortLivedMap<string, UpdateQueue>;
   readonly #name: string;
-  #waiting: QueuedRequest[] = [];
+  #requests: QueuedRequest[] = [];
   #isRunning = false;
   #cancelTick: (() => void) | undefined;
-  /** The clients of the current batch. Their requests are at the head of `#waiting`. */
+  /** The clients of the current batch. Their requests are at the head of `#requests`. */
   #sessions: Session[] = [];
   #batchOpenUntilMs = 0;
   #isUnavailable = false;
@@ -95,7 +95,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   add(request: QueuedRequest): void {
-    this.#waiting = append(this.#waiting, request);
+    this.#requests = append(this.#requests, request);
     if (this.#isRunning) return this.#startTimeoutTimer();
     this.#isRunning = true;
     this.#queues.set(this.#name, this);
@@ -105,7 +105,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #startBatch(): void {
     this.#batchOpenUntilMs = this.#server.wallNow() + batchOpenMsMax;
     this.#isUnavailable = false;
-    const waiting = this.#waiting;
+    const waiting = this.#requests;
     const only = waiting.length === 1 ? waiting[0] : undefined;
     this.keys = only?.keys ?? waiting.flatMap(({ keys }, index) => (index === 0 ? keys : keys.slice(1)));
     this.#sessions = waiting.map(sessionOf);
@@ -119,14 +119,14 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #endBatch(): void {
     this.#sessions = [];
     if (this.ageMs > 0) this.#rejectExpired();
-    if (this.#waiting.length > 0) return this.#startBatch();
+    if (this.#requests.length > 0) return this.#startBatch();
     this.#cancelTick?.();
     this.#queues.delete(this.#name);
   }
 
   /** The batch is recorded in the trace of one of its requests. */
   get span(): Span | undefined {
-    return this.#waiting.find(({ span }) => span !== undefined)?.span;
+    return this.#requests.find(({ span }) => span !== undefined)?.span;
   }
 
   onUnavailable(): void {
@@ -136,7 +136,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   resolve(result: readonly Reply[] | ErrorReply): void {
     if ('kind' in result) return void this.#failBatch(result);
     // Requests that did not fit into the time slice come first in the next batch.
-    for (const reply of result) this.#waiting.shift()?.resolve(reply);
+    for (const reply of result) this.#requests.shift()?.resolve(reply);
     this.#endBatch();
   }
 
@@ -145,7 +145,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   async #failBatch(result: ErrorReply): Promise<void> {
-    const failedUpdates = this.#waiting.splice(0, this.#sessions.length);
+    const failedUpdates = this.#requests.splice(0, this.#sessions.length);
     this.#sessions = [];
     // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
     // In that case, retry each request separately.
@@ -169,9 +169,9 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #rejectExpired(): void {
     const start = this.#sessions.length;
     let end = start;
-    while (this.#isExpired(this.#waiting[end])) end++;
+    while (this.#isExpired(this.#requests[end])) end++;
     if (end > start)
-      for (const update of this.#waiting.splice(start, end - start)) update.resolve(this.#recordTimeout());
+      for (const update of this.#requests.splice(start, end - start)) update.resolve(this.#recordTimeout());
   }
 
   #isExpired(update: QueuedRequest | undefined): boolean {
@@ -185,9 +185,9 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
 
   beforeRun(): void {
     const sessions = this.#sessions;
-    const isOpen = sessions.length > 0 && sessions.length < this.#waiting.length;
-    if (!isOpen || this.#server.wallNow() > this.#batchOpenUntilMs) return;
-    for (const { session } of this.#waiting.slice(sessions.length)) {
+    const hasLateArrivals = sessions.length > 0 && sessions.length < this.#requests.length;
+    if (!hasLateArrivals || this.#server.wallNow() > this.#batchOpenUntilMs) return;
+    for (const { session } of this.#requests.slice(sessions.length)) {
       // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
       const { stallCountAtSend } = session;
@@ -196,21 +196,21 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     }
   }
 
-  work(cell: KeyCell): MaybeSliced<readonly Reply[]> {
-    const only = this.#sessions.length === 1 ? this.#waiting[0] : undefined;
+  work(handle: KeyHandle): MaybeSliced<readonly Reply[]> {
+    const only = this.#sessions.length === 1 ? this.#requests[0] : undefined;
     // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
-    return only === undefined ? this.#runAll(cell) : mapSliced(only.work(cell), asList);
+    return only === undefined ? this.#runAll(handle) : mapSliced(only.work(handle), toReplyArray);
   }
 
   /** Runs as many requests as fit into the time slice. */
-  #runAll(cell: KeyCell): MaybeSliced<readonly Reply[]> {
-    const updates = this.#waiting.slice(0, this.#sessions.length);
+  #runAll(handle: KeyHandle): MaybeSliced<readonly Reply[]> {
+    const updates = this.#requests.slice(0, this.#sessions.length);
     const { wallNow, node } = this.#server;
     const deadlineMs = wallNow() + batchCpuMsMax;
     return runInOrder(
       updates,
       // Check each client here, because the node drops a batch only if all of its clients have disconnected.
-      (update) => (node.isAbandoned(update.session) ? abandonedReply : update.work(cell)),
+      (update) => (node.isAbandoned(update.session) ? abandonedReply : update.work(handle)),
       () => (wallNow() > deadlineMs ? 'stop' : 'continue'),
     );
   }
@@ -226,6 +226,6 @@ function sessionOf({ session }: QueuedRequest): Session {
   return session;
 }
 
-function asList(reply: Reply): readonly Reply[] {
+function toReplyArray(reply: Reply): readonly Reply[] {
   return [reply];
 }

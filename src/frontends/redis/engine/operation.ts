@@ -1,9 +1,9 @@
 /**
  * An operation: a unit of work on some keys, such as a command, a script, a transaction or a batch of these. Each key is accessed through a
- * cell (`KeyCell`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once an operation has taken
+ * cell (`KeyHandle`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once an operation has taken
  * effect, it records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
  *
- * The work may run several times, each time on fresh cells (`operation-cells.ts`), and at most one run takes effect.
+ * The work may run several times, each time on fresh cells (`operation-handles.ts`), and at most one run takes effect.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
@@ -23,10 +23,10 @@ import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/re
 import { executeOperation, type AccessMode, type Operation } from '../../operations/execute-operation.ts';
 import { currentSpan } from '../command/command-span.ts';
 import { toStoredKey, type Database } from '../databases/database.ts';
-import type { KeyListing, OperationBody } from './key-cell.ts';
+import type { KeyListing, OperationBody } from './key-handle.ts';
 import { listKeys } from '../keys/key-pages.ts';
 import { TimeSlicedOperation } from './time-sliced-operation.ts';
-import { listingsMax } from '../redis-limits.ts';
+import { scriptScanPagesMax } from '../redis-limits.ts';
 import { CommandError, errorReply, nullReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
 import { seedsMax } from './seeded-random.ts';
 import type { DatabaseContext, Session } from '../session.ts';
@@ -35,11 +35,11 @@ import {
   MissingListingError,
   toQueryKey,
   noChanges,
-  OperationCells,
-  type CellChange,
+  OperationHandles,
+  type HandleMutation,
   type OperationState,
   type OperationMode,
-} from './operation-cells.ts';
+} from './operation-handles.ts';
 import {
   formatStoreError,
   isCommandRefusal,
@@ -90,15 +90,15 @@ export function runOperation<Result>(
 }
 
 const tooManyListingsReply = errorReply(
-  `ERR a script may list at most ${listingsMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
+  `ERR a script may list at most ${scriptScanPagesMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
 );
 
 /** The result of one run. The store answers with the run that took effect, which is not the last one if an earlier proposal was chosen. */
 interface RunResult<Result> {
   readonly value: Result | ErrorReply | MissingListingError;
   /** Undefined if the run was aborted. */
-  readonly cells: OperationCells | undefined;
-  readonly changes: readonly CellChange[];
+  readonly handles: OperationHandles | undefined;
+  readonly changes: readonly HandleMutation[];
 }
 
 type OperationDecision<Result> = MultiKeyDecision<RunResult<Result>>;
@@ -107,7 +107,7 @@ type OperationDecision<Result> = MultiKeyDecision<RunResult<Result>>;
 export class RedisOperation<Result> implements Operation<RunResult<Result>>, OperationState, WaitingClient {
   readonly server: DatabaseContext;
   readonly sessions: readonly Session[];
-  readonly path: OperationMode;
+  readonly runMode: OperationMode;
   readonly mode: AccessMode;
   readonly sharesValues: boolean;
   readonly declaredKeys: readonly Buffer[];
@@ -125,7 +125,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   /** Whether any run has produced changes. */
   #hasChanged = false;
   /** The cells and changes of the last run. */
-  #cells: OperationCells | undefined;
+  #handles: OperationHandles | undefined;
   #changes = noChanges;
 
   /** `listings` are the key listings (pages of `SCAN` results) that the work has requested so far. */
@@ -139,9 +139,9 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     const { database } = server;
     this.server = server;
     this.sessions = sessions;
-    this.path = keys.length === 0 ? 'no key' : request.mode;
-    this.mode = this.path === 'dry run' ? 'plain read' : this.path;
-    this.sharesValues = this.path === 'plain read' || request.sharesValues === true;
+    this.runMode = keys.length === 0 ? 'no key' : request.mode;
+    this.mode = this.runMode === 'dry run' ? 'plain read' : this.runMode;
+    this.sharesValues = this.runMode === 'plain read' || request.sharesValues === true;
     this.declaredKeys = keys;
     this.name = keys[0] ?? noKey;
     this.key = database.index === 0 ? this.name : toStoredKey(database, this.name);
@@ -198,7 +198,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     const listings = new Map(this.listings);
     // All clients of a batch have the same user, so the keys can be listed on behalf of any of them.
     const session = sessions.find(({ isDisconnected }) => !isDisconnected) ?? sessions[0];
-    if (session === undefined || listings.size >= listingsMax) return listener.resolve(tooManyListingsReply);
+    if (session === undefined || listings.size >= scriptScanPagesMax)
+      return listener.resolve(tooManyListingsReply);
     const listing = await listKeys(session, query).catch(errorToReply);
     if ('kind' in listing) return listener.resolve(listing);
     new RedisOperation(server, sessions, this.#request, listings.set(toQueryKey(query), listing)).start(
@@ -218,7 +219,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   /** Whether the declared keys, and the keys that the last run accessed, are all stored in one record. */
   get #usesOneRecord(): boolean {
     const { node, database } = this.server;
-    const keys = [...storedKeysOf(database, this.declaredKeys), ...(this.#cells?.storedKeys ?? [])];
+    const keys = [...storedKeysOf(database, this.declaredKeys), ...(this.#handles?.storedKeys ?? [])];
     return new Set(keys.map((key) => keyToString(keyBytes(node.groupOf(key) ?? key)))).size === 1;
   }
 
@@ -228,22 +229,22 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     } catch (error) {
       if (error instanceof MissingPagesError || error instanceof UndeclaredKeyError) throw error;
       const value = error instanceof MissingListingError ? error : this.#toAbortReply(error);
-      return { mutations: [], result: { value, cells: undefined, changes: [] } };
+      return { mutations: [], result: { value, handles: undefined, changes: [] } };
     }
   };
 
   #run(current: UpdateInput, time: TimeBounds): MaybeSliced<OperationDecision<Result>> {
     // No request may join once a listing was read, because the listing would be older than that request.
     if (this.listings === undefined) this.#request.beforeRun?.();
-    const cells = (this.#cells = new OperationCells(this, current, time));
-    const work = this.#request.work(cells.first);
-    return isSliced(work) ? mapSliced(work, this.#endRun.bind(this, cells)) : this.#endRun(cells, work);
+    const handles = (this.#handles = new OperationHandles(this, current, time));
+    const work = this.#request.work(handles.first);
+    return isSliced(work) ? mapSliced(work, this.#endRun.bind(this, handles)) : this.#endRun(handles, work);
   }
 
-  #endRun(cells: OperationCells, value: Result): OperationDecision<Result> {
-    const mutations = (this.#changes = cells.changes);
+  #endRun(handles: OperationHandles, value: Result): OperationDecision<Result> {
+    const mutations = (this.#changes = handles.changes);
     this.#hasChanged ||= mutations.length > 0;
-    return { mutations, result: { value, cells, changes: mutations } };
+    return { mutations, result: { value, handles, changes: mutations } };
   }
 
   #toAbortReply(error: unknown): ErrorReply {
@@ -252,25 +253,25 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   }
 
   onRead(read: ReadOutcome): ReadOutcome {
-    if (this.path === 'plain read') this.sessions[0]?.onRead(read);
+    if (this.runMode === 'plain read') this.sessions[0]?.onRead(read);
     return this.#request.onRead?.(read) ?? read;
   }
 
   onWritten(outcome: WriteOutcome, index: number): void {
     this.#request.onWritten?.(outcome, index);
-    if (outcome.kind === 'stored') this.#recordChanges(this.#changes.slice(index, index + 1), outcome);
-    else if (outcome.kind === 'unknown') this.#recordChanges([], outcome);
+    if (outcome.kind === 'stored') this.#onChangesApplied(this.#changes.slice(index, index + 1), outcome);
+    else if (outcome.kind === 'unknown') this.#onChangesApplied([], outcome);
   }
 
   /** Called once a run has taken effect. */
-  #onDone({ value, cells, changes }: RunResult<Result>, outcome: WriteSummary): RunResult<Result>['value'] {
-    if (this.mode === 'update' && changes.length > 0) this.#recordChanges(changes, outcome);
-    void cells?.messages?.send();
+  #onDone({ value, handles, changes }: RunResult<Result>, outcome: WriteSummary): RunResult<Result>['value'] {
+    if (this.mode === 'update' && changes.length > 0) this.#onChangesApplied(changes, outcome);
+    void handles?.messages?.send();
     return value;
   }
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
-  #recordChanges(changes: readonly CellChange[], { acknowledged, dot = noDot }: WriteSummary): void {
+  #onChangesApplied(changes: readonly HandleMutation[], { acknowledged, dot = noDot }: WriteSummary): void {
     const { keyspaceEvents, node } = this.server;
     for (const session of this.sessions) {
       session.recordAckCount(acknowledged);
@@ -282,7 +283,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
       }
     }
     if (keyspaceEvents.isEnabled)
-      for (const { cell } of changes) keyspaceEvents.emit(cell.name, cell.events, cell.database);
+      for (const { handle } of changes) keyspaceEvents.emit(handle.name, handle.events, handle.database);
   }
 }
 

@@ -115,7 +115,7 @@ test('each command runs as the table of plans says', () => {
   const table = [heads, ...rows]
     .map((row) =>
       row
-        .map((cell, at) => cell.padEnd(widths[at] ?? 0))
+        .map((handle, at) => handle.padEnd(widths[at] ?? 0))
         .join('  ')
         .trimEnd(),
     )

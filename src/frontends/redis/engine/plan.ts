@@ -9,7 +9,7 @@ import { toBinaryText } from '../../values/text-codec.ts';
 import { extractKeys, type Handlers, type Call } from '../command/command.ts';
 import { CommandError, crossSlotError } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
-import { crossGroupError } from './operation-cells.ts';
+import { crossGroupError } from './operation-handles.ts';
 
 export type Plan =
   /** The call is forwarded to the home region of its keys. */
@@ -138,7 +138,7 @@ export function planTransaction(
   if (spansGroups && transactions === 'one-key' && (isWatching || keyedCalls.length > 1)) {
     throw crossSlotError('multi-key transactions are disabled by "redisTransactions" in nodes.json');
   }
-  const isPlain = !isWatching && keyedCalls.every(isIdempotent);
+  const isRepeatable = !isWatching && keyedCalls.every(isIdempotent);
   // A pub/sub message must be sent only if the writes of its transaction take effect.
   const publishes = calls.some(({ command }) => command.publishes === true);
   const needsAtomicity = isWatching || publishes || keyedCalls.length > 1 || keys.length > 1;
@@ -148,7 +148,7 @@ export function planTransaction(
       ? keyedCalls.length > 1 && session.node.supportsTransactions
       : session.canRunAtomically(keys);
   const isReadOnly = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
-  if (needsAtomicity && !(spansGroups && isPlain) && canRunAtomically) {
+  if (needsAtomicity && !(spansGroups && isRepeatable) && canRunAtomically) {
     // Do not batch a transaction that uses `WATCH`. The check of the watched keys sees their versions from before the batch, so it would
     // miss changes by other clients in the same batch.
     const [key] = !isWatching && !isReadOnly && session.isSingleGroup(keys) ? keys : [];

@@ -6,14 +6,14 @@ import { runKeyByKey, runByQuorum } from './split-by-key.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import { runInElementChunks } from './element-chunks.ts';
 import { forwardCall, forwardWithoutBlocking } from '../home/forward-calls.ts';
-import type { KeyCell, CellContext, OperationBody } from './key-cell.ts';
+import type { KeyHandle, OperationContext, OperationBody } from './key-handle.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
 import { chargeReply, meterReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../pubsub/outbox.ts';
 import { planCall, planOperation, type Plan, type OperationPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { UndeclaredKeyError } from './operation-cells.ts';
+import { UndeclaredKeyError } from './operation-handles.ts';
 import { enqueueUpdate, isQueueBusy } from './operation-queues.ts';
 import { runOperation } from './operation.ts';
 import { runSpeculatively, type EarlierWrites } from '../scripts/speculative-scripts.ts';
@@ -30,8 +30,8 @@ export function runCall(session: Session, call: Call, blockingMode?: 'non-blocki
   };
   // The compatibility level decides whether a command on several keys is atomic.
   const { keys, keyIndex } = call.command;
-  const confirmation = keys !== undefined && keyIndex === undefined ? session.node.confirmLevel() : undefined;
-  return confirmation?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
+  const levelCheck = keys !== undefined && keyIndex === undefined ? session.node.confirmLevel() : undefined;
+  return levelCheck?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
 }
 
 /** What a call needs of its request. `Session.request` is valid only until the call first waits. */
@@ -44,7 +44,7 @@ interface CallRequest {
 function planAndRun(session: Session, call: Call, request: CallRequest): Reply | Promise<Reply> {
   const plan = planCall(session, call, request.blockingMode);
   const { workers } = session.node;
-  if (workers === undefined || !isUpdate(session, call, plan))
+  if (workers === undefined || !isRoutableUpdate(session, call, plan))
     return prepareAndRun(session, call, plan, request);
   return routeUpdate(session, workers, {
     keys: extractKeys(call.command, call.args),
@@ -55,7 +55,7 @@ function planAndRun(session: Session, call: Call, request: CallRequest): Reply |
 }
 
 /** Whether a call needs consensus, and never blocks. Every write to a key group needs consensus. */
-function isUpdate(session: Session, { command }: Call, plan: Plan): boolean {
+function isRoutableUpdate(session: Session, { command }: Call, plan: Plan): boolean {
   if (plan.kind === 'take') return !command.isBlocking && command.flags.includes('write');
   if (plan.kind === 'plain write') return session.isSingleGroup(plan.keys);
   return plan.kind === 'update' && !command.isBlocking;
@@ -99,7 +99,7 @@ function executePlan(
       return (plan.mayBlock ? forwardCall : forwardWithoutBlocking)(session, plan.region, call);
     case 'run':
       if (command.flags[0] === 'readonly' && command.run !== undefined)
-        return runListing(session, call, meter);
+        return runKeyspaceRead(session, call, meter);
       return command.run?.(session, args) ?? runKeyless(session, call);
     case 'wait':
       return takeOrBlock(session, plan.keys, plan.blocking(args, plan.keys), meter);
@@ -112,10 +112,10 @@ function executePlan(
     default: {
       const { keys } = plan;
       // The keys of `MGET` are read on demand, page by page.
-      const isLazy = command.mergeMode === 'list';
-      const declaredPlan = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
-      const work: OperationBody = (cell) =>
-        runOnCell(keys.length > 1 && !isLazy ? cell.forKeys(keys) : cell, call);
+      const readsKeysOnDemand = command.mergeMode === 'list';
+      const declaredPlan = readsKeysOnDemand && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
+      const work: OperationBody = (handle) =>
+        runOnHandle(keys.length > 1 && !readsKeysOnDemand ? handle.forKeys(keys) : handle, call);
       const isFast = args.length <= fastArgsMax && command.flags.includes('fast');
       if (earlierWrites !== undefined)
         return runSpeculatively(earlierWrites, (ensureOrdered) =>
@@ -131,18 +131,20 @@ const fastArgsMax = 64;
 
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
 function withYield(work: OperationBody, meter: OperationMeter): OperationBody {
-  return (cell) =>
-    meter.isReadOnly && meter.hasRealClient && isTickOverBudget() ? runAfterYield(work, cell) : work(cell);
+  return (handle) =>
+    meter.isReadOnly && meter.hasRealClient && isTickOverBudget()
+      ? runAfterYield(work, handle)
+      : work(handle);
 }
 
-function* runAfterYield(work: OperationBody, cell: KeyCell): Sliced<Reply> {
+function* runAfterYield(work: OperationBody, handle: KeyHandle): Sliced<Reply> {
   yield;
-  const reply = work(cell);
+  const reply = work(handle);
   return isSliced(reply) ? yield* reply : reply;
 }
 
 /** Runs a read-only command without keys, such as `KEYS`. Its size is known only afterwards, so a reply without memory is discarded. */
-function runListing(session: Session, { command, args }: Call, meter: OperationMeter): Promise<Reply> {
+function runKeyspaceRead(session: Session, { command, args }: Call, meter: OperationMeter): Promise<Reply> {
   meter.isReadOnly = true;
   return meter.run(async () => chargeReply((await command.run?.(session, args)) ?? nullReply, meter));
 }
@@ -152,11 +154,14 @@ export function runPlanned(
   session: Session,
   plan: OperationPlan,
   work: OperationBody,
-  { meter = new OperationMeter(session), ensureOrdered }: Pick<CellContext, 'meter' | 'ensureOrdered'> = {},
+  {
+    meter = new OperationMeter(session),
+    ensureOrdered,
+  }: Pick<OperationContext, 'meter' | 'ensureOrdered'> = {},
 ): Promise<Reply> {
-  const meteredWork: OperationBody = (cell) => {
-    cell.operation.ensureOrdered = ensureOrdered;
-    return meter.begin(cell, work);
+  const meteredWork: OperationBody = (handle) => {
+    handle.operation.ensureOrdered = ensureOrdered;
+    return meter.begin(handle, work);
   };
   return meter.run(() => runWithKeys(session, plan, meteredWork, meter));
 }
@@ -188,18 +193,18 @@ function runWithKeys(
 }
 
 /** Runs a command, given the cell of its first key. */
-export function runOnCell(cell: KeyCell, call: Call): MaybeSliced<Reply> {
+export function runOnHandle(handle: KeyHandle, call: Call): MaybeSliced<Reply> {
   const { command, args } = call;
   const { onKey, event, elements, script, keyless, name } = command;
-  const { meter } = cell.operation;
+  const { meter } = handle.operation;
   if (onKey !== undefined) {
-    if (elements !== undefined) return runInElementChunks(cell, call, onKey);
-    const reply = cell.withEvent(event, onKey, args);
+    if (elements !== undefined) return runInElementChunks(handle, call, onKey);
+    const reply = handle.withEvent(event, onKey, args);
     return isTrivialReply(reply) ? reply : meterReply(reply, meter);
   }
   const work = script ?? keyless;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
-  return mapSliced(work(cell, args), (reply) =>
+  return mapSliced(work(handle, args), (reply) =>
     meter === undefined || isTrivialReply(reply) ? reply : chargeReply(reply, meter),
   );
 }

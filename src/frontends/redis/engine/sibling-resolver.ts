@@ -33,7 +33,7 @@ export class SiblingResolver implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const plainRequests = this.#filterPlain(reads, (read, prefix) => {
+    const plainRequests = this.#divertSiblingKeys(reads, (read, prefix) => {
       const onError = (error: unknown): void =>
         read.onOutcome({ kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 });
       void this.#read({ ...toSiblingRequest(read), memory: read.memory }, prefix).then(
@@ -45,7 +45,7 @@ export class SiblingResolver implements ClientRequests {
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const plainRequests = this.#filterPlain(writes, (write, prefix) => {
+    const plainRequests = this.#divertSiblingKeys(writes, (write, prefix) => {
       void this.#write(write, prefix).then(
         (outcome) => write.onOutcome(outcome),
         createWriteErrorHandler(write),
@@ -59,7 +59,7 @@ export class SiblingResolver implements ClientRequests {
   }
 
   /** Returns the requests for keys without siblings, and passes the remaining requests to `handle`. */
-  #filterPlain<Request extends KeyBytes>(
+  #divertSiblingKeys<Request extends KeyBytes>(
     requests: readonly Request[],
     handle: (request: Request, prefix: SiblingPrefix) => void,
   ): readonly Request[] {
@@ -99,7 +99,7 @@ export class SiblingResolver implements ClientRequests {
 
   /** Reads a key's siblings and replaces them. Writes of one key are serialised, so that pipelined writes replace each other in order. */
   async #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
-    const name = keyToString(keyBytes(write.key));
+    const keyText = keyToString(keyBytes(write.key));
     const replace = async (): Promise<WriteOutcome> => {
       const { value: _, ...read } = write;
       const current = await this.#siblings.read(read);
@@ -109,12 +109,12 @@ export class SiblingResolver implements ClientRequests {
         current.kind === 'found' ? { ...write, context: current.context } : write,
       );
     };
-    const result = (this.#lastWrites.get(name) ?? Promise.resolve()).then(replace, replace);
-    this.#lastWrites.set(name, result);
+    const result = (this.#lastWrites.get(keyText) ?? Promise.resolve()).then(replace, replace);
+    this.#lastWrites.set(keyText, result);
     try {
       return await result;
     } finally {
-      if (this.#lastWrites.get(name) === result) this.#lastWrites.delete(name);
+      if (this.#lastWrites.get(keyText) === result) this.#lastWrites.delete(keyText);
     }
   }
 }

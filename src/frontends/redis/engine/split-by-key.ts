@@ -92,8 +92,8 @@ async function runBatches(
     const batchArgs = args
       .slice(0, 1)
       .concat(args.slice(1 + doneCount * step, 1 + (doneCount += batchSize) * step));
-    const work: OperationRequest['work'] = (cell) => {
-      const reply = onKey?.(cell, batchArgs) ?? nullReply;
+    const work: OperationRequest['work'] = (handle) => {
+      const reply = onKey?.(handle, batchArgs) ?? nullReply;
       return reply.kind === 'lazy' ? materializeReply(reply) : reply;
     };
     const reply = await runOperation(session.server, [session], {

@@ -53,7 +53,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
     /** The libraries that `prepare` has fetched for each call. */
     const librariesByCall = new WeakMap<Args, Libraries>();
     const prepare = async (session: Session, args: Args): Promise<void> => {
-      runner.prepare();
+      runner.warmUp();
       librariesByCall.set(args, await getLibraryStore(session).getCurrent(session.server));
     };
     const resolveFunction = (args: Args): LibraryFunction | undefined =>
@@ -90,7 +90,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
         checkSubcommand: functionSubcommands.check,
         changesClusterState: (args) => /^(?:load|delete|flush|restore)$/.test(toKeyword(args[1])),
         run: (session, args) => {
-          runner.prepare();
+          runner.warmUp();
           return functionSubcommands(
             { server: session.server, libraryStore: getLibraryStore(session), runner },
             args,

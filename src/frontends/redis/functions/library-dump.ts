@@ -10,14 +10,14 @@ import { DumpReader } from '../keys/compact-encodings.ts';
 import type { Libraries } from './library.ts';
 import { scriptError } from '../scripts/script-header.ts';
 
-const libraryType = 245;
+const libraryOpcode = 245;
 /** The RDB version that Redis 7.0 writes. */
 const formatVersion = 10;
 const footerBytes = 10;
 
 export function dumpLibraries(libraries: Libraries): Buffer {
   const parts = [...libraries.values()].flatMap(({ code }) => [
-    Buffer.of(libraryType),
+    Buffer.of(libraryOpcode),
     encodeLength(code.length),
     code,
   ]);
@@ -35,7 +35,7 @@ export function parseLibraryDump(dump: Buffer, bytesMax: number): Buffer[] {
   const sources: Buffer[] = [];
   try {
     while (!reader.isAtEnd) {
-      if (reader.byte() !== libraryType) throw scriptError('given type is not a function');
+      if (reader.byte() !== libraryOpcode) throw scriptError('given type is not a function');
       sources.push(Buffer.from(readString(reader, { bytesMax })));
     }
   } catch (error) {

@@ -10,7 +10,7 @@ import { argToText } from '../collections/elements.ts';
 import { internalPrefix } from '../databases/database.ts';
 import type { Collection } from '../../values/collection-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import type { DatabaseContext } from '../session.ts';
 import { runOperation } from '../engine/operation.ts';
@@ -75,8 +75,8 @@ export class LibraryStore {
       const { version, libraries } = await this.#refresh(server);
       const updated = edit(libraries);
       checkSize(updated);
-      const work = (cell: KeyCell): Reply =>
-        readVersion(cell) === version ? writeLibraries(cell, updated) : nullReply;
+      const work = (handle: KeyHandle): Reply =>
+        readVersion(handle) === version ? writeLibraries(handle, updated) : nullReply;
       const reply = await runOperation(getDefaultContext(server), [], {
         mode: 'update',
         keys: [storedLibrariesKey],
@@ -100,9 +100,9 @@ export class LibraryStore {
 
   async #fetch(server: DatabaseContext): Promise<LibrarySnapshot> {
     const cached = this.#cached;
-    const work = (cell: KeyCell) => {
-      const version = readVersion(cell);
-      return { version, fields: version === cached.version ? undefined : new Map(cell.as('hash')) };
+    const work = (handle: KeyHandle) => {
+      const version = readVersion(handle);
+      return { version, fields: version === cached.version ? undefined : new Map(handle.as('hash')) };
     };
     const result = await runOperation(getDefaultContext(server), [], {
       mode: 'dry run',
@@ -144,15 +144,15 @@ export function extractLibrarySources(hash: Collection | undefined): readonly Bu
   ).flat();
 }
 
-function readVersion(cell: KeyCell): string | undefined {
-  return cell.as('hash')?.get(versionField);
+function readVersion(handle: KeyHandle): string | undefined {
+  return handle.as('hash')?.get(versionField);
 }
 
-function writeLibraries(cell: KeyCell, libraries: Libraries): Reply {
-  const fields = new Hash().set(versionField, `${cell.nowMs} ${cell.random()}`);
+function writeLibraries(handle: KeyHandle, libraries: Libraries): Reply {
+  const fields = new Hash().set(versionField, `${handle.nowMs} ${handle.random()}`);
   for (const { name, code } of libraries.values()) fields.set(name, argToText(code));
-  if (libraries.size > 0) cell.put(fields);
-  else if (cell.exists) cell.delete();
+  if (libraries.size > 0) handle.put(fields);
+  else if (handle.exists) handle.delete();
   return okReply;
 }
 

@@ -2,7 +2,7 @@
 
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
-import { KeyCell, type CellContext } from '../engine/key-cell.ts';
+import { KeyHandle, type OperationContext } from '../engine/key-handle.ts';
 import { Outbox } from '../pubsub/outbox.ts';
 import { OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import type { Script } from '../scripts/script-cache.ts';
@@ -12,7 +12,7 @@ import { scriptError } from '../scripts/script-header.ts';
 
 const wrapperPrefix = Buffer.from('return _LIBRARY(function(...)');
 /** A stub execution context for loading a library. A library cannot access keys or publish messages while it loads. */
-const stubContext: CellContext = {
+const stubContext: OperationContext = {
   time: exactTime(0),
   valueBytesMax: 0,
   random: () => 0,
@@ -25,10 +25,10 @@ const stubContext: CellContext = {
 /** Loads a library. Throws `CommandError` for an invalid library. */
 export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
   const name = parseLibraryName(code);
-  runner.check({ source: code, kind: 'function' });
+  runner.checkSyntax({ source: code, kind: 'function' });
   const script = wrapLibrary(code, { sha: name, isReadOnly: true }, ')');
   const reply = runToCompletion(
-    runner.run({ script, keys: [], args: [], isReadOnly: true }, new KeyCell(undefined, stubContext)),
+    runner.run({ script, keys: [], args: [], isReadOnly: true }, new KeyHandle(undefined, stubContext)),
   );
   if (reply.kind === 'error') throw scriptError(reply.text.replace(/^ERR /, ''));
   const functions = getItems(reply).map((item) => parseFunction(code, getItems(item)));

@@ -7,7 +7,7 @@ import { getSortedSet } from '../collections/sorted-set.ts';
 import type { Command, CommandKeys } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Traits } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble, parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
@@ -53,10 +53,10 @@ const storeVariantKeys: CommandKeys = {
 
 /** The options of a search. Lengths are in metres. */
 interface SearchQuery {
-  readonly getCenter: (cell: KeyCell) => GeoPoint;
+  readonly getCenter: (handle: KeyHandle) => GeoPoint;
   readonly area: { readonly radius: number } | { readonly width: number; readonly height: number };
   /** The distance unit of the reply, in metres: for example, 1,000 for `KM`. */
-  readonly unit: number;
+  readonly unitMeters: number;
   readonly order: 'asc' | 'desc' | undefined;
   readonly count: number;
   /** Whether `ANY` was given. The search then stops at the first `count` matches, which need not be the nearest. */
@@ -66,7 +66,7 @@ interface SearchQuery {
 }
 
 /** The search parameters from the positional arguments. `optionIndex` is the position of the first option. */
-type PositionalOptions = { readonly optionIndex: number } & Partial<SearchQuery>;
+type PositionalParams = { readonly optionIndex: number } & Partial<SearchQuery>;
 
 interface SearchMatch extends GeoPoint {
   readonly member: string;
@@ -89,20 +89,20 @@ export const geoCommands: readonly Command[] = [
     'geodist key member1 member2 [M | KM | FT | MI]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the distance between two members.',
-    (cell, args) => {
+    (handle, args) => {
       if (args.length > 5) throw syntaxError();
-      const unit = args.length === 5 ? parseUnit(args[4]) : 1;
-      const [first, second] = [findMemberPoint(cell, args[2]), findMemberPoint(cell, args[3])];
+      const unitMeters = args.length === 5 ? parseUnitMeters(args[4]) : 1;
+      const [first, second] = [findMemberPoint(handle, args[2]), findMemberPoint(handle, args[3])];
       if (first === undefined || second === undefined) return nullReply;
-      return textReply((distanceBetween(first, second) / unit).toFixed(4));
+      return textReply((distanceBetween(first, second) / unitMeters).toFixed(4));
     },
   ),
   defineCommand(
     'geohash key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the positions of members as geohashes.',
-    (cell, args) => {
-      const scores = getSortedSet(cell);
+    (handle, args) => {
+      const scores = getSortedSet(handle);
       const replies = args.slice(2).map((arg) => {
         const score = scores.get(argToText(arg));
         return score === undefined ? nullReply : textReply(toGeohash(score));
@@ -114,10 +114,10 @@ export const geoCommands: readonly Command[] = [
     'geopos key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the longitudes and latitudes of members.',
-    (cell, args) =>
+    (handle, args) =>
       arrayReply(
         args.slice(2).map((arg) => {
-          const point = findMemberPoint(cell, arg);
+          const point = findMemberPoint(handle, arg);
           return point === undefined ? { kind: 'null-array' } : pointReply(point);
         }),
       ),
@@ -126,18 +126,18 @@ export const geoCommands: readonly Command[] = [
     `geosearch key ${areaSyntax} ${searchOptions}`,
     'sorted-set readonly 6.2.0 @geo',
     'Returns the members within a circle or a box around a point or a member.',
-    (cell, args) => search(cell, parseSearch(args, { optionIndex: 2 })),
+    (handle, args) => search(handle, parseSearch(args, { optionIndex: 2 })),
   ),
   defineCommand(
     `geosearchstore destination source ${areaSyntax} [ASC | DESC] [COUNT count [ANY]] [STOREDIST]`,
     'sorted-set write 6.2.0 denyoom @geo',
     'Stores the result of GEOSEARCH in another key. Returns the number of members.',
-    (cell, args) => {
+    (handle, args) => {
       const query = parseSearch(args, { optionIndex: 3, extras: /^storedist$/ });
       const storesDistance = query.extraFields.has('storedist');
       return storeMatches(query, {
-        source: cell.forKey(args[2] ?? emptyBuffer),
-        target: cell,
+        source: handle.forKey(args[2] ?? emptyBuffer),
+        target: handle,
         storesDistance,
         event: 'geosearchstore',
       });
@@ -160,7 +160,7 @@ export const geoCommands: readonly Command[] = [
   }),
 ];
 
-function add(cell: KeyCell, args: Args): Reply {
+function add(handle: KeyHandle, args: Args): Reply {
   let firstPointIndex = 2;
   while (/^(?:nx|xx|ch)$/.test(toKeyword(args[firstPointIndex]))) firstPointIndex++;
   const options = args.slice(2, firstPointIndex);
@@ -177,15 +177,15 @@ function add(cell: KeyCell, args: Args): Reply {
     const score = encodeScore(parsePoint(pointArgs[index], pointArgs[index + 1]));
     scoreArgs.push(Buffer.from(String(score)), pointArgs[index + 2] ?? Buffer.alloc(0));
   }
-  return zaddHandler?.(cell, [...args.slice(0, 2), ...options, ...scoreArgs]) ?? nullReply;
+  return zaddHandler?.(handle, [...args.slice(0, 2), ...options, ...scoreArgs]) ?? nullReply;
 }
 
-function search(cell: KeyCell, query: SearchQuery): Reply {
-  const { extraFields, unit } = query;
+function search(handle: KeyHandle, query: SearchQuery): Reply {
+  const { extraFields, unitMeters } = query;
   return arrayReply(
-    findMatches(cell, query).map((match) => {
+    findMatches(handle, query).map((match) => {
       const extras = [
-        ...(extraFields.has('withdist') ? [textReply((match.distance / unit).toFixed(4))] : []),
+        ...(extraFields.has('withdist') ? [textReply((match.distance / unitMeters).toFixed(4))] : []),
         ...(extraFields.has('withhash') ? [integerReply(match.score)] : []),
         ...(extraFields.has('withcoord') ? [pointReply(match)] : []),
       ];
@@ -203,7 +203,7 @@ function defineRadiusCommands(
   {
     summary,
     parsePositional,
-  }: { readonly summary: string; readonly parsePositional: (args: Args) => PositionalOptions },
+  }: { readonly summary: string; readonly parsePositional: (args: Args) => PositionalParams },
 ): readonly Command[] {
   const syntax = `key ${centerSyntax} radius <M | KM | FT | MI>`;
   const arity = -4 - centerSyntax.split(' ').length;
@@ -214,21 +214,21 @@ function defineRadiusCommands(
     {
       arity,
       keys: storeVariantKeys,
-      onKey: (cell, args) => {
+      onKey: (handle, args) => {
         const storeIndex = findStoreOption(args) ?? args.length;
-        const positionalOptions = parsePositional(args);
+        const positional = parsePositional(args);
         const searchArgs = args.filter(
-          (_, index) => index < positionalOptions.optionIndex || !isStoreArg(args, index),
+          (_, index) => index < positional.optionIndex || !isStoreArg(args, index),
         );
-        const query = parseSearch(searchArgs, positionalOptions);
+        const query = parseSearch(searchArgs, positional);
         if (query.extraFields.size > 0) {
           throw new CommandError(
             'ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options',
           );
         }
         return storeMatches(query, {
-          source: cell,
-          target: cell.forKey(args[storeIndex + 1] ?? emptyBuffer),
+          source: handle,
+          target: handle.forKey(args[storeIndex + 1] ?? emptyBuffer),
           storesDistance: toKeyword(args[storeIndex]) === 'storedist',
           event: 'georadiusstore',
         });
@@ -238,7 +238,7 @@ function defineRadiusCommands(
   const defineRead = (commandName: string, options: string, traits: Traits): Command =>
     defineCommand(`${commandName} ${syntax} ${options}`, traits, summary, {
       arity,
-      onKey: (cell, args) => search(cell, parseSearch(args, parsePositional(args))),
+      onKey: (handle, args) => search(handle, parseSearch(args, parsePositional(args))),
     });
   return [
     {
@@ -267,8 +267,8 @@ function isStoreOption(args: Args, index: number): boolean {
 }
 
 interface StoreOptions {
-  readonly source: KeyCell;
-  readonly target: KeyCell;
+  readonly source: KeyHandle;
+  readonly target: KeyHandle;
   /** Whether to store distances as the scores (`STOREDIST`), instead of geohashes. */
   readonly storesDistance: boolean;
   readonly event: string;
@@ -278,7 +278,10 @@ function storeMatches(query: SearchQuery, { source, target, storesDistance, even
   const matches = findMatches(source, query);
   const scores = new SortedSet(
     new Map(
-      matches.map(({ member, score, distance }) => [member, storesDistance ? distance / query.unit : score]),
+      matches.map(({ member, score, distance }) => [
+        member,
+        storesDistance ? distance / query.unitMeters : score,
+      ]),
     ),
   );
   target.withEvent(event, () => replaceValue(target, scores));
@@ -288,17 +291,17 @@ function storeMatches(query: SearchQuery, { source, target, storesDistance, even
 /** The heap that a search result takes, with its reply. */
 const matchHeapBytes = 512;
 
-function findMatches(cell: KeyCell, query: SearchQuery): readonly SearchMatch[] {
-  if (cell.as('zset') === undefined) return [];
+function findMatches(handle: KeyHandle, query: SearchQuery): readonly SearchMatch[] {
+  if (handle.as('zset') === undefined) return [];
   const { area, order, count, isAny } = query;
-  const center = query.getCenter(cell);
+  const center = query.getCenter(handle);
   const matches: SearchMatch[] = [];
-  for (const [member, score] of getSortedSet(cell)) {
+  for (const [member, score] of getSortedSet(handle)) {
     const point = decodeScore(score);
     const distance = distanceBetween(center, point);
     if (isWithin(area, { center, point, distance })) matches.push({ ...point, member, score, distance });
     if (isAny && matches.length === count) break;
-    if (matches.length % 1_024 === 0) cell.operation.meter?.reserveScratch(matches.length * matchHeapBytes);
+    if (matches.length % 1_024 === 0) handle.operation.meter?.reserveScratch(matches.length * matchHeapBytes);
   }
   // `COUNT` returns the nearest members, unless `ANY` is given.
   if (order !== undefined || (count < Infinity && !isAny)) {
@@ -322,13 +325,10 @@ function isWithin(
   return latitudeDistance <= area.height / 2 && longitudeDistance <= area.width / 2;
 }
 
-/** Parses the options, starting at index `positionalOptions.optionIndex`. `positionalOptions` also holds the search parameters that were given as positional arguments. */
-function parseSearch(
-  args: Args,
-  positionalOptions: PositionalOptions & { readonly extras?: RegExp },
-): SearchQuery {
-  let { optionIndex, getCenter, area, unit, order } = positionalOptions;
-  const { extras = /^with(?:coord|dist|hash)$/ } = positionalOptions;
+/** Parses the options, starting at index `positional.optionIndex`. `positional` also holds the search parameters that were given as positional arguments. */
+function parseSearch(args: Args, positional: PositionalParams & { readonly extras?: RegExp }): SearchQuery {
+  let { optionIndex, getCenter, area, unitMeters, order } = positional;
+  const { extras = /^with(?:coord|dist|hash)$/ } = positional;
   let [count, isAny] = [Infinity, false];
   const extraFields = new Set<string>();
   const hasPositionalArea = area !== undefined;
@@ -357,50 +357,51 @@ function parseSearch(
       getCenter = () => point;
       optionIndex += 2;
     } else if (option === 'byradius' && remaining >= 2 && tryUseOption(option, 'bybox')) {
-      ({ area, unit } = parseCircle(args[optionIndex], args[optionIndex + 1]));
+      ({ area, unitMeters } = parseCircle(args[optionIndex], args[optionIndex + 1]));
       optionIndex += 2;
     } else if (option === 'bybox' && remaining >= 3 && tryUseOption(option, 'byradius')) {
-      ({ area, unit } = parseBox(args[optionIndex], args[optionIndex + 1], args[optionIndex + 2]));
+      ({ area, unitMeters } = parseBox(args[optionIndex], args[optionIndex + 1], args[optionIndex + 2]));
       optionIndex += 3;
     } else throw syntaxError();
   }
   if (getCenter === undefined) {
     throw new CommandError('ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for geosearch');
   }
-  if (area === undefined || unit === undefined) {
+  if (area === undefined || unitMeters === undefined) {
     throw new CommandError('ERR exactly one of BYRADIUS and BYBOX can be specified for geosearch');
   }
   if (isAny && count === Infinity) throw new CommandError('ERR the ANY argument requires COUNT argument');
-  return { getCenter, area, unit, order, count, isAny, extraFields };
+  return { getCenter, area, unitMeters, order, count, isAny, extraFields };
 }
 
 function parseCircle(
   arg: Buffer | undefined,
   unitArg: Buffer | undefined,
-): { readonly area: { readonly radius: number }; readonly unit: number } {
+): { readonly area: { readonly radius: number }; readonly unitMeters: number } {
   const radius = parseDouble(arg, 'need numeric radius');
   if (radius < 0) throw new CommandError('ERR radius cannot be negative');
-  const unit = parseUnit(unitArg);
-  return { area: { radius: radius * unit }, unit };
+  const unitMeters = parseUnitMeters(unitArg);
+  return { area: { radius: radius * unitMeters }, unitMeters };
 }
 
 function parseBox(...[widthArg, heightArg, unitArg]: readonly (Buffer | undefined)[]): {
   readonly area: { readonly width: number; readonly height: number };
-  readonly unit: number;
+  readonly unitMeters: number;
 } {
   const [width, height] = [
     parseDouble(widthArg, 'need numeric width'),
     parseDouble(heightArg, 'need numeric height'),
   ];
   if (width < 0 || height < 0) throw new CommandError('ERR height or width cannot be negative');
-  const unit = parseUnit(unitArg);
-  return { area: { width: width * unit, height: height * unit }, unit };
+  const unitMeters = parseUnitMeters(unitArg);
+  return { area: { width: width * unitMeters, height: height * unitMeters }, unitMeters };
 }
 
-function parseUnit(arg: Buffer | undefined): number {
-  const unit = metersPerUnit.get(toKeyword(arg));
-  if (unit === undefined) throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
-  return unit;
+function parseUnitMeters(arg: Buffer | undefined): number {
+  const unitMeters = metersPerUnit.get(toKeyword(arg));
+  if (unitMeters === undefined)
+    throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
+  return unitMeters;
 }
 
 function parsePoint(longitudeArg: Buffer | undefined, latitudeArg: Buffer | undefined): GeoPoint {
@@ -412,15 +413,15 @@ function parsePoint(longitudeArg: Buffer | undefined, latitudeArg: Buffer | unde
 }
 
 function createMemberLocator(arg: Buffer | undefined): SearchQuery['getCenter'] {
-  return (cell) => {
-    const point = findMemberPoint(cell, arg);
+  return (handle) => {
+    const point = findMemberPoint(handle, arg);
     if (point === undefined) throw new CommandError('ERR could not decode requested zset member');
     return point;
   };
 }
 
-function findMemberPoint(cell: KeyCell, arg: Buffer | undefined): GeoPoint | undefined {
-  const score = getSortedSet(cell).get(argToText(arg));
+function findMemberPoint(handle: KeyHandle, arg: Buffer | undefined): GeoPoint | undefined {
+  const score = getSortedSet(handle).get(argToText(arg));
   return score === undefined ? undefined : decodeScore(score);
 }
 

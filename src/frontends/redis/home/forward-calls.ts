@@ -33,7 +33,7 @@ interface ForwardedOperation {
 }
 
 const errorTypeByte = 0x2d;
-const integer = 0x3a;
+const integerTypeByte = 0x3a;
 /** An integer with this many digits fits a `number` exactly. */
 const safeDigitsMax = 15;
 /** The array header that precedes the reply of a one-call transaction. It is the same in RESP2 and RESP3. */
@@ -199,9 +199,10 @@ function toFailureReply(response: Exclude<ForwardAnswer, { readonly kind: 'answe
 /** Wraps an encoded reply. Errors and integers are decoded, since callers inspect them. */
 export function toEncodedReply(bytes: Uint8Array): Reply {
   if (bytes.length === 0) return disconnectedReply;
-  if (bytes[0] !== errorTypeByte && bytes[0] !== integer) return { kind: 'encoded', value: bytes };
+  if (bytes[0] !== errorTypeByte && bytes[0] !== integerTypeByte) return { kind: 'encoded', value: bytes };
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.length - 3).toString('latin1');
-  if (bytes[0] === integer) return integerReply(text.length <= safeDigitsMax ? Number(text) : BigInt(text));
+  if (bytes[0] === integerTypeByte)
+    return integerReply(text.length <= safeDigitsMax ? Number(text) : BigInt(text));
   return { kind: 'error', text, encoding: 'latin1' };
 }
 

@@ -67,7 +67,7 @@ export function serveForwardedCalls(server: DatabaseContext): void {
 export class ForwardedSessions {
   readonly #server: DatabaseContext;
   /** One `DatabaseContext` per set of permissions. */
-  readonly #views = new Map<string, DatabaseContext>();
+  readonly #contexts = new Map<string, DatabaseContext>();
 
   constructor(server: DatabaseContext) {
     this.#server = server;
@@ -86,15 +86,15 @@ export class ForwardedSessions {
   }
 
   #getContext(permissions: RequestHeader['rights']): DatabaseContext {
-    const [server, contexts] = [this.#server, this.#views];
+    const [server, contexts] = [this.#server, this.#contexts];
     // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.
     if (permissions === undefined && server.access.users === undefined) return server;
-    const name = JSON.stringify(permissions ?? null);
+    const cacheKey = JSON.stringify(permissions ?? null);
     const context =
-      contexts.get(name) ??
+      contexts.get(cacheKey) ??
       withAccess(server, server.access.withUsers(permissions && new Users([permissions])));
     if (contexts.size >= contextsMax) contexts.clear();
-    contexts.set(name, context);
+    contexts.set(cacheKey, context);
     return context;
   }
 }

@@ -27,14 +27,14 @@ import {
 } from './compact-encodings.ts';
 
 const footerBytes = 10;
-const types = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
+const rdbTypes = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
 const expiringHashType = 24;
 
 export function encodeDump(value: RedisValue): Buffer {
   const hasExpiries = value.kind === 'hash' && value.hasExpiries;
-  const parts: Buffer[] = [Buffer.of(hasExpiries ? expiringHashType : types[value.kind])];
+  const parts: Buffer[] = [Buffer.of(hasExpiries ? expiringHashType : rdbTypes[value.kind])];
   let joinedCount = 1;
-  const add = (...strings: readonly (Uint8Array | BinaryText)[]): void => {
+  const addStrings = (...strings: readonly (Uint8Array | BinaryText)[]): void => {
     // Each buffer takes more heap than a typical element has bytes, so they are joined regularly.
     if (parts.length - joinedCount > 1_024)
       joinedCount = parts.push(Buffer.concat(parts.splice(joinedCount)));
@@ -42,15 +42,15 @@ export function encodeDump(value: RedisValue): Buffer {
   };
   switch (value.kind) {
     case 'string':
-      add(value.bytes);
+      addStrings(value.bytes);
       break;
     case 'list':
       parts.push(encodeLength(value.size));
-      for (const item of value) add(item);
+      for (const item of value) addStrings(item);
       break;
     case 'set':
       parts.push(encodeLength(value.size));
-      for (const member of value.keys()) add(member);
+      for (const member of value.keys()) addStrings(member);
       break;
     case 'hash': {
       const { expiries, nextExpiryMs: earliestMs } = value;
@@ -59,14 +59,14 @@ export function encodeDump(value: RedisValue): Buffer {
       for (const [name, content] of value) {
         const atMs = expiries.get(name);
         if (hasExpiries) parts.push(encodeLength(atMs === undefined ? 0 : atMs - earliestMs + 1));
-        add(name, content);
+        addStrings(name, content);
       }
       break;
     }
     case 'zset':
       parts.push(encodeLength(value.size));
       for (const [member, score] of value) {
-        add(member);
+        addStrings(member);
         const bytes = Buffer.alloc(8);
         bytes.writeDoubleLE(score);
         parts.push(bytes);
@@ -110,7 +110,7 @@ export function decodeDump(dump: Buffer, bytesMax: number): RedisValue {
  * unsupported type or feature.
  */
 export function readDumpValue(reader: DumpReader, type: number, limits: DumpLimits): RedisValue | undefined {
-  if (type === types.string) {
+  if (type === rdbTypes.string) {
     return { kind: 'string', bytes: Uint8Array.from(readString(reader, limits)), contentType: '' };
   }
   if (isStreamType(type)) return readStream(reader, type, limits);

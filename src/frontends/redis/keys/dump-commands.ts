@@ -4,7 +4,7 @@ import { estimateStoredBytes } from '../../values/redis-value.ts';
 import type { Command } from '../command/command.ts';
 import { parseExpiryMs, toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { encodeDump, isBlockingType, decodeDump } from './dump-codec.ts';
@@ -25,7 +25,7 @@ export const dumpCommands: readonly Command[] = [
   ),
 ];
 
-function dump({ value, operation }: KeyCell): Reply {
+function dump({ value, operation }: KeyHandle): Reply {
   if (value === undefined) return nullReply;
   // The payload is copied twice while it is assembled.
   if (value.kind !== 'string' && value.isLarge)
@@ -34,16 +34,16 @@ function dump({ value, operation }: KeyCell): Reply {
 }
 
 /** Runs `RESTORE`, and adds the key name to any error. A user who moves many keys from Redis with `MIGRATE` sees only the error text. */
-function restore(cell: KeyCell, args: Args): Reply {
+function restore(handle: KeyHandle, args: Args): Reply {
   try {
-    return restoreValue(cell, args);
+    return restoreValue(handle, args);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     throw new CommandError(`${error.message} (in RESTORE ${formatForError(args[1], 128)})`, 'latin1');
   }
 }
 
-function restoreValue(cell: KeyCell, args: Args): Reply {
+function restoreValue(handle: KeyHandle, args: Args): Reply {
   let [allowsReplace, isAbsolute] = [false, false];
   for (let index = 4; index < args.length; index++) {
     const option = toKeyword(args[index]);
@@ -55,15 +55,15 @@ function restoreValue(cell: KeyCell, args: Args): Reply {
   }
   const ttl = parseInteger(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
-  if (!allowsReplace && cell.exists) throw new CommandError('BUSYKEY Target key name already exists.');
-  const value = decodeDump(args[3] ?? Buffer.alloc(0), cell.valueBytesMax);
-  if (value.kind === 'string' && value.bytes.length > cell.valueBytesMax)
-    throw valueTooLargeError(value.bytes.length, cell.valueBytesMax);
-  if (value.kind === 'hash' && value.hasExpiries) cell.checkFieldExpiry();
-  const context = { time: cell.time, command: 'restore' };
+  if (!allowsReplace && handle.exists) throw new CommandError('BUSYKEY Target key name already exists.');
+  const value = decodeDump(args[3] ?? Buffer.alloc(0), handle.valueBytesMax);
+  if (value.kind === 'string' && value.bytes.length > handle.valueBytesMax)
+    throw valueTooLargeError(value.bytes.length, handle.valueBytesMax);
+  if (value.kind === 'hash' && value.hasExpiries) handle.checkFieldExpiry();
+  const context = { time: handle.time, command: 'restore' };
   const expiresAtMs = ttl === 0 ? 0 : parseExpiryMs(isAbsolute ? 'pxat' : 'px', args[2], context);
-  cell.put(value);
-  cell.expireAt(expiresAtMs);
+  handle.put(value);
+  handle.expireAt(expiresAtMs);
   return okReply;
 }
 

@@ -22,7 +22,7 @@ export function readString(reader: DumpReader, { bytesMax }: DumpLimits): Buffer
 }
 
 /** Reads the header of a string, and returns the number of bytes that follow it. */
-export function readStringHeader(reader: DumpReader): number {
+export function readStoredLength(reader: DumpReader): number {
   const code = reader.bytes[reader.offset] ?? 0;
   if (code < 0xc0) return readLength(reader);
   reader.byte();

@@ -9,8 +9,8 @@ import {
   type ExpiryOption,
   type Args,
 } from '../command/command-args.ts';
-import { defineCommand, type Traits, type Version } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import { defineCommand, type Traits, type RedisVersion } from '../command/define-command.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 
 /** The replies of Redis for a missing key, and for a key without an expiry. */
@@ -37,9 +37,9 @@ export const expiryCommands: readonly Command[] = [
   defineCommand('persist key', 'generic write fast 2.2.0', 'Removes the expiry of a key.', {
     isIdempotent: () => true,
     changesOnlyExpiry: true,
-    onKey: (cell) => {
-      if (cell.expiresAtMs === 0) return integerReply(0);
-      cell.expireAt(0);
+    onKey: (handle) => {
+      if (handle.expiresAtMs === 0) return integerReply(0);
+      handle.expireAt(0);
       return integerReply(1);
     },
   }),
@@ -74,7 +74,7 @@ function defineExpire(
   option: ExpiryOption,
   summary: string,
   argument: string,
-  since: Version,
+  since: RedisVersion,
 ): Command {
   return defineCommand(
     `${name} key ${argument} [NX | XX | GT | LT]`,
@@ -84,7 +84,7 @@ function defineExpire(
       event: 'expire',
       isIdempotent: (args) => args.length === 3,
       changesOnlyExpiry: true,
-      onKey: (cell, args) => setExpiry(cell, args, { name, option }),
+      onKey: (handle, args) => setExpiry(handle, args, { name, option }),
     },
   );
 }
@@ -102,22 +102,22 @@ function defineExpiryQuery(
 }
 
 function setExpiry(
-  cell: KeyCell,
+  handle: KeyHandle,
   args: Args,
   command: { readonly name: string; readonly option: ExpiryOption },
 ): Reply {
   const conditions = parseConditions(args);
-  const expiresAtMs = parseExpiryMs(command.option, args[2], { time: cell.time, command: command.name });
+  const expiresAtMs = parseExpiryMs(command.option, args[2], { time: handle.time, command: command.name });
   // A key without an expiry is treated as having an infinite TTL.
-  const currentExpiryMs = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
+  const currentExpiryMs = handle.expiresAtMs === 0 ? Infinity : handle.expiresAtMs;
   const isConditionMet =
     (!conditions.has('nx') || currentExpiryMs === Infinity) &&
     (!conditions.has('xx') || currentExpiryMs !== Infinity) &&
     (!conditions.has('gt') || expiresAtMs > currentExpiryMs) &&
     (!conditions.has('lt') || expiresAtMs < currentExpiryMs);
-  if (cell.value === undefined || !isConditionMet) return integerReply(0);
-  if (expiresAtMs <= 0) cell.delete();
-  else cell.expireAt(expiresAtMs);
+  if (handle.value === undefined || !isConditionMet) return integerReply(0);
+  if (expiresAtMs <= 0) handle.delete();
+  else handle.expireAt(expiresAtMs);
   return integerReply(1);
 }
 

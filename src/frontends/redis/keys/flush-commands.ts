@@ -15,7 +15,7 @@ import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import { internalPrefix } from '../databases/database.ts';
 import { getDefaultContext } from '../databases/database-contexts.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { scanKeyPages } from './key-pages.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
@@ -60,7 +60,7 @@ async function flush(session: Session, args: readonly Buffer[], name: string): P
   let deletedCount = 0;
   const server = isFlushAll ? getDefaultContext(session.server) : session.server;
   const deleteKey = async ({ key, fingerprint }: KeyEntry): Promise<void> => {
-    const request = { keys: [Buffer.from(key)], options: { context: fingerprint.dot }, work: deleteCell };
+    const request = { keys: [Buffer.from(key)], options: { context: fingerprint.dot }, work: applyDelete };
     const reply = await runOperation(server, [session], { mode: 'plain write', ...request });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     deletedCount++;
@@ -83,7 +83,7 @@ async function flush(session: Session, args: readonly Buffer[], name: string): P
   return okReply;
 }
 
-function deleteCell(cell: KeyCell): Reply {
-  cell.delete();
+function applyDelete(handle: KeyHandle): Reply {
+  handle.delete();
   return okReply;
 }

@@ -8,8 +8,8 @@
 
 import type { Command, KeyHandler } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
-import { defineCommand, type Version } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import { defineCommand, type RedisVersion } from '../command/define-command.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { estimateStoredBytes, type RedisValue } from '../../values/redis-value.ts';
 import { parseInteger } from '../command/numbers.ts';
 import {
@@ -46,7 +46,7 @@ export const keyCommands: readonly Command[] = [
     'type key',
     'generic readonly fast 1.0.0',
     'Returns `string`, `hash`, `set`, `zset`, `list` or `stream`, or `none` for a missing key.',
-    (cell) => simpleReply(cell.value?.kind ?? 'none'),
+    (handle) => simpleReply(handle.value?.kind ?? 'none'),
   ),
   defineSubcommandsOnKey(
     'object ENCODING key | IDLETIME key | REFCOUNT key | FREQ key',
@@ -74,7 +74,7 @@ export const keyCommands: readonly Command[] = [
 function defineDelete(
   name: string,
   summary: string,
-  since: Version,
+  since: RedisVersion,
   deleteMode: 'atomic' | 'quorum',
 ): Command {
   return defineCommand(`${name} key [key ...]`, `generic write ${since} ${sumTips}`, summary, {
@@ -82,32 +82,34 @@ function defineDelete(
     isIdempotent: () => true,
     deleteMode,
     mergeMode: 'sum',
-    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => deleteKey(cell.forKey(key))).length),
+    onKey: (handle, args) =>
+      integerReply(args.slice(1).filter((key) => deleteKey(handle.forKey(key))).length),
   });
 }
 
 /** Deletes a key, and returns whether it existed. */
-function deleteKey(cell: KeyCell): boolean {
-  const { exists } = cell;
-  cell.withEvent('del', () => cell.delete());
+function deleteKey(handle: KeyHandle): boolean {
+  const { exists } = handle;
+  handle.withEvent('del', () => handle.delete());
   return exists;
 }
 
-function defineExists(name: string, summary: string, since: Version): Command {
+function defineExists(name: string, summary: string, since: RedisVersion): Command {
   return defineCommand(`${name} key [key ...]`, `generic readonly fast ${since} ${sumTips}`, summary, {
     mergeMode: 'sum',
-    onKey: (cell, args) => integerReply(args.slice(1).filter((key) => cell.forKey(key).exists).length),
+    onKey: (handle, args) => integerReply(args.slice(1).filter((key) => handle.forKey(key).exists).length),
   });
 }
 
 /** Wraps a handler so that it replies null for a missing key. */
-function ifExists(toReply: (value: RedisValue, cell: KeyCell) => Reply): KeyHandler {
-  return (cell) => (cell.value === undefined ? nullReply : toReply(cell.value, cell));
+function ifExists(toReply: (value: RedisValue, handle: KeyHandle) => Reply): KeyHandler {
+  return (handle) => (handle.value === undefined ? nullReply : toReply(handle.value, handle));
 }
 
-function memoryUsage(cell: KeyCell, args: Args): Reply {
-  const isSampled = args.length === 5 && toKeyword(args[3]) === 'samples' && parseInteger(args[4]) >= 0;
-  if (args.length !== 3 && !isSampled) throw syntaxError();
-  if (cell.value === undefined) return nullReply;
-  return integerReply((args[2]?.length ?? 0) + estimateStoredBytes(cell.value) + overheadBytes);
+function memoryUsage(handle: KeyHandle, args: Args): Reply {
+  const hasSamplesOption =
+    args.length === 5 && toKeyword(args[3]) === 'samples' && parseInteger(args[4]) >= 0;
+  if (args.length !== 3 && !hasSamplesOption) throw syntaxError();
+  if (handle.value === undefined) return nullReply;
+  return integerReply((args[2]?.length ?? 0) + estimateStoredBytes(handle.value) + overheadBytes);
 }

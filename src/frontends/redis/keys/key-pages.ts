@@ -13,7 +13,7 @@ import type {
 import { clientLimits } from '../../client-limits.ts';
 import { nextSlice } from '../../operations/time-slices.ts';
 import { toKeyName, toStoredKey } from '../databases/database.ts';
-import type { KeyListing, KeyQuery } from '../engine/key-cell.ts';
+import type { KeyListing, KeyQuery } from '../engine/key-handle.ts';
 import { CommandError } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { formatStoreError } from '../engine/store-replies.ts';
@@ -57,7 +57,7 @@ export function getPatternPrefix({ server }: Session, pattern: Buffer | undefine
 }
 
 /** Filters entries down to the client's database. For a cluster-mode client, also drops entries outside this node's hash slots. */
-export function filterVisible(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
+export function filterByDbAndSlots(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
   const scopedEntries = filterByDatabase(session, entries);
   const slotFilter = session.server.clusterClients.getSlotFilter(session);
   return slotFilter === undefined
@@ -103,7 +103,7 @@ export async function* scanKeyPages(
     const scopedEntries =
       scope === 'all'
         ? page.entries
-        : (scope === 'share' ? filterVisible : filterByDatabase)(session, page.entries);
+        : (scope === 'share' ? filterByDbAndSlots : filterByDatabase)(session, page.entries);
     const mayRead = (key: Uint8Array): boolean =>
       scope === 'all' ? session.isPermitted((user) => user.mayRead(key)) : session.mayRead(key);
     yield session.mayReadAll ? scopedEntries : scopedEntries.filter(({ key }) => mayRead(key));

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
 import { startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { encodeCursor, isAfter, decodeCursor } from './scan-cursor.ts';
+import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
 
 const arg = fc.integer({ min: 0, max: 0xffff_ffff });
 const token: fc.Arbitrary<Token> = fc.record({ high: arg, low: arg });
@@ -25,7 +25,7 @@ test('a cursor is below 2^53, resumes at or before its token, and preserves the 
       assert.ok(Number(cursor) > 0 && Number.isSafeInteger(Number(cursor)), cursor);
       assert.ok(compareTokens(decodeCursor(cursor), one) <= 0);
       assert.equal(encodeCursor(decodeCursor(cursor)), cursor);
-      assert.equal(isAfter(one, other), Number(cursor) > Number(encodeCursor(other)));
+      assert.equal(isCursorAfter(one, other), Number(cursor) > Number(encodeCursor(other)));
     }),
   );
 });

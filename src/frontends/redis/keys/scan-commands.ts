@@ -20,7 +20,7 @@ import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { toKeyName } from '../databases/database.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { OperationGroup, KeyCell, KeyListing, KeyQuery } from '../engine/key-cell.ts';
+import type { OperationKeyGroup, KeyHandle, KeyListing, KeyQuery } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import {
@@ -36,11 +36,11 @@ import {
   unwrapPage,
   scanKeyPages,
   getPatternPrefix,
-  filterVisible,
+  filterByDbAndSlots,
   type KeyPage,
 } from './key-pages.ts';
 import { getDatabaseCounts, KeyCounts } from './key-counts.ts';
-import { encodeCursor, isAfter, decodeCursor } from './scan-cursor.ts';
+import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
 import { runOperation } from '../engine/operation.ts';
@@ -63,8 +63,8 @@ const scriptKeysCommand = defineCommand(
   'Returns all matching keys.',
   {
     keys: noKeys,
-    onKey: (cell, [, pattern]) => {
-      const { keys: matchingKeys } = listOperationKeys(cell, {
+    onKey: (handle, [, pattern]) => {
+      const { keys: matchingKeys } = listOperationKeys(handle, {
         cursor: '0',
         pattern,
         count: clientLimits.redisKeysListedMax + 1,
@@ -123,37 +123,37 @@ async function scan(session: Session, args: Args): Promise<Reply> {
   const { entries, next } = session.mayReadAll
     ? await scanLivePage(session, { from, count, prefix, splitsGroups })
     : unwrapPage(
-        await scanReadable(session.node, createReadableScan(session, { from, limit: count, prefix })),
+        await scanReadable(session.node, toReadableScanRequest(session, { from, limit: count, prefix })),
       );
-  const matchingKeys = filterLiveKeys(session, filterVisible(session, entries), pattern);
+  const matchingKeys = filterLiveKeys(session, filterByDbAndSlots(session, entries), pattern);
   const resultKeys = type === undefined ? matchingKeys : await filterByType(session, matchingKeys, type);
   return arrayReply([textReply(scanCursors.encode(next)), keysReply(resultKeys)]);
 }
 
-function scanInScript(cell: KeyCell, args: Args): Reply {
-  const { group } = cell.operation;
+function scanInScript(handle: KeyHandle, args: Args): Reply {
+  const { group } = handle.operation;
   const cursor = args[1]?.toString('latin1') ?? '';
   // Validate the cursor now, so that the script can catch the error.
   decodeCursor(cursor);
   const { pattern, count, type } = parseScanOptions(args);
   const page =
     group === undefined
-      ? listOperationKeys(cell, { cursor, pattern, count: Math.max(count, scriptCountMin) })
+      ? listOperationKeys(handle, { cursor, pattern, count: Math.max(count, scriptCountMin) })
       : listGroupKeys(group, { cursor, pattern, count });
-  const isOfType = (key: Uint8Array): boolean => cell.forKey(Buffer.from(key)).value?.kind === type;
+  const isOfType = (key: Uint8Array): boolean => handle.forKey(Buffer.from(key)).value?.kind === type;
   return arrayReply([
     textReply(page.cursor),
     keysReply(type === undefined ? page.keys : page.keys.filter(isOfType)),
   ]);
 }
 
-function listOperationKeys({ operation }: KeyCell, query: KeyQuery): KeyListing {
+function listOperationKeys({ operation }: KeyHandle, query: KeyQuery): KeyListing {
   if (operation.listKeys === undefined) throw new CommandError('ERR keys cannot be listed in this context');
   return operation.listKeys(query);
 }
 
 function listGroupKeys(
-  { server, name, keysAfter }: OperationGroup,
+  { server, name, keysAfter }: OperationKeyGroup,
   { cursor, pattern, count }: KeyQuery,
 ): KeyListing {
   const { from, splitsGroups } = server.scanCursors.decode(cursor);
@@ -166,7 +166,7 @@ function listGroupKeys(
   return { keys: matchingKeys, cursor: server.scanCursors.encode(next) };
 }
 
-function createReadableScan(
+function toReadableScanRequest(
   session: Session,
   page: Pick<ScanRequest, 'from' | 'limit' | 'prefix'>,
 ): Parameters<typeof scanReadable>[1] {
@@ -175,7 +175,9 @@ function createReadableScan(
     ...page,
     client: session,
     isVisible: (entry) => {
-      const [visibleEntry] = readsAsDeleted(entry.fingerprint, nowMs) ? [] : filterVisible(session, [entry]);
+      const [visibleEntry] = readsAsDeleted(entry.fingerprint, nowMs)
+        ? []
+        : filterByDbAndSlots(session, [entry]);
       return visibleEntry !== undefined && session.mayRead(visibleEntry.key);
     },
   };
@@ -206,7 +208,7 @@ async function scanLivePage(
     splitsGroups = true;
     entries.push(...page.entries);
     next = page.next;
-    liveCount += filterLiveKeys(session, filterVisible(session, page.entries), undefined).length;
+    liveCount += filterLiveKeys(session, filterByDbAndSlots(session, page.entries), undefined).length;
     const isPageFull =
       liveCount >= count ||
       // With a prefix, key groups that do not match are still read, but yield no entries. So stop once the page size has grown to its
@@ -214,7 +216,7 @@ async function scanLivePage(
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pageCount >= clientLimits.redisScanPagesMax;
-    if (isPageFull && next !== undefined && (next.afterKey !== undefined || isAfter(next, from))) break;
+    if (isPageFull && next !== undefined && (next.afterKey !== undefined || isCursorAfter(next, from))) break;
   }
   if (next?.afterKey !== undefined || next === undefined) return { entries, next };
   // Keys at the same position as the next cursor belong to the next page.
@@ -313,7 +315,9 @@ async function countLiveKeys(session: Session): Promise<KeyCounts> {
 }
 
 /** Counts the live keys of each non-empty database, keyed by database index. Returns undefined if there are too many keys to count. */
-export async function countDatabases(session: Session): Promise<ReadonlyMap<number, KeyCounts> | undefined> {
+export async function countKeysByDatabase(
+  session: Session,
+): Promise<ReadonlyMap<number, KeyCounts> | undefined> {
   const { node, server, mayReadAll } = session;
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
   // A cluster-mode client can use only database 0.
@@ -335,7 +339,7 @@ async function filterByType(
   type: string,
 ): Promise<readonly Uint8Array[]> {
   const types = await mapInBatches(keys, async (key) => {
-    const work = (cell: KeyCell) => ({ type: cell.value?.kind });
+    const work = (handle: KeyHandle) => ({ type: handle.value?.kind });
     const result = await runOperation(session.server, [session], {
       mode: 'dry run',
       keys: [Buffer.from(key)],

@@ -17,8 +17,8 @@ import type { Token } from '../../../core/ring/token.ts';
 import type { ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { CommandError } from '../protocol/reply.ts';
 
-const positionCount = 2 ** 40;
-const cursorBase = 2 ** 53 - positionCount;
+const tokenPrefixCount = 2 ** 40;
+const cursorBase = 2 ** 53 - tokenPrefixCount;
 /** The number of scan positions inside key groups that a node remembers. */
 const savedPositionsMax = 255;
 const cursorLimit = 1n << 64n;
@@ -27,54 +27,54 @@ const cursorLimit = 1n << 64n;
  * Returns the cursor that resumes a scan at a token. At the end of a scan the cursor is `0`, which is also the cursor that starts a scan.
  */
 export function encodeCursor(next: Token | undefined): string {
-  return next === undefined ? '0' : String(cursorBase + toPosition(next));
+  return next === undefined ? '0' : String(cursorBase + toTokenPrefix(next));
 }
 
 /** Returns the token at which a cursor resumes the scan. Throws `CommandError` for an invalid cursor. */
 export function decodeCursor(text: string): Token {
   const cursor = /^\+?\d{1,20}$/.test(text) ? BigInt(text) : cursorLimit;
   if (cursor >= cursorLimit) throw new CommandError('ERR invalid cursor');
-  const position = Number(cursor) - cursorBase;
-  if (position >= 0 && position < positionCount) return toToken(position);
+  const tokenPrefix = Number(cursor) - cursorBase;
+  if (tokenPrefix >= 0 && tokenPrefix < tokenPrefixCount) return toToken(tokenPrefix);
   return { high: Number(cursor >> 32n), low: Number(cursor & 0xffff_ffffn) };
 }
 
 /** Converts between cursors and scan positions, including positions within key groups. */
 export class ScanCursors {
   readonly #positions = new Map<number, ScanPosition>();
-  #lastSlot = 0;
+  #lastIndex = 0;
 
   encode(next: ScanPosition | undefined): string {
     if (next?.afterKey === undefined) return encodeCursor(next);
-    this.#lastSlot = (this.#lastSlot % savedPositionsMax) + 1;
+    this.#lastIndex = (this.#lastIndex % savedPositionsMax) + 1;
     // Copy the key: it may be a view into a larger request or page.
-    this.#positions.set(this.#lastSlot, { ...next, afterKey: next.afterKey.slice() });
-    return String(cursorBase - this.#lastSlot * positionCount + toPosition(next));
+    this.#positions.set(this.#lastIndex, { ...next, afterKey: next.afterKey.slice() });
+    return String(cursorBase - this.#lastIndex * tokenPrefixCount + toTokenPrefix(next));
   }
 
   /** Decodes a cursor into a scan position. Throws `CommandError` for an invalid cursor. */
   decode(text: string): { readonly from: ScanPosition; readonly splitsGroups: boolean } {
     const offset = Number(text) - cursorBase;
-    const slot = Math.ceil(-offset / positionCount);
-    const isInGroup = /^\d{1,16}$/.test(text) && slot >= 1 && slot <= savedPositionsMax;
+    const savedIndex = Math.ceil(-offset / tokenPrefixCount);
+    const isInGroup = /^\d{1,16}$/.test(text) && savedIndex >= 1 && savedIndex <= savedPositionsMax;
     if (!isInGroup) return { from: decodeCursor(text), splitsGroups: true };
-    const position = offset + slot * positionCount;
-    const savedPosition = this.#positions.get(slot);
-    if (savedPosition !== undefined && toPosition(savedPosition) === position)
+    const tokenPrefix = offset + savedIndex * tokenPrefixCount;
+    const savedPosition = this.#positions.get(savedIndex);
+    if (savedPosition !== undefined && toTokenPrefix(savedPosition) === tokenPrefix)
       return { from: savedPosition, splitsGroups: true };
-    return { from: toToken(position), splitsGroups: false };
+    return { from: toToken(tokenPrefix), splitsGroups: false };
   }
 }
 
 /** Whether the cursor of `token` comes after the cursor of `other`. */
-export function isAfter(token: Token, other: Token): boolean {
-  return toPosition(token) > toPosition(other);
+export function isCursorAfter(token: Token, other: Token): boolean {
+  return toTokenPrefix(token) > toTokenPrefix(other);
 }
 
-function toToken(position: number): Token {
-  return { high: Math.floor(position / 256), low: (position % 256) * 2 ** 24 };
+function toToken(tokenPrefix: number): Token {
+  return { high: Math.floor(tokenPrefix / 256), low: (tokenPrefix % 256) * 2 ** 24 };
 }
 
-function toPosition({ high, low }: Token): number {
+function toTokenPrefix({ high, low }: Token): number {
   return high * 256 + (low >>> 24);
 }

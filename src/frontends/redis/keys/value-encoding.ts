@@ -27,10 +27,10 @@ export function chooseEncoding(value: RedisValue): string {
     case 'list':
       return 'quicklist';
     case 'set': {
-      const isIntset = value.size <= encodingSettings['set-max-intset-entries'];
+      const fitsIntset = value.size <= encodingSettings['set-max-intset-entries'];
       const isInteger = (member: string): boolean =>
         tryParseInt64(Buffer.from(member, 'latin1')) !== undefined;
-      return isIntset && [...value.keys()].every(isInteger) ? 'intset' : 'hashtable';
+      return fitsIntset && [...value.keys()].every(isInteger) ? 'intset' : 'hashtable';
     }
     case 'hash':
       return fitsListpack(value, 'hash') ? 'listpack' : 'hashtable';

@@ -42,7 +42,7 @@ export interface MeteredClient {
   readonly deferredMeters: OperationMeter[];
 }
 
-interface MeteredCell {
+interface MeteredHandle {
   readonly operation: { meter?: OperationMeter | undefined };
 }
 
@@ -123,7 +123,7 @@ export class OperationMeter implements ReadMemoryBudget {
   async #retry(attempt: () => Promise<Reply>): Promise<Reply> {
     const request = this.#request;
     this.releaseReads();
-    this.restart();
+    this.resetRunCharges();
     this.#updateUsage();
     try {
       while (this.#client.deferredMeters[0] !== this) await new Promise<void>((wake) => (this.#wake = wake));
@@ -156,22 +156,25 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   /** Starts a run of `work`, unless the operation is deferred. The charges of earlier runs are dropped. */
-  begin<Cell extends MeteredCell>(cell: Cell, work: (cell: Cell) => MaybeSliced<Reply>): MaybeSliced<Reply> {
+  begin<Handle extends MeteredHandle>(
+    handle: Handle,
+    work: (handle: Handle) => MaybeSliced<Reply>,
+  ): MaybeSliced<Reply> {
     if (this.#shouldDefer()) return deferredReply;
-    this.restart();
-    cell.operation.meter = this;
-    return work(cell);
+    this.resetRunCharges();
+    handle.operation.meter = this;
+    return work(handle);
   }
 
   /** Drops the charges of the current run, but keeps the reservation for the next run. */
-  restart(): void {
+  resetRunCharges(): void {
     this.#replyBytes = this.#scratchBytes = 0;
   }
 
   /** Drops the charges of the current run, and returns their memory to the budget. */
   release(): void {
     if (this.#usedBytes === 0 && this.#neededBytes === 0) return;
-    this.restart();
+    this.resetRunCharges();
     this.#updateUsage();
     this.#request?.reservation.resize(this.#request.usedBytes);
   }
@@ -188,10 +191,10 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
-    const name = subject === 'pages' ? subject : subject.low;
+    const sizeKey = subject === 'pages' ? subject : subject.low;
     const loadedSizes = (this.#loadedSizes ??= new Map());
-    this.#loadedBytes += bytes - (loadedSizes.get(name) ?? 0);
-    loadedSizes.set(name, bytes);
+    this.#loadedBytes += bytes - (loadedSizes.get(sizeKey) ?? 0);
+    loadedSizes.set(sizeKey, bytes);
     try {
       // Pages are loaded in several rounds, so ask for more than the next round needs.
       return this.#reserveOrDefer(0, subject === 'pages' && this.#isRetry ? 2 : 1)
@@ -215,23 +218,23 @@ export class OperationMeter implements ReadMemoryBudget {
 
   /** Reserves memory for a reply of about this size, before it is built. Like the two methods below, it may abort the operation. */
   expectReply(bytes: number): void {
-    this.#require(Math.min(bytes, clientOutputBytesMax), 1);
+    this.#reserveOrAbort(Math.min(bytes, clientOutputBytesMax), 1);
   }
 
   /** Charges part of a reply. `isLast` means that the reply will not grow further. */
   chargeReply(bytes: number, isLast?: 'last'): void {
     this.#replyBytes += bytes;
-    this.#require(0, isLast === undefined ? 2 : 1);
+    this.#reserveOrAbort(0, isLast === undefined ? 2 : 1);
   }
 
   /** Reserves memory for temporary data, such as the members of a set that is being sorted. The largest amount of a run counts. */
   reserveScratch(bytes: number): void {
     if (bytes <= this.#scratchBytes) return;
     this.#scratchBytes = bytes;
-    this.#require(0, this.#isRetry ? 2 : 1);
+    this.#reserveOrAbort(0, this.#isRetry ? 2 : 1);
   }
 
-  #require(expectedBytes: number, growthFactor: number): void {
+  #reserveOrAbort(expectedBytes: number, growthFactor: number): void {
     try {
       if (this.#reserveOrDefer(expectedBytes, growthFactor)) return;
     } catch (error) {

@@ -117,9 +117,9 @@ function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeSl
   const nextPage = (): Reply | undefined => {
     for (let next = iterator.next(); next.done !== true; next = iterator.next()) {
       const items = toItems(next.value);
-      const isFull = 'kind' in items ? builder.add(items) : addPair(builder, items);
+      const isPageFull = 'kind' in items ? builder.add(items) : addPair(builder, items);
       if (count++ > 0 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
-      if (isFull) return undefined;
+      if (isPageFull) return undefined;
     }
     const result = builder.finish();
     if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLargeError();
@@ -131,8 +131,8 @@ function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeSl
 }
 
 function addPair(builder: ReplyBuilder, [name, value]: readonly [Reply, Reply]): boolean {
-  const isFull = builder.add(name);
-  return builder.add(value) || isFull;
+  const isPageFull = builder.add(name);
+  return builder.add(value) || isPageFull;
 }
 
 function* buildPages(nextPage: () => Reply | undefined): Sliced<Reply> {

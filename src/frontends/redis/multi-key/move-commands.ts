@@ -11,25 +11,25 @@ import { argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, okReply, type Reply } from '../protocol/reply.ts';
-import { setString } from '../strings/string-cell.ts';
+import { setString } from '../strings/string-access.ts';
 
 const emptyBuffer = Buffer.alloc(0);
 
 export const moveCommands: readonly Command[] = [
-  defineCommand('rename key newkey', 'generic write 1.0.0', 'Renames a key.', (cell, args) => {
-    rename(cell, args);
+  defineCommand('rename key newkey', 'generic write 1.0.0', 'Renames a key.', (handle, args) => {
+    rename(handle, args);
     return okReply;
   }),
   defineCommand(
     'renamenx key newkey',
     'generic write fast 1.0.0',
     'Renames a key only if the new name does not exist. Returns 1 or 0.',
-    (cell, args) => {
-      if (cell.exists && cell.forKey(args[2] ?? emptyBuffer).exists) return integerReply(0);
-      rename(cell, args);
+    (handle, args) => {
+      if (handle.exists && handle.forKey(args[2] ?? emptyBuffer).exists) return integerReply(0);
+      rename(handle, args);
       return integerReply(1);
     },
   ),
@@ -45,12 +45,12 @@ export const moveCommands: readonly Command[] = [
     'Moves a key to another database. Returns 0 if the key is missing, or already exists there.',
     {
       isPipelineBarrier: () => true,
-      onKey: (cell, args) => {
-        const target = cell.forKey(args[1] ?? emptyBuffer, parseInteger(args[2], 'value'));
-        if (target === cell) throw sameKeyError();
-        if (!cell.exists || target.exists) return integerReply(0);
-        moveValue(cell, target);
-        cell.events.push('move_from');
+      onKey: (handle, args) => {
+        const target = handle.forKey(args[1] ?? emptyBuffer, parseInteger(args[2], 'value'));
+        if (target === handle) throw sameKeyError();
+        if (!handle.exists || target.exists) return integerReply(0);
+        moveValue(handle, target);
+        handle.events.push('move_from');
         target.events.push('move_to');
         return integerReply(1);
       },
@@ -60,13 +60,13 @@ export const moveCommands: readonly Command[] = [
     'msetnx key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:agg_min',
     'Sets several keys only if none of them exists. Returns 1 or 0.',
-    (cell, args) => {
+    (handle, args) => {
       if (args.length % 2 === 0) throw arityError('msetnx');
       const keys = args.slice(1).filter((_, index) => index % 2 === 0);
-      if (keys.some((key) => cell.forKey(key).exists)) return integerReply(0);
+      if (keys.some((key) => handle.forKey(key).exists)) return integerReply(0);
       for (const [index, key] of keys.entries()) {
-        const keyCell = cell.forKey(key);
-        keyCell.withEvent('set', () => setString(keyCell, args[2 * index + 2]));
+        const target = handle.forKey(key);
+        target.withEvent('set', () => setString(target, args[2 * index + 2]));
       }
       return integerReply(1);
     },
@@ -79,30 +79,30 @@ export const moveCommands: readonly Command[] = [
   ),
 ];
 
-function rename(cell: KeyCell, args: Args): void {
-  if (!cell.exists) throw new CommandError('ERR no such key');
-  const target = cell.forKey(args[2] ?? emptyBuffer);
-  if (target === cell) return;
-  moveValue(cell, target);
-  cell.events.push('rename_from');
+function rename(handle: KeyHandle, args: Args): void {
+  if (!handle.exists) throw new CommandError('ERR no such key');
+  const target = handle.forKey(args[2] ?? emptyBuffer);
+  if (target === handle) return;
+  moveValue(handle, target);
+  handle.events.push('rename_from');
   target.events.push('rename_to');
 }
 
-function moveValue(source: KeyCell, target: KeyCell): void {
+function moveValue(source: KeyHandle, target: KeyHandle): void {
   const { value, expiresAtMs } = source;
   source.delete();
   replaceValue(target, value, expiresAtMs);
 }
 
 /** Replaces the value and expiry of a key. An undefined value deletes the key. */
-export function replaceValue(cell: KeyCell, value: RedisValue | undefined, expiresAtMs = 0): void {
-  cell.delete();
+export function replaceValue(handle: KeyHandle, value: RedisValue | undefined, expiresAtMs = 0): void {
+  handle.delete();
   if (value === undefined) return;
-  cell.put(value);
-  cell.expireAt(expiresAtMs);
+  handle.put(value);
+  handle.expireAt(expiresAtMs);
 }
 
-function copy(cell: KeyCell, args: Args): Reply {
+function copy(handle: KeyHandle, args: Args): Reply {
   let database: number | undefined;
   let allowsReplace = false;
   for (let index = 3; index < args.length; index++) {
@@ -111,11 +111,11 @@ function copy(cell: KeyCell, args: Args): Reply {
     else if (option === 'db' && index + 1 < args.length) database = parseInteger(args[++index]);
     else throw syntaxError();
   }
-  const target = cell.forKey(args[2] ?? emptyBuffer, database);
-  if (target === cell) throw sameKeyError();
-  const { value, expiresAtMs } = cell;
+  const target = handle.forKey(args[2] ?? emptyBuffer, database);
+  if (target === handle) throw sameKeyError();
+  const { value, expiresAtMs } = handle;
   if (value === undefined || (target.exists && !allowsReplace)) return integerReply(0);
-  replaceValue(target, cloneValue(value, cell.treeThresholdBytes), expiresAtMs);
+  replaceValue(target, cloneValue(value, handle.treeThresholdBytes), expiresAtMs);
   target.events.push('copy_to');
   return integerReply(1);
 }
@@ -130,16 +130,16 @@ function sameKeyError(): CommandError {
   return new CommandError('ERR source and destination objects are the same');
 }
 
-function moveMember(cell: KeyCell, args: Args): Reply {
-  const sourceSet = cell.as('set');
+function moveMember(handle: KeyHandle, args: Args): Reply {
+  const sourceSet = handle.as('set');
   if (sourceSet === undefined) return integerReply(0);
-  const target = cell.forKey(args[2] ?? emptyBuffer);
+  const target = handle.forKey(args[2] ?? emptyBuffer);
   const [member, targetSet] = [argToText(args[3]), target.as('set')];
   if (!sourceSet.has(member)) return integerReply(0);
-  if (target === cell) return integerReply(1);
-  cell.withEvent('srem', () => {
+  if (target === handle) return integerReply(1);
+  handle.withEvent('srem', () => {
     sourceSet.delete(member);
-    cell.put(sourceSet);
+    handle.put(sourceSet);
   });
   if (targetSet?.has(member) === true) return integerReply(1);
   target.withEvent('sadd', () => {

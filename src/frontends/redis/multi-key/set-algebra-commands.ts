@@ -2,12 +2,12 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
-import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
+import { elementReply, lazyReply, reserveElementHeap } from '../collections/elements.ts';
 import { parseCount } from '../collections/positions.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, integerReply } from '../protocol/reply.ts';
 import { replaceValue } from './move-commands.ts';
 import { getSet } from '../collections/set-commands.ts';
@@ -43,16 +43,16 @@ export const setAlgebraCommands: readonly Command[] = [
     'sintercard numkeys key [key ...] [LIMIT limit]',
     'set readonly 7.0.0',
     'Returns the size of the intersection of sets, up to a limit.',
-    (cell, args) => {
+    (handle, args) => {
       const { keys, limit } = parseLimit(parseNumKeys(args, 1));
-      return integerReply(Math.min(combineSets(cell, keys, intersect).size, limit));
+      return integerReply(Math.min(combineSets(handle, keys, intersect).size, limit));
     },
   ),
 ];
 
-function combineSets(cell: KeyCell, keys: Args, combine: SetOperation): Set<BinaryText> {
-  const sets = keys.map((key) => getSet(cell.forKey(key)));
-  return combine(sets, (retainedSets) => reserveElements(cell, retainedSets));
+function combineSets(handle: KeyHandle, keys: Args, combine: SetOperation): Set<BinaryText> {
+  const sets = keys.map((key) => getSet(handle.forKey(key)));
+  return combine(sets, (retainedSets) => reserveElementHeap(handle, retainedSets));
 }
 
 function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
@@ -61,15 +61,15 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       `${name} key [key ...]`,
       'set readonly 1.0.0 nondeterministic_output_order',
       summary,
-      (cell, args) => lazyReply('set', combineSets(cell, args.slice(1), combine), elementReply),
+      (handle, args) => lazyReply('set', combineSets(handle, args.slice(1), combine), elementReply),
     ),
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
-      (cell, args) => {
-        const members = combineSets(cell, args.slice(2), combine);
-        cell.withEvent(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
+      (handle, args) => {
+        const members = combineSets(handle, args.slice(2), combine);
+        handle.withEvent(`${name}store`, () => replaceValue(handle, MemberSet.of(members)));
         return integerReply(members.size);
       },
     ),

@@ -7,11 +7,11 @@
 
 import { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
+import { elementReply, lazyReply, reserveElementHeap } from '../collections/elements.ts';
 import type { Command, CommandKeys } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { tryParseDouble, parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, wrongTypeError, type Reply } from '../protocol/reply.ts';
 import { replaceValue } from './move-commands.ts';
@@ -53,33 +53,33 @@ export const sortCommands: readonly Command[] = [
     'Like SORT, without STORE.',
     {
       keys: sortKeys,
-      onKey: (cell, args) => {
+      onKey: (handle, args) => {
         if (parseSortOptions(args).destination !== undefined) throw syntaxError();
-        return sort(cell, args);
+        return sort(handle, args);
       },
     },
   ),
 ];
 
-function sort(cell: KeyCell, args: Args): Reply {
+function sort(handle: KeyHandle, args: Args): Reply {
   const parsedOptions = parseSortOptions(args);
   // A set has no defined order, so sort it even if `BY` disables sorting. A script or `STORE` must get the same order on every run.
-  const isUnordered = !shouldSort(parsedOptions.byPattern) && cell.value?.kind === 'set';
+  const isUnordered = !shouldSort(parsedOptions.byPattern) && handle.value?.kind === 'set';
   const options = isUnordered
     ? { ...parsedOptions, byPattern: undefined, isAlphabetic: true }
     : parsedOptions;
   const { byPattern, offset, count, getPatterns, destination } = options;
   const start = Math.max(0, offset);
   const sorted = shouldSort(byPattern)
-    ? sortElements(cell, readElements(cell, options), options)
-    : readElements(cell, options);
+    ? sortElements(handle, readElements(handle, options), options)
+    : readElements(handle, options);
   const page = sorted.slice(start, count < 0 ? undefined : start + count);
   const results =
     getPatterns.length === 0
       ? page
-      : page.flatMap((element) => getPatterns.map((pattern) => resolvePattern(cell, pattern, element)));
+      : page.flatMap((element) => getPatterns.map((pattern) => resolvePattern(handle, pattern, element)));
   if (destination === undefined) return lazyReply('array', results, elementReply);
-  const target = cell.forKey(destination);
+  const target = handle.forKey(destination);
   const items = results.map((item) => item ?? '');
   target.withEvent('sortstore', () => replaceValue(target, new List(items)));
   return integerReply(items.length);
@@ -91,9 +91,9 @@ function shouldSort(byPattern: Buffer | undefined): boolean {
 }
 
 /** Returns the elements in their stored order. `DESC` reverses this order only for a sorted set. */
-function readElements(cell: KeyCell, { isDescending }: SortOptions): BinaryText[] {
-  const { value } = cell;
-  if (value !== undefined && value.kind !== 'string') reserveElements(cell, [value]);
+function readElements(handle: KeyHandle, { isDescending }: SortOptions): BinaryText[] {
+  const { value } = handle;
+  if (value !== undefined && value.kind !== 'string') reserveElementHeap(handle, [value]);
   switch (value?.kind) {
     case undefined:
       return [];
@@ -110,10 +110,14 @@ function readElements(cell: KeyCell, { isDescending }: SortOptions): BinaryText[
   }
 }
 
-function sortElements(cell: KeyCell, elements: readonly BinaryText[], options: SortOptions): BinaryText[] {
+function sortElements(
+  handle: KeyHandle,
+  elements: readonly BinaryText[],
+  options: SortOptions,
+): BinaryText[] {
   const { byPattern, isAlphabetic, isDescending } = options;
   const weightedElements = elements.map((element) => {
-    const text = (byPattern === undefined ? element : resolvePattern(cell, byPattern, element)) ?? '';
+    const text = (byPattern === undefined ? element : resolvePattern(handle, byPattern, element)) ?? '';
     return { element, text, number: isAlphabetic ? 0 : parseWeight(text) };
   });
   const sign = isDescending ? -1 : 1;
@@ -128,8 +132,8 @@ function sortElements(cell: KeyCell, elements: readonly BinaryText[], options: S
 
 function parseWeight(text: BinaryText): number {
   // Redis uses C's `strtod`, which parses an empty string as zero.
-  const number = text === '' ? 0 : tryParseDouble(text);
-  if (number !== undefined) return number;
+  const weight = text === '' ? 0 : tryParseDouble(text);
+  if (weight !== undefined) return weight;
   throw new CommandError("ERR One or more scores can't be converted into double");
 }
 
@@ -137,7 +141,7 @@ function parseWeight(text: BinaryText): number {
  * Evaluates a `BY` or `GET` pattern: replaces `*` with the element, and returns the value of the resulting key. A `->field` suffix selects
  * a hash field. The pattern `#` returns the element itself.
  */
-function resolvePattern(cell: KeyCell, pattern: Buffer, element: BinaryText): BinaryText | undefined {
+function resolvePattern(handle: KeyHandle, pattern: Buffer, element: BinaryText): BinaryText | undefined {
   const text = pattern.toString('latin1');
   if (text === '#') return element;
   const starIndex = text.indexOf('*');
@@ -145,7 +149,7 @@ function resolvePattern(cell: KeyCell, pattern: Buffer, element: BinaryText): Bi
   const arrowIndex = text.indexOf('->', starIndex);
   const hasField = arrowIndex >= 0 && arrowIndex + 2 < text.length;
   const name = hasField ? text.slice(0, arrowIndex) : text;
-  const { value } = cell.forKey(
+  const { value } = handle.forKey(
     Buffer.from(name.slice(0, starIndex) + element + name.slice(starIndex + 1), 'latin1'),
   );
   if (hasField) return value?.kind === 'hash' ? value.get(text.slice(arrowIndex + 2)) : undefined;

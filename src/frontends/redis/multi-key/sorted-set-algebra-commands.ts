@@ -1,14 +1,14 @@
 /** Intersections, unions and differences of sorted sets, their `…STORE` variants, and `ZRANGESTORE`. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
-import { reserveElements, reservePopMemory } from '../collections/elements.ts';
+import { reserveElementHeap, reservePopMemory } from '../collections/elements.ts';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { membersReply, getSortedSet } from '../collections/sorted-set.ts';
 import { selectRange } from '../collections/sorted-set-range-commands.ts';
 import type { Command, CommandKeys } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble, parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, wrongTypeError, type Reply } from '../protocol/reply.ts';
 import { replaceValue } from './move-commands.ts';
@@ -69,11 +69,11 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'zintercard numkeys key [key ...] [LIMIT limit]',
     'sorted-set readonly 7.0.0',
     'Returns the size of the intersection of sorted sets, up to a limit.',
-    (cell, args) => {
+    (handle, args) => {
       const { keys, limit } = parseLimit(parseInputKeys(args, 1));
-      reserveInputs(cell, keys);
+      reserveInputs(handle, keys);
       const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
-        readWeightedScores(cell.forKey(key), 1),
+        readWeightedScores(handle.forKey(key), 1),
       );
       const isCommon = (member: BinaryText): boolean => others.every((scores) => scores.has(member));
       return integerReply(Math.min([...first.keys()].filter(isCommon).length, limit));
@@ -83,22 +83,22 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'zrangestore dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     'sorted-set write 6.2.0 denyoom',
     'Like ZRANGE, but stores the result in a key. Returns the number of members.',
-    (cell, args) => {
+    (handle, args) => {
       const rangeArgs = [...args.slice(0, 1), ...args.slice(2)];
-      const source = cell.forKey(args[2] ?? emptyBuffer);
-      const { members, count, withScores } = selectRange(source, rangeArgs, {});
+      const source = handle.forKey(args[2] ?? emptyBuffer);
+      const { members, countMax, withScores } = selectRange(source, rangeArgs, {});
       if (withScores) throw syntaxError();
-      reservePopMemory(cell, getSortedSet(source), count);
-      return store(cell, new Map(members), 'zrangestore');
+      reservePopMemory(handle, getSortedSet(source), countMax);
+      return store(handle, new Map(members), 'zrangestore');
     },
   ),
 ];
 
 function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
   const options = name === 'zdiff' ? '' : ' [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]';
-  const combineInputs = (cell: KeyCell, { keys, weights, aggregate }: CombineOptions): Scores => {
-    reserveInputs(cell, keys);
-    const sets = keys.map((key, index) => readWeightedScores(cell.forKey(key), weights[index] ?? 1));
+  const combineInputs = (handle: KeyHandle, { keys, weights, aggregate }: CombineOptions): Scores => {
+    reserveInputs(handle, keys);
+    const sets = keys.map((key, index) => readWeightedScores(handle.forKey(key), weights[index] ?? 1));
     return combine(sets, aggregate);
   };
   return [
@@ -106,13 +106,13 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       `${name} numkeys key [key ...]${options} [WITHSCORES]`,
       'sorted-set readonly 6.2.0',
       summary,
-      (cell, args): Reply => {
+      (handle, args): Reply => {
         const combineOptions = parseCombineOptions(args, {
           numKeysIndex: 1,
           isWeighted: name !== 'zdiff',
           hasDestination: false,
         });
-        const members = new SortedSet(combineInputs(cell, combineOptions));
+        const members = new SortedSet(combineInputs(handle, combineOptions));
         return membersReply(members, { withScores: combineOptions.withScores, expectedBytes: 0 });
       },
     ),
@@ -122,13 +122,13 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       {
         keys: storeVariantKeys,
-        onKey: (cell, args) => {
+        onKey: (handle, args) => {
           const combineOptions = parseCombineOptions(args, {
             numKeysIndex: 2,
             isWeighted: name !== 'zdiff',
             hasDestination: true,
           });
-          return store(cell, combineInputs(cell, combineOptions), `${name}store`);
+          return store(handle, combineInputs(handle, combineOptions), `${name}store`);
         },
       },
     ),
@@ -136,16 +136,16 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
 }
 
 /** Reserves the heap for a copy of each input, and for a result that is as large as all of them. */
-function reserveInputs(cell: KeyCell, keys: Args): void {
+function reserveInputs(handle: KeyHandle, keys: Args): void {
   const inputs = keys.flatMap((key) => {
-    const { value } = cell.forKey(key);
+    const { value } = handle.forKey(key);
     return value?.kind === 'set' || value?.kind === 'zset' ? [value] : [];
   });
-  reserveElements(cell, [...inputs, ...inputs]);
+  reserveElementHeap(handle, [...inputs, ...inputs]);
 }
 
-function store(cell: KeyCell, scores: Scores, event: string): Reply {
-  cell.withEvent(event, () => replaceValue(cell, new SortedSet(scores)));
+function store(handle: KeyHandle, scores: Scores, event: string): Reply {
+  handle.withEvent(event, () => replaceValue(handle, new SortedSet(scores)));
   return integerReply(scores.size);
 }
 
@@ -161,8 +161,8 @@ function computeUnion(sets: readonly Scores[], aggregate: Aggregate): Scores {
 }
 
 /** Returns the members of a sorted set with their weighted scores. Members of an unsorted set have a score of 1 before weighting. */
-function readWeightedScores(cell: KeyCell, weight: number): Scores {
-  const { value } = cell;
+function readWeightedScores(handle: KeyHandle, weight: number): Scores {
+  const { value } = handle;
   if (value === undefined) return new Map();
   if (value.kind === 'set') return new Map(Array.from(value.keys(), (member) => [member, nanToZero(weight)]));
   if (value.kind !== 'zset') throw wrongTypeError();

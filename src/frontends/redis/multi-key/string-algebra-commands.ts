@@ -3,10 +3,10 @@
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '../protocol/reply.ts';
-import { getStringBytes, setString } from '../strings/string-cell.ts';
+import { getStringBytes, setString } from '../strings/string-access.ts';
 
 const emptyBuffer = Buffer.alloc(0);
 /**
@@ -30,9 +30,9 @@ export const stringAlgebraCommands: readonly Command[] = [
   ),
 ];
 
-function combineBits(cell: KeyCell, args: Args): Reply {
+function combineBits(handle: KeyHandle, args: Args): Reply {
   const operation = toKeyword(args[1]);
-  const sources = args.slice(3).map((key) => getStringBytes(cell.forKey(key)));
+  const sources = args.slice(3).map((key) => getStringBytes(handle.forKey(key)));
   if (!/^(?:and|or|xor|not)$/.test(operation)) throw syntaxError();
   if (operation === 'not' && sources.length !== 1) {
     throw new CommandError('ERR BITOP NOT must be called with a single source key.');
@@ -50,8 +50,8 @@ function combineBits(cell: KeyCell, args: Args): Reply {
     }
     result[offset] = byte;
   }
-  if (length === 0) cell.withEvent('del', () => cell.delete());
-  else cell.withEvent('set', () => setString(cell, result));
+  if (length === 0) handle.withEvent('del', () => handle.delete());
+  else handle.withEvent('set', () => setString(handle, result));
   return integerReply(length);
 }
 
@@ -62,7 +62,7 @@ interface Match {
   readonly length: number;
 }
 
-function lcsReply(cell: KeyCell, args: Args): Reply {
+function lcsReply(handle: KeyHandle, args: Args): Reply {
   let [returnsLength, returnsIndexes, withLengths, lengthMin] = [false, false, false, 0];
   for (let index = 3; index < args.length; index++) {
     const option = toKeyword(args[index]);
@@ -75,11 +75,11 @@ function lcsReply(cell: KeyCell, args: Args): Reply {
   if (returnsLength && returnsIndexes) {
     throw new CommandError('ERR If you want both the length and indexes, please just use IDX.');
   }
-  const cells = [args[1], args[2]].map((key) => cell.forKey(key ?? emptyBuffer));
-  if (cells.some(({ value }) => value !== undefined && value.kind !== 'string')) {
+  const handles = [args[1], args[2]].map((key) => handle.forKey(key ?? emptyBuffer));
+  if (handles.some(({ value }) => value !== undefined && value.kind !== 'string')) {
     throw new CommandError('ERR The specified keys must contain string values');
   }
-  const [left, right] = cells.map(getStringBytes);
+  const [left, right] = handles.map(getStringBytes);
   const { bytes, matches } = computeLcs(left ?? emptyBuffer, right ?? emptyBuffer);
   if (returnsLength) return integerReply(bytes.length);
   if (!returnsIndexes) return { kind: 'bulk', value: bytes };

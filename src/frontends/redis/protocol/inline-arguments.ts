@@ -16,17 +16,17 @@ export function splitInlineArguments(line: Buffer): Buffer[] | undefined {
   const args: Buffer[] = [];
   let index = 0;
   for (;;) {
-    while (index < line.length && isBlank(line[index])) index++;
+    while (index < line.length && isWhitespace(line[index])) index++;
     if (index >= line.length) return args;
     const bytes: number[] = [];
-    while (index < line.length && !isBlank(line[index])) {
+    while (index < line.length && !isWhitespace(line[index])) {
       const quote = line[index];
       if (quote !== doubleQuote && quote !== singleQuote) {
         bytes.push(line[index++] ?? 0);
         continue;
       }
       const end = readQuoted(line, index + 1, quote, bytes);
-      if (end === undefined || (end < line.length && !isBlank(line[end]))) return undefined;
+      if (end === undefined || (end < line.length && !isWhitespace(line[end]))) return undefined;
       index = end;
     }
     args.push(Buffer.from(bytes));
@@ -66,6 +66,6 @@ function readEscape(line: Buffer, index: number, bytes: number[]): number {
 }
 
 /** Whether a byte is whitespace, as defined by C's `isspace`. */
-function isBlank(byte: number | undefined): boolean {
+function isWhitespace(byte: number | undefined): boolean {
   return byte === 0x20 || (byte !== undefined && byte >= 0x09 && byte <= 0x0d);
 }

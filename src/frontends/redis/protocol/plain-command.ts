@@ -26,7 +26,7 @@ const commandNames = {
 const emptyBuffer: Buffer = Buffer.alloc(0);
 /** The length of the fixed prefix: the array header and the command name. */
 const headerBytes = '*2\r\n$3\r\nGET\r\n'.length;
-const bytesMin = headerBytes + '$0\r\n\r\n'.length;
+const requestBytesMin = headerBytes + '$0\r\n\r\n'.length;
 /** The maximum digits in an argument length. Longer numbers are left to the general parser, which rejects them. */
 const digitsMax = 9;
 
@@ -57,7 +57,7 @@ export class PlainCommandReader {
 
   /** Tries to read a complete `GET key` or `SET key value` at `start`, and returns whether it succeeded. */
   read(chunk: Buffer, start: number): boolean {
-    if (chunk.length - start < bytesMin) return false;
+    if (chunk.length - start < requestBytesMin) return false;
     const isWrite = chunk[start + 1] === digitZero + 3;
     if (!matchesHeader(chunk, start, isWrite)) return false;
     this.end = start + headerBytes;
@@ -83,16 +83,16 @@ export class PlainCommandReader {
     const chunkLength = chunk.length;
     let index = this.end;
     if (index >= chunkLength || chunk[index] !== dollar) return -1;
-    const firstDigit = ++index;
+    const digitsStart = ++index;
     let length = 0;
-    for (; index < chunkLength && index - firstDigit < digitsMax; index++) {
+    for (; index < chunkLength && index - digitsStart < digitsMax; index++) {
       const digit = (chunk[index] ?? 0) - digitZero;
       if (digit < 0 || digit > 9) break;
       length = length * 10 + digit;
     }
-    const isPadded = index - firstDigit > 1 && chunk[firstDigit] === digitZero;
+    const hasLeadingZero = index - digitsStart > 1 && chunk[digitsStart] === digitZero;
     const end = index + 2 + length;
-    if (index === firstDigit || isPadded || end + 2 > chunkLength) return -1;
+    if (index === digitsStart || hasLeadingZero || end + 2 > chunkLength) return -1;
     if (!isLineEnd(chunk, index) || !isLineEnd(chunk, end)) return -1;
     this.requestBytes += length + argumentOverheadBytes;
     if (length > argumentBytesMax || this.requestBytes > requestBytesMax) return -1;

@@ -67,7 +67,7 @@ export class EventPartitioner {
    * could match keyspace notifications.
    */
   add(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
-    if (!this.#server.clusterClients.isKnown(session)) return;
+    if (!this.#server.clusterClients.hasTopology(session)) return;
     const prefix = Buffer.from(kind === 'patterns' ? literalPrefix(name) : name).toString('latin1');
     if (!prefix.startsWith(keyspacePrefix) && !(kind === 'patterns' && keyspacePrefix.startsWith(prefix)))
       return;

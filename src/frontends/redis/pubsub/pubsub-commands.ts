@@ -8,7 +8,7 @@
 import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command, CommandHandler } from '../command/command.ts';
-import { defineCommand, type Version } from '../command/define-command.ts';
+import { defineCommand, type RedisVersion } from '../command/define-command.ts';
 import {
   arrayReply,
   CommandError,
@@ -70,7 +70,7 @@ export const pubsubCommands: readonly Command[] = [
 function definePublish(
   name: string,
   summary: string,
-  { since, isSharded }: { readonly since: Version; readonly isSharded: boolean },
+  { since, isSharded }: { readonly since: RedisVersion; readonly isSharded: boolean },
 ): Command {
   return defineCommand(
     `${name} ${isSharded ? 'shardchannel' : 'channel'} message`,
@@ -90,7 +90,12 @@ function definePublish(
   );
 }
 
-function defineSubscribe(name: string, kind: SubscriptionKind, summary: string, since: Version): Command {
+function defineSubscribe(
+  name: string,
+  kind: SubscriptionKind,
+  summary: string,
+  since: RedisVersion,
+): Command {
   return defineCommand(
     `${name} ${argumentNames[kind]} [${argumentNames[kind]} ...]`,
     `pubsub loading stale ${since} noscript needs:user`,
@@ -123,7 +128,12 @@ function defineSubscribe(name: string, kind: SubscriptionKind, summary: string, 
   );
 }
 
-function defineUnsubscribe(name: string, kind: SubscriptionKind, summary: string, since: Version): Command {
+function defineUnsubscribe(
+  name: string,
+  kind: SubscriptionKind,
+  summary: string,
+  since: RedisVersion,
+): Command {
   return defineCommand(
     `${name} [${argumentNames[kind]} [${argumentNames[kind]} ...]]`,
     `pubsub loading stale ${since} noscript needs:user`,

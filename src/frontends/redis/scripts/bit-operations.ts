@@ -28,8 +28,8 @@ export const bitOperations: Readonly<Record<string, HostFunction>> = {
     const value = readBits(stack, 1, 'tohex') >>> 0;
     const digits = stack.top < 2 ? 8 : readBits(stack, 2, 'tohex');
     const text = value.toString(16).padStart(8, '0');
-    const last = text.slice(8 - Math.min(Math.abs(digits), 8));
-    stack.push(digits < 0 ? last.toUpperCase() : last);
+    const lowDigits = text.slice(8 - Math.min(Math.abs(digits), 8));
+    stack.push(digits < 0 ? lowDigits.toUpperCase() : lowDigits);
     return 1;
   },
 };
@@ -41,10 +41,10 @@ function defineBitOperation(
   operate: (left: number, right: number) => number,
 ): HostFunction {
   return (stack) => {
-    const last = arity === 2 ? 2 : Math.min(arity, stack.top);
+    const lastArg = arity === 2 ? 2 : Math.min(arity, stack.top);
     let result = readBits(stack, 1, name);
     if (arity === 1) result = operate(result, 0);
-    for (let index = 2; index <= last; index++) result = operate(result, readBits(stack, index, name));
+    for (let index = 2; index <= lastArg; index++) result = operate(result, readBits(stack, index, name));
     stack.push(result | 0);
     return 1;
   };

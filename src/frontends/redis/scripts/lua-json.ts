@@ -37,15 +37,15 @@ export const jsonDefaults = {
    * Whether an excessively sparse array is encoded as an object instead of raising an error. An array is excessively sparse if its length
    * exceeds both `sparseLength` and `sparseRatio` times its number of items.
    */
-  convertsSparse: false,
+  sparseAsObject: false,
   sparseRatio: 2,
   sparseLength: 10,
   encodeDepth: 1_000,
   decodeDepth: 1_000,
   /** The number of significant digits in an encoded number. Lua's own formatting also uses 14. */
   digits: 14,
-  encodesInvalid: false as boolean | 'null',
-  decodesInvalid: true,
+  encodesNonFinite: false as boolean | 'null',
+  decodesNonJson: true,
 };
 type Settings = typeof jsonDefaults;
 
@@ -71,11 +71,11 @@ export class JsonLibrary {
     'cjson.encode_sparse_array': (stack) => {
       const settings = this.settings;
       const name = 'encode_sparse_array';
-      settings.convertsSparse = readBooleanSetting(stack, name, settings.convertsSparse) === true;
+      settings.sparseAsObject = readBooleanSetting(stack, name, settings.sparseAsObject) === true;
       settings.sparseRatio = readIntegerSetting(stack, name, settings.sparseRatio, { index: 2, min: 0 });
       settings.sparseLength = readIntegerSetting(stack, name, settings.sparseLength, { index: 3, min: 0 });
       stack.top = 0;
-      for (const value of [settings.convertsSparse, settings.sparseRatio, settings.sparseLength])
+      for (const value of [settings.sparseAsObject, settings.sparseRatio, settings.sparseLength])
         stack.push(value);
       return 3;
     },
@@ -83,22 +83,22 @@ export class JsonLibrary {
     'cjson.decode_max_depth': this.#integerSetting('decode_max_depth', 'decodeDepth', int32Max),
     'cjson.encode_number_precision': this.#integerSetting('encode_number_precision', 'digits', 14),
     'cjson.encode_invalid_numbers': (stack) => {
-      const { encodesInvalid } = this.settings;
+      const { encodesNonFinite } = this.settings;
       stack.push(
-        (this.settings.encodesInvalid = readBooleanSetting(
+        (this.settings.encodesNonFinite = readBooleanSetting(
           stack,
           'encode_invalid_numbers',
-          encodesInvalid,
+          encodesNonFinite,
           'null',
         )),
       );
       return 1;
     },
     'cjson.decode_invalid_numbers': (stack) => {
-      const { decodesInvalid } = this.settings;
-      this.settings.decodesInvalid =
-        readBooleanSetting(stack, 'decode_invalid_numbers', decodesInvalid) === true;
-      stack.push(this.settings.decodesInvalid);
+      const { decodesNonJson } = this.settings;
+      this.settings.decodesNonJson =
+        readBooleanSetting(stack, 'decode_invalid_numbers', decodesNonJson) === true;
+      stack.push(this.settings.decodesNonJson);
       return 1;
     },
   };
@@ -175,11 +175,11 @@ function encodeTop(stack: LuaStack, settings: Settings, depth: number): string {
   }
 }
 
-function encodeNumber(stack: LuaStack, { digits, encodesInvalid }: Settings): string {
+function encodeNumber(stack: LuaStack, { digits, encodesNonFinite }: Settings): string {
   const value = stack.numberAt(-1);
   if (!Number.isFinite(value)) {
-    if (encodesInvalid === false) throw new LuaError('Cannot serialise number: must not be NaN or Inf');
-    return encodesInvalid === 'null' ? 'null' : Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf';
+    if (encodesNonFinite === false) throw new LuaError('Cannot serialise number: must not be NaN or Inf');
+    return encodesNonFinite === 'null' ? 'null' : Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf';
   }
   return digits === jsonDefaults.digits ? stack.textAt(-1) : formatWithPrecision(value, digits);
 }
@@ -218,14 +218,14 @@ function encodeTable(stack: LuaStack, settings: Settings, depth: number): string
 
 /** Returns the length of the table on top of the stack if it should be encoded as a JSON array, or undefined for a JSON object. */
 function getArrayLength(stack: LuaStack, settings: Settings): number | undefined {
-  const { convertsSparse, sparseRatio, sparseLength } = settings;
-  const { count, last } = stack.countFields();
-  if (last === Infinity) return undefined;
-  if (sparseRatio > 0 && last > sparseLength && last > count * sparseRatio) {
-    if (convertsSparse) return undefined;
+  const { sparseAsObject, sparseRatio, sparseLength } = settings;
+  const { count, maxIndex } = stack.countFields();
+  if (maxIndex === Infinity) return undefined;
+  if (sparseRatio > 0 && maxIndex > sparseLength && maxIndex > count * sparseRatio) {
+    if (sparseAsObject) return undefined;
     throw new LuaError('Cannot serialise table: excessively sparse array');
   }
-  return count > 0 || isMarkedAsArray(stack) ? last : undefined;
+  return count > 0 || isMarkedAsArray(stack) ? maxIndex : undefined;
 }
 
 function isMarkedAsArray(stack: LuaStack): boolean {
@@ -242,7 +242,7 @@ function pushJson(
   stack: LuaStack,
   text: string,
   arrayMetatable: number | undefined,
-  { decodeDepth, decodesInvalid }: Settings,
+  { decodeDepth, decodesNonJson }: Settings,
 ): void {
   // Each character of a Lua string is one byte, so convert Unicode escapes to UTF-8 bytes first.
   const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, decodeUnicodeEscape);
@@ -251,8 +251,8 @@ function pushJson(
     value = JSON.parse(bytes);
   } catch (error) {
     try {
-      if (!decodesInvalid) throw error;
-      value = JSON.parse(bytes.replaceAll(nonJsonNumberPattern, markNumber));
+      if (!decodesNonJson) throw error;
+      value = JSON.parse(bytes.replaceAll(nonJsonNumberPattern, quoteNonJsonNumber));
     } catch {
       throw new LuaError(`Expected valid JSON: ${isError(error) ? error.message : 'too deep'}`);
     }
@@ -265,7 +265,7 @@ function pushJson(
  */
 const nonJsonNumberPattern = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
 
-function markNumber(text: string): string {
+function quoteNonJsonNumber(text: string): string {
   return text.startsWith('"') ? text : `"${numberMarker}${text}"`;
 }
 

@@ -68,13 +68,13 @@ export type HostFunction = (stack: LuaStack) => number;
  * The name of the WebAssembly import that Lua's instrumented loops call periodically to check the time limit. The import originally serves
  * only Lua's clock, which scripts cannot access, so it is safe to repurpose.
  */
-const meterImportName = '_emscripten_get_now_is_monotonic';
+const timeCheckImport = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
 const emptyPage = Buffer.alloc(pageBytes);
 /** A memory copy of at least this size is as slow as many loop iterations, so it triggers a check of the time limit. */
 const largeCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
-const countMask = 8;
+const countHookMask = 8;
 /** `LUA_GCCOUNT`: makes `lua_gc` return the size of Lua's heap. */
 const gcCountOption = 3;
 /**
@@ -92,8 +92,8 @@ let compiledModule: LuaModule | undefined;
 
 export class LuaMachine {
   readonly #lua: LuaExports;
-  readonly #table: LuaExports['__indirect_function_table'];
-  readonly #functions: readonly HostFunction[];
+  readonly #functionTable: LuaExports['__indirect_function_table'];
+  readonly #hostFunctions: readonly HostFunction[];
   readonly main: LuaStack;
   /**
    * The Lua thread (coroutine) in which scripts run, since only a coroutine can yield. The first `resume` calls the function that is on the
@@ -105,7 +105,7 @@ export class LuaMachine {
   readonly #memory: LuaMemory;
   readonly #initialBytes: number;
   /** The initial memory snapshot, from which runs start by default. */
-  readonly #snapshot: MemorySnapshot;
+  readonly #initialSnapshot: MemorySnapshot;
   readonly #stackStart: number;
   /** The process's CPU time at the start of the current time slice. */
   #sliceStartCpuMs = 0;
@@ -124,7 +124,7 @@ export class LuaMachine {
     const module = compileLua();
     this.#lua = new WebAssembly.Instance(module, this.#createImports(module)).exports as LuaExports;
     const { __wasm_call_ctors: initialize, __indirect_function_table: table } = this.#lua;
-    this.#table = table;
+    this.#functionTable = table;
     initialize();
     this.#stackStart = this.#lua.stackSave();
     this.#memory = new LuaMemory(this.#lua);
@@ -136,7 +136,7 @@ export class LuaMachine {
     }
     this.main.top = 0;
 
-    this.#functions = Object.values(functions);
+    this.#hostFunctions = Object.values(functions);
     const slot = table.grow(2);
     table.set(
       slot,
@@ -157,7 +157,7 @@ export class LuaMachine {
     if (this.main.call({ arguments: 1, results: -1 }) !== 0) throw new Error(this.main.textAt(-1));
     this.#threadState = this.#lua.lua_newthread(state);
     this.thread = new LuaStack(this.#memory, this.#threadState);
-    this.#snapshot = this.#takeSnapshot();
+    this.#initialSnapshot = this.#takeSnapshot();
   }
 
   /** Takes a snapshot of the static data and the heap. The C stack, which lies between them in memory, is skipped. */
@@ -182,7 +182,7 @@ export class LuaMachine {
   }
 
   /** Starts a run from the initial snapshot, or from a snapshot that `snapshotAfter` returned. Returns the main Lua stack. */
-  start(memory: MemorySnapshot = this.#snapshot): LuaStack {
+  start(memory: MemorySnapshot = this.#initialSnapshot): LuaStack {
     for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);
     this.#lua.stackRestore(this.#stackStart);
     this.#beginSlice();
@@ -225,7 +225,7 @@ export class LuaMachine {
     this.#checkTime();
     const stack = new LuaStack(this.#memory, state);
     try {
-      return this.#functions[stack.hostFunctionId]?.(stack) ?? 0;
+      return this.#hostFunctions[stack.hostFunctionId]?.(stack) ?? 0;
     } catch (error) {
       if (!(error instanceof LuaError)) throw error;
       return stack.raiseText(error.message);
@@ -247,7 +247,7 @@ export class LuaMachine {
   }
 
   #pauseAfter(instructions: number): void {
-    this.#lua.lua_sethook(this.#threadState, this.#pauseHook, countMask, instructions);
+    this.#lua.lua_sethook(this.#threadState, this.#pauseHook, countHookMask, instructions);
   }
 
   #tryToPause(state: number): void {
@@ -271,7 +271,7 @@ export class LuaMachine {
       (imports[from] ??= {})[name] = () => -1;
     }
     Object.assign(imports['env'] ?? {}, {
-      [meterImportName]: () => {
+      [timeCheckImport]: () => {
         this.#lua.iterationsLeft.value = clientLimits.scriptIterationsPerCheck;
         this.#checkTime();
         return 0;
@@ -283,7 +283,7 @@ export class LuaMachine {
       invoke_vii: (slot: number, first: number, second: number) => {
         const stack = this.#lua.stackSave();
         try {
-          this.#table.get(slot)(first, second);
+          this.#functionTable.get(slot)(first, second);
         } catch (error) {
           if (error !== longJump) throw error;
           this.#lua.stackRestore(stack);
@@ -311,7 +311,7 @@ export class LuaMachine {
 export function compileLua(): LuaModule {
   if (compiledModule !== undefined) return compiledModule;
   const file = fileURLToPath(import.meta.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  compiledModule = new WebAssembly.Module(instrumentModule(readFileSync(file), meterImportName));
+  compiledModule = new WebAssembly.Module(instrumentModule(readFileSync(file), timeCheckImport));
   return compiledModule;
 }
 

@@ -91,8 +91,8 @@ function packTop(stack: LuaStack, parts: Uint8Array[], depth: number): void {
 
 function packTable(stack: LuaStack, parts: Uint8Array[], depth: number): void {
   stack.reserve();
-  const { count, last } = stack.countFields();
-  if (last === count) {
+  const { count, maxIndex } = stack.countFields();
+  if (maxIndex === count) {
     parts.push(packLength(count, { fixCode: 0x90, fixLengthMax: 15, codes: [undefined, 0xdc, 0xdd] }));
     for (let position = 1; position <= count; position++) {
       stack.getItem(-1, position);

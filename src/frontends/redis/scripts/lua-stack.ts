@@ -89,7 +89,7 @@ export class LuaMemory {
   copyString(state: number, index: number): Buffer | undefined {
     const start = this.api.lua_tolstring(state, index, this.#lengthAddress);
     if (start === 0) return undefined;
-    const length = this.#countCopy();
+    const length = this.#chargeCopyLength();
     const copy = Buffer.allocUnsafe(length);
     this.bytes.copy(copy, 0, start, start + length);
     return copy;
@@ -98,14 +98,14 @@ export class LuaMemory {
   /** Decodes the string at a stack index as `latin1`. Returns '' if the value is neither a string nor a number. */
   readText(state: number, index: number): string {
     const start = this.api.lua_tolstring(state, index, this.#lengthAddress);
-    return start === 0 ? '' : this.bytes.toString('latin1', start, start + this.#countCopy());
+    return start === 0 ? '' : this.bytes.toString('latin1', start, start + this.#chargeCopyLength());
   }
 
   /**
    * Returns the length of the string being copied, and counts that length against the memory limit. A script could otherwise exhaust memory
    * by passing the same large string many times.
    */
-  #countCopy(): number {
+  #chargeCopyLength(): number {
     const length = this.bytes.readUInt32LE(this.#lengthAddress);
     this.copiedBytes += length;
     if (this.copiedBytes > clientLimits.scriptMemoryBytesMax) throw outOfMemoryError();
@@ -123,7 +123,7 @@ export function outOfMemoryError(): CommandError {
 export type LuaType = 'nil' | 'boolean' | 'null' | 'number' | 'string' | 'table' | 'other';
 
 const emptyBuffer = Buffer.alloc(0);
-const types: readonly LuaType[] = ['nil', 'boolean', 'null', 'number', 'string', 'table'];
+const typesByCode: readonly LuaType[] = ['nil', 'boolean', 'null', 'number', 'string', 'table'];
 /** Lua's pseudo-indexes, which address the globals table and upvalues instead of stack slots. */
 const globalsIndex = -10_002;
 const firstUpvalueIndex = globalsIndex - 1;
@@ -162,7 +162,7 @@ export class LuaStack {
   }
 
   typeAt(index: number): LuaType {
-    return types[this.#api.lua_type(this.#state, index)] ?? 'other';
+    return typesByCode[this.#api.lua_type(this.#state, index)] ?? 'other';
   }
 
   booleanAt(index: number): boolean {
@@ -179,20 +179,20 @@ export class LuaStack {
   }
 
   /** The bytes of a value that is known to be a string; faster than `bytesAt`. */
-  stringAt(index: number): Buffer {
+  rawBytesAt(index: number): Buffer {
     return this.#memory.copyString(this.#state, index) ?? emptyBuffer;
   }
 
   /** The bytes of a string, or of a number in Lua's text format. Empty for any other type. */
   bytesAt(index: number): Buffer {
-    return this.#read(index, () => this.stringAt(-1));
+    return this.#readCopy(index, () => this.rawBytesAt(-1));
   }
 
   textAt(index: number): string {
-    return this.#read(index, () => this.#memory.readText(this.#state, -1));
+    return this.#readCopy(index, () => this.#memory.readText(this.#state, -1));
   }
 
-  #read<Result>(index: number, copy: () => Result): Result {
+  #readCopy<Result>(index: number, copy: () => Result): Result {
     // Read a copy: Lua converts a number to a string in place, and a table key must not change.
     this.#api.lua_pushvalue(this.#state, index);
     const result = copy();
@@ -285,20 +285,20 @@ export class LuaStack {
   }
 
   /**
-   * Counts the fields of the table on top of the stack. `last` is the largest key if all keys are positive integers, and Infinity
+   * Counts the fields of the table on top of the stack. `maxIndex` is the largest key if all keys are positive integers, and Infinity
    * otherwise.
    */
-  countFields(): { readonly count: number; readonly last: number } {
+  countFields(): { readonly count: number; readonly maxIndex: number } {
     let count = 0;
-    let last = 0;
+    let maxIndex = 0;
     this.push(undefined);
     while (this.next(-2)) {
       this.pop();
       const position = this.typeAt(-1) === 'number' ? this.numberAt(-1) : 0;
-      last = position > 0 && Number.isInteger(position) ? Math.max(last, position) : Infinity;
+      maxIndex = position > 0 && Number.isInteger(position) ? Math.max(maxIndex, position) : Infinity;
       count++;
     }
-    return { count, last };
+    return { count, maxIndex };
   }
 
   /** Pushes the metatable of a value, if it has one. */

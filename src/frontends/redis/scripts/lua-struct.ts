@@ -49,7 +49,7 @@ export const structFunctions: Readonly<Record<string, HostFunction>> = {
   'struct.pack': (stack) => {
     const parts: Buffer[] = [];
     let length = 0;
-    let argument = 2;
+    let argIndex = 2;
     const add = (part: Buffer): void => {
       parts.push(part);
       length += part.length;
@@ -62,11 +62,11 @@ export const structFunctions: Readonly<Record<string, HostFunction>> = {
       add(Buffer.alloc(field.paddingAt(length)));
       if (option === 'x') add(Buffer.alloc(1));
       else if (option === 'c' || option === 's') {
-        const text = bytesArgument(stack, argument++, 'pack');
-        if (text.length < size) throw badArgumentError(argument, 'pack', 'string too short');
+        const text = bytesArgument(stack, argIndex++, 'pack');
+        if (text.length < size) throw badArgumentError(argIndex, 'pack', 'string too short');
         add(size === 0 ? text : text.subarray(0, size));
         if (option === 's') add(Buffer.alloc(1));
-      } else add(packNumber(numberArgument(stack, argument++, 'pack'), field));
+      } else add(packNumber(numberArgument(stack, argIndex++, 'pack'), field));
     }
     stack.push(Buffer.concat(parts));
     return 1;
@@ -123,16 +123,16 @@ function* parseFormat(format: string, name: string): Generator<Field> {
   let isLittleEndian = true;
   let alignment = 1;
   for (const [, option = '', digits = ''] of format.matchAll(/([^])(?:(?<=[!ciI])(\d+))?/g)) {
-    const number = digits === '' ? undefined : Number(digits);
+    const suffix = digits === '' ? undefined : Number(digits);
     if (option === ' ') continue;
     if (option === '<' || option === '>') isLittleEndian = option === '<';
     else if (option === '!') {
-      alignment = number ?? alignmentMax;
+      alignment = suffix ?? alignmentMax;
       if (alignment < 1 || Math.log2(alignment) % 1 !== 0) {
         throw new LuaError(`alignment ${alignment} is not a power of 2`);
       }
     } else {
-      const size = getFieldSize(option, number);
+      const size = getFieldSize(option, suffix);
       if (size === undefined) throw badArgumentError(1, name, `invalid format option '${option}'`);
       const unit = /[cs]/.test(option) || size === 0 ? 1 : Math.min(size, alignment);
       const paddingAt = (position: number): number => (unit - (position & (unit - 1))) & (unit - 1);
@@ -141,11 +141,11 @@ function* parseFormat(format: string, name: string): Generator<Field> {
   }
 }
 
-function getFieldSize(option: string, number: number | undefined): number | undefined {
-  if (option === 'c') return number ?? 1;
+function getFieldSize(option: string, suffix: number | undefined): number | undefined {
+  if (option === 'c') return suffix ?? 1;
   if (option === 's') return 0;
   if (option !== 'i' && option !== 'I') return fixedSizes[option];
-  const size = number ?? 4;
+  const size = suffix ?? 4;
   if (size <= integerBytesMax) return size;
   throw new LuaError(`integral size ${size} is larger than limit of ${integerBytesMax}`);
 }

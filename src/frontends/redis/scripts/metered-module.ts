@@ -37,7 +37,7 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
   const imports = readImports(openSection(sectionIds.import));
   const importIndex = imports.functions.indexOf(importName);
   if (importIndex < 0) throw new Error(`the WebAssembly module does not import ${importName}`);
-  const counterIndex = imports.globals + openSection(sectionIds.global).readUnsigned();
+  const counterIndex = imports.globalCount + openSection(sectionIds.global).readUnsigned();
   const checkCode = [
     ...[0x23, ...encodeLeb128(counterIndex), 0x41, 1, 0x6b, 0x24, ...encodeLeb128(counterIndex)], // counter -= 1
     ...[0x23, ...encodeLeb128(counterIndex), 0x45, 0x04, 0x40], // if (counter == 0)
@@ -66,9 +66,12 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
   return new Uint8Array(Buffer.concat(parts));
 }
 
-function readImports(reader: Reader): { readonly functions: readonly string[]; readonly globals: number } {
+function readImports(reader: Reader): {
+  readonly functions: readonly string[];
+  readonly globalCount: number;
+} {
   const functions: string[] = [];
-  let globals = 0;
+  let globalCount = 0;
   for (let remaining = reader.readUnsigned(); remaining > 0; remaining--) {
     reader.text();
     const name = reader.text();
@@ -77,7 +80,7 @@ function readImports(reader: Reader): { readonly functions: readonly string[]; r
       functions.push(name);
       reader.readUnsigned();
     } else if (kind === externalKinds.global) {
-      globals++;
+      globalCount++;
       reader.offset += 2;
     } else {
       if (kind === externalKinds.table) reader.offset++;
@@ -86,7 +89,7 @@ function readImports(reader: Reader): { readonly functions: readonly string[]; r
       if (hasMax) reader.readUnsigned();
     }
   }
-  return { functions, globals };
+  return { functions, globalCount };
 }
 
 /** Returns the content of a section with `entry` appended to its list of entries. */
@@ -129,9 +132,9 @@ function findLoops(code: Uint8Array): readonly number[] {
   const reader = new Reader(code, 0);
   const offsets: number[] = [];
   for (;;) {
-    plainInstructions.lastIndex = reader.offset;
-    plainInstructions.test(text);
-    reader.offset = plainInstructions.lastIndex;
+    skippedInstructions.lastIndex = reader.offset;
+    skippedInstructions.test(text);
+    reader.offset = skippedInstructions.lastIndex;
     if (reader.offset === code.length) return offsets;
     const instruction = reader.byte();
     if (instruction === 0x03) {
@@ -149,13 +152,13 @@ function findLoops(code: Uint8Array): readonly number[] {
  * Matches a sequence of instructions other than `loop` and `br_table`. The module has several hundred thousand such instructions, and is
  * scanned at node startup. The JIT has not warmed up by then, so this regular expression is ten times as fast as a JavaScript loop.
  */
-const plainInstructions = ((): RegExp => {
+const skippedInstructions = ((): RegExp => {
   // LEB128: seven bits per byte; the last byte has its high bit clear.
-  const number = '[\\x80-\\xff]*[\\x00-\\x7f]';
+  const leb128Pattern = '[\\x80-\\xff]*[\\x00-\\x7f]';
   const instructions = [
     '[\\x00\\x01\\x05\\x0b\\x0f\\x1a\\x1b\\x45-\\xc4]', // no operand: else, end, return, drop, select, arithmetic
-    `[\\x02\\x04\\x0c\\x0d\\x10\\x20-\\x26\\x3f-\\x42]${number}`, // blocks, branches, calls, variables, memory size, integer constants
-    `[\\x11\\x28-\\x3e]${number}${number}`, // indirect calls, loads and stores
+    `[\\x02\\x04\\x0c\\x0d\\x10\\x20-\\x26\\x3f-\\x42]${leb128Pattern}`, // blocks, branches, calls, variables, memory size, integer constants
+    `[\\x11\\x28-\\x3e]${leb128Pattern}${leb128Pattern}`, // indirect calls, loads and stores
     '\\x43[^]{4}', // floating-point constants
     '\\x44[^]{8}',
     '\\xfc(?:[\\x00-\\x07]|\\x0a[^]{2}|\\x0b[^])', // saturating conversions, memory.copy, memory.fill

@@ -36,9 +36,9 @@ export function createScriptHandler(
 ): Handlers['script'] {
   /** The parsed call of each request. A consensus retry reuses the same `ScriptCall`, so that a killed script stays killed. */
   const parsedCalls = new WeakMap<Args, ScriptCall>();
-  return (cell, argv) => {
+  return (handle, argv) => {
     const call = parsedCalls.get(argv) ?? parse(argv);
     parsedCalls.set(argv, call);
-    return runner.run(call, cell);
+    return runner.run(call, handle);
   };
 }

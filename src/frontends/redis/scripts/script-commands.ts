@@ -5,7 +5,7 @@
 
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
-import { defineCommand, type Version } from '../command/define-command.ts';
+import { defineCommand, type RedisVersion } from '../command/define-command.ts';
 import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
@@ -39,7 +39,7 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
   /** The calls for which the stored scripts could not be read. They get `NOSCRIPT`, so that the client resends the script. */
   const failedFetches = new WeakSet<Args>();
 
-  function defineEval(name: string, since: Version, summary: string): Command {
+  function defineEval(name: string, since: RedisVersion, summary: string): Command {
     const isReadOnly = name.endsWith('_ro');
     const isUncached = (argv: Args): boolean => name.startsWith('evalsha') && !cache.has(toKeyword(argv[1]));
     const isReadOnlyCall = (argv: Args): boolean => {
@@ -60,18 +60,18 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       return createScriptCall(script, { keys, args, isReadOnly });
     };
     const prepare = (session: Session, argv: Args): Promise<void> | undefined => {
-      const fetch = isUncached(argv) ? fetchScripts(session, cache, [toKeyword(argv[1])]) : undefined;
+      const pendingFetch = isUncached(argv) ? fetchScripts(session, cache, [toKeyword(argv[1])]) : undefined;
       // Create the first Lua VM now, so that it does not delay a Paxos round.
-      if (runner.idleMachines.length === 0) runner.prepare();
-      return fetch?.then((wasFetched) => void (wasFetched || failedFetches.add(argv)));
+      if (runner.idleMachines.length === 0) runner.warmUp();
+      return pendingFetch?.then((wasFetched) => void (wasFetched || failedFetches.add(argv)));
     };
-    const bySource = Buffer.from(name.replace('sha', ''));
+    const evalName = Buffer.from(name.replace('sha', ''));
     const withSource = (argv: Args): Args | undefined => {
       const text = argv[1] ?? emptyBuffer;
       try {
         // Cache the script of an `EVAL` here too, since the client will send `EVALSHA` next.
         const script = name.startsWith('evalsha') ? cache.find(toKeyword(text)) : cache.add(text);
-        return script && [bySource, script.source, ...argv.slice(2)];
+        return script && [evalName, script.source, ...argv.slice(2)];
       } catch (error) {
         if (error instanceof CommandError) return undefined;
         throw error;
@@ -118,7 +118,7 @@ function createScriptSubcommands(
   return createDispatcher<Session, Reply | Promise<Reply>>(`script ${scriptSyntax}`, {
     load: async (session, [, , source = emptyBuffer]) => {
       parseScriptHeader(source);
-      runner.check({ source });
+      runner.checkSyntax({ source });
       const script = cache.add(source);
       // Storage for scripts is limited, so store the script only if the user has write access.
       if (session.hasPermission('write'))

@@ -1,12 +1,12 @@
 /**
  * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` works on in-memory copies of the keys (cells, see
- * `KeyCell`), as the commands of a transaction do. The changes are written to the store afterwards.
+ * `KeyHandle`), as the commands of a transaction do. The changes are written to the store afterwards.
  */
 
 import { createHash } from 'node:crypto';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { extractKeys, type Command } from '../command/command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { formatDouble } from '../command/numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
@@ -62,7 +62,7 @@ const unreservedBytesMax = 1024 * 1024;
 export class ScriptMachine {
   readonly #lookupCommand: CommandLookup;
   readonly lua: LuaMachine;
-  #currentRun: { readonly call: ScriptCall; readonly cell: KeyCell } | undefined;
+  #currentRun: { readonly call: ScriptCall; readonly handle: KeyHandle } | undefined;
   #protocol: ProtocolVersion = 2;
   readonly #json = new JsonLibrary();
 
@@ -99,12 +99,12 @@ export class ScriptMachine {
   }
 
   /** Runs a script. Throws `CommandError` if the script was aborted. */
-  *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Sliced<Reply> {
-    const { meter } = cell.operation;
-    this.#currentRun = { call, cell };
+  *run(call: ScriptCall, handle: KeyHandle, script: LoadableScript): Sliced<Reply> {
+    const { meter } = handle.operation;
+    this.#currentRun = { call, handle };
     this.#protocol = 2;
     this.#json.settings = { ...jsonDefaults };
-    translateErrors(() => this.#begin(call, cell, script));
+    translateErrors(() => this.#begin(call, handle, script));
     for (;;) {
       const code = translateErrors(() => this.lua.resume());
       if (code !== 'paused') return translateErrors(() => this.#toResultReply(code, call.script, meter));
@@ -114,7 +114,7 @@ export class ScriptMachine {
     }
   }
 
-  #begin({ keys, args }: ScriptCall, { operation }: KeyCell, { bytecode, memory }: LoadableScript): void {
+  #begin({ keys, args }: ScriptCall, { operation }: KeyHandle, { bytecode, memory }: LoadableScript): void {
     const stack = this.lua.start(memory);
     if (memory === undefined) this.#load(bytecode);
     stack.pushCopy(randomSeedIndex);
@@ -201,28 +201,29 @@ export class ScriptMachine {
   #runCommand(args: readonly Buffer[]): Reply {
     if (this.#currentRun === undefined)
       throw new Error('expected a running script when Lua calls a Redis command');
-    const { call, cell } = this.#currentRun;
+    const { call, handle } = this.#currentRun;
     const command = this.#resolveCommand(args);
     // Publishing counts as a write.
     const isWrite = command.flags.includes('write') || command.publishes === true;
     if (call.isReadOnly && isWrite) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.operation.isMonitored === true) cell.outbox.addMonitorLine({ command, args });
+    if (handle.operation.isMonitored === true) handle.outbox.addMonitorLine({ command, args });
     const { keyless, onKey, event, keyIndex } = command;
-    if (cell.operation.ensureOrdered !== undefined && !isIndependent(cell, command, args))
-      cell.operation.ensureOrdered();
-    if (keyless !== undefined) return keyless(cell, args);
+    if (handle.operation.ensureOrdered !== undefined && !isSafeToRunEarly(handle, command, args))
+      handle.operation.ensureOrdered();
+    if (keyless !== undefined) return keyless(handle, args);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
     const onlyKey = keyIndex === undefined ? undefined : args[keyIndex];
-    const firstCell = onlyKey === undefined ? cell.forKeys(extractKeys(command, args)) : cell.forKey(onlyKey);
-    return firstCell.withEvent(event, onKey, args);
+    const firstHandle =
+      onlyKey === undefined ? handle.forKeys(extractKeys(command, args)) : handle.forKey(onlyKey);
+    return firstHandle.withEvent(event, onKey, args);
   }
 }
 
 /** Whether a command depends on nothing but the script's declared key, and can neither wake nor notify another client. */
-function isIndependent({ name }: KeyCell, command: Command, args: readonly Buffer[]): boolean {
+function isSafeToRunEarly({ name }: KeyHandle, command: Command, args: readonly Buffer[]): boolean {
   const { keyIndex, mayWake = false } = command;
   if (command.name === 'time') return true;
   const keys = keyIndex === undefined ? extractKeys(command, args) : [args[keyIndex]];
@@ -263,7 +264,7 @@ function popArgs(stack: LuaStack): Buffer[] {
   const args: Buffer[] = [];
   for (let index = 1; index <= top; index++) {
     const type = stack.typeAt(index);
-    if (type === 'string') args.push(stack.stringAt(index));
+    if (type === 'string') args.push(stack.rawBytesAt(index));
     else if (type === 'number') args.push(Buffer.from(formatDouble(stack.numberAt(index))));
     else throw new CommandError('ERR Lua redis lib command arguments must be strings or integers');
   }

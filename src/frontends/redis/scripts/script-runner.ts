@@ -1,5 +1,5 @@
 /**
- * Runs scripts in a pool of Lua VMs. A script works on in-memory copies of its keys (`KeyCell`).
+ * Runs scripts in a pool of Lua VMs. A script works on in-memory copies of its keys (`KeyHandle`).
  *
  * If a script raises an error, its earlier writes are kept, as in Redis. A script that is stopped at its time or memory limit, or by an
  * error of the store, changes nothing. While a long-running script is paused, other scripts run in other VMs.
@@ -7,7 +7,7 @@
 
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import { operationClock } from '../engine/time-sliced-operation.ts';
 import type { MemorySnapshot } from './lua-machine.ts';
@@ -21,7 +21,7 @@ import {
 } from './script-machine.ts';
 
 /** The maximum number of idle VMs in the pool. Each uses about 16 MiB. */
-const idleMax = 2;
+const idleMachinesMax = 2;
 
 /** A script execution in progress. */
 export interface RunningScript {
@@ -48,12 +48,12 @@ export class ScriptRunner {
   }
 
   /** Creates a VM if none is idle. Creating the first VM takes a few hundred milliseconds, so call this before a Paxos round starts. */
-  prepare(): void {
+  warmUp(): void {
     if (this.idleMachines.length === 0) this.idleMachines.push(new ScriptMachine(this.#lookupCommand));
   }
 
   /** Throws `CommandError` if the text is not valid Lua. */
-  check(script: ScriptSource): void {
+  checkSyntax(script: ScriptSource): void {
     this.#withMachine((machine) => machine.check(script));
   }
 
@@ -61,7 +61,7 @@ export class ScriptRunner {
    * Runs a script. The result is deterministic, given the same key contents and random numbers. Throws `OperationAbortedError` if the script was
    * aborted.
    */
-  *run(call: ScriptCall, cell: KeyCell): Sliced<Reply> {
+  *run(call: ScriptCall, handle: KeyHandle): Sliced<Reply> {
     const machine = this.#acquire();
     const runningScript = { call, startedAtMs: operationClock.monotonicMs() };
     this.#runningScripts.add(runningScript);
@@ -69,7 +69,7 @@ export class ScriptRunner {
     try {
       script = this.#getLoadable(call.script, machine);
       if (this.#killedCalls.has(call)) throw killedError();
-      const work = machine.run(call, cell, script);
+      const work = machine.run(call, handle, script);
       for (;;) {
         const step = work.next();
         if (step.done === true) return step.value;
@@ -110,7 +110,7 @@ export class ScriptRunner {
       return { bytecode };
     }
     const cached = this.#snapshots.get(script);
-    if (cached === undefined && !this.#tryEvict(run)) return { bytecode };
+    if (cached === undefined && !this.#tryFreeSnapshotSlot(run)) return { bytecode };
     const memory = cached?.memory ?? machine.snapshot(bytecode);
     if (memory === undefined) return { bytecode };
     this.#snapshots.delete(script);
@@ -118,7 +118,7 @@ export class ScriptRunner {
     return { bytecode, memory };
   }
 
-  #tryEvict(run: number): boolean {
+  #tryFreeSnapshotSlot(run: number): boolean {
     const [oldest] = this.#snapshots.size < clientLimits.scriptSnapshotsMax ? [] : this.#snapshots;
     if (oldest === undefined) return true;
     if (run - oldest[1].run < clientLimits.scriptEvictionAgeRuns) return false;
@@ -139,7 +139,7 @@ export class ScriptRunner {
   }
 
   #release(machine: ScriptMachine): void {
-    if (!machine.lua.hasGrown && this.idleMachines.length < idleMax) this.idleMachines.push(machine);
+    if (!machine.lua.hasGrown && this.idleMachines.length < idleMachinesMax) this.idleMachines.push(machine);
   }
 }
 

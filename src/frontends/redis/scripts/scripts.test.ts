@@ -9,7 +9,7 @@ import { noOutbox } from '../../../../test/support/redis/command-keys.ts';
 import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { KeyCell } from '../engine/key-cell.ts';
+import { KeyHandle } from '../engine/key-handle.ts';
 import { lookupCommand } from '../command/command-table.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
@@ -69,7 +69,7 @@ function scriptsOn(
   const cache = new ScriptCache();
   return (source) => {
     const random = createSeededRandom(1);
-    const cell = new KeyCell(undefined, {
+    const handle = new KeyHandle(undefined, {
       time: exactTime(1_700_000_000_000),
       valueBytesMax: Infinity,
       random,
@@ -78,9 +78,9 @@ function scriptsOn(
     });
     const script = cache.add(Buffer.from(source));
     const reply = wholeOf(
-      runner.run({ script, keys: [Buffer.from('k')], args: [], isReadOnly: false }, cell),
+      runner.run({ script, keys: [Buffer.from('k')], args: [], isReadOnly: false }, handle),
     );
-    return { reply, change: cell.mutation };
+    return { reply, change: handle.mutation };
   };
 }
 
@@ -121,7 +121,7 @@ test('the Lua VM is created before consensus starts', async (context) => {
   const { node, call } = await startRedisHarness(context);
   // All scripts of a process share one VM, which is discarded once its memory has grown.
   assert.equal(await call('EVAL', "return #('x'):rep(2 ^ 24)", '0'), `:${2 ** 24}\r\n`);
-  const prepare = context.mock.method(ScriptRunner.prototype, 'prepare');
+  const prepare = context.mock.method(ScriptRunner.prototype, 'warmUp');
   const change = node.changeRecords.bind(node);
   node.changeRecords = async (request) => {
     assert.ok(prepare.mock.callCount() > 0, 'the owners wait for the machine');

@@ -9,7 +9,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { Hash } from '../../values/collections/hash.ts';
-import type { OperationBody } from '../engine/key-cell.ts';
+import type { OperationBody } from '../engine/key-handle.ts';
 import { elementReply, argToText } from '../collections/elements.ts';
 import { pickRandom } from '../collections/random-elements.ts';
 import { internalPrefix } from '../databases/database.ts';
@@ -34,11 +34,11 @@ export async function storeScript(
 ): Promise<void> {
   if (source.length > clientLimits.storedScriptBytesMax) return;
   if ((await findScripts(server, [sha]))?.length === 1) return;
-  const reply = await runOnScriptsKey(server, 'update', (cell) => {
-    const fields = cell.as('hash') ?? new Hash();
+  const reply = await runOnScriptsKey(server, 'update', (handle) => {
+    const fields = handle.as('hash') ?? new Hash();
     if (fields.has(sha)) return okReply;
-    if (fields.size >= clientLimits.scriptsCachedMax) fields.delete(pickRandom(cell, fields.elements)[0]);
-    cell.put(fields.set(sha, argToText(source)));
+    if (fields.size >= clientLimits.scriptsCachedMax) fields.delete(pickRandom(handle, fields.elements)[0]);
+    handle.put(fields.set(sha, argToText(source)));
     return okReply;
   });
   if (reply.kind !== 'error' || !/^(?:TRYAGAIN|BUSY|UNKNOWN) /.test(reply.text)) return;
@@ -52,8 +52,8 @@ export async function findScripts(
   server: DatabaseContext,
   shas: readonly string[],
 ): Promise<readonly Buffer[] | undefined> {
-  const reply = await runOnScriptsKey(server, 'dry run', (cell) => {
-    const fields = cell.as('hash');
+  const reply = await runOnScriptsKey(server, 'dry run', (handle) => {
+    const fields = handle.as('hash');
     return arrayReply(shas.map((sha) => elementReply(fields?.get(sha))));
   });
   if (reply.kind !== 'array') return undefined;
@@ -62,8 +62,8 @@ export async function findScripts(
 
 /** Deletes all stored scripts; resolves to `OK` or an error. */
 export function deleteScripts(server: DatabaseContext): Promise<Reply> {
-  return runOnScriptsKey(server, 'update', (cell) => {
-    if (cell.exists) cell.delete();
+  return runOnScriptsKey(server, 'update', (handle) => {
+    if (handle.exists) handle.delete();
     return okReply;
   });
 }

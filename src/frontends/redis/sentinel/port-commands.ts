@@ -104,7 +104,7 @@ function quit(session: SentinelSession): Reply {
 }
 
 function hello(session: SentinelSession, args: Args): Reply | Promise<Reply> {
-  const { protocol = session.protocol, login, name } = parseHello(args);
+  const { protocol = session.protocol, credentials, name } = parseHello(args);
   const completeHandshake = (): Reply => {
     if (session.mustAuthenticate) throw helloNoAuthError();
     if (name !== undefined) session.name = parseLabel(name, 'Client names');
@@ -118,7 +118,7 @@ function hello(session: SentinelSession, args: Args): Reply | Promise<Reply> {
       modules: arrayReply([]),
     });
   };
-  const loginResult = login && logIn(session, login);
+  const loginResult = credentials && logIn(session, credentials);
   return loginResult instanceof Promise ? loginResult.then(completeHandshake) : completeHandshake();
 }
 

@@ -25,15 +25,15 @@ export const sentinelCommand = createDispatcher<SentinelSession, Reply>(
   'sentinel MASTERS | MASTER name | GET-MASTER-ADDR-BY-NAME name | SENTINELS name | REPLICAS name | SLAVES name | ' +
     'CKQUORUM name | FAILOVER name | MYID',
   {
-    masters,
+    masters: mastersReply,
     master,
     'get-master-addr-by-name': (session, args) => addressReply(resolveMaster(session, args), session),
-    sentinels,
-    replicas,
-    slaves: replicas,
+    sentinels: sentinelsReply,
+    replicas: replicasReply,
+    slaves: replicasReply,
     ckquorum: checkQuorum,
     failover: failOver,
-    myid: ({ server }) => textReply(getLocalId(server)),
+    myid: ({ server }) => textReply(localSentinelId(server)),
     ...Object.fromEntries(
       ['monitor', 'remove', 'reset', 'set', 'config', 'flushconfig'].map((name) => [
         name,
@@ -57,7 +57,7 @@ export function info(session: SentinelSession, args: Args): Reply {
     Server: () => ({
       redis_version: redisVersion,
       redis_mode: 'sentinel',
-      run_id: getLocalId(server),
+      run_id: localSentinelId(server),
       tcp_port: session.localAddress.replace(/.*:/, ''),
       uptime_in_seconds: Math.max(0, Math.floor((server.node.wallNow() - server.startedAtMs) / 1_000)),
     }),
@@ -95,7 +95,7 @@ function buildSentinelSection(session: SentinelSession): InstanceFields {
   };
 }
 
-function masters(session: SentinelSession): Reply {
+function mastersReply(session: SentinelSession): Reply {
   const { sentinel } = session.server;
   const masterNode = sentinel.resolveMaster(session);
   if (masterNode === undefined) return arrayReply([]);
@@ -123,7 +123,7 @@ function masterReply(session: SentinelSession, masterNode: ClusterMember, name: 
 }
 
 /** A node reads from a quorum whatever its role, so a client that reads from these replicas gets no stale data. */
-function replicas(session: SentinelSession, args: Args): Reply {
+function replicasReply(session: SentinelSession, args: Args): Reply {
   const { server } = session;
   const masterNode = resolveMaster(session, args);
   if (masterNode === undefined) return arrayReply([]);
@@ -148,7 +148,7 @@ function replicas(session: SentinelSession, args: Args): Reply {
   );
 }
 
-function sentinels(session: SentinelSession, args: Args): Reply {
+function sentinelsReply(session: SentinelSession, args: Args): Reply {
   const { server } = session;
   resolveMaster(session, args);
   return arrayReply(
@@ -223,7 +223,7 @@ function listOtherSentinels({ node, members }: SentinelServer): readonly Cluster
 }
 
 /** All workers of a node share its Sentinel port, and so report the same id. */
-function getLocalId({ node, members }: SentinelServer): string {
+function localSentinelId({ node, members }: SentinelServer): string {
   const localMember = members.find(({ ids }) => ids.includes(node.id));
   return localMember === undefined ? toClusterId(node.id) : memberClusterId(localMember);
 }

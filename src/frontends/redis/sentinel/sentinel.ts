@@ -105,9 +105,9 @@ export class Sentinel {
       const from = formatAddress(previous.member, client);
       const to = next && formatAddress(next, client);
       // `+sdown` and `-sdown` are sent for node-redis, which does not listen to `+switch-master`.
-      if (previous.isCurrent) send(client, '+sdown', `master ${name} ${from}`);
-      else send(client, '-sdown', `master ${name} ${to}`);
-      if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);
+      if (previous.isCurrent) sendEvent(client, '+sdown', `master ${name} ${from}`);
+      else sendEvent(client, '-sdown', `master ${name} ${to}`);
+      if (to !== undefined && to !== from) sendEvent(client, '+switch-master', `${name} ${from} ${to}`);
     });
   }
 
@@ -124,7 +124,7 @@ export class Sentinel {
     this.#forEachSubscriber((client, name) => {
       for (const { channel, member } of events) {
         const { host, port } = withReachableHost(member, client);
-        send(
+        sendEvent(
           client,
           channel,
           `slave ${host}:${port} ${host} ${port} @ ${name} ${formatAddress(master, client)}`,
@@ -165,7 +165,7 @@ function formatAddress(member: ClusterMember, client: SentinelClient): string {
   return `${host} ${port}`;
 }
 
-function send(client: SentinelClient, channel: string, text: string): void {
+function sendEvent(client: SentinelClient, channel: string, text: string): void {
   const name = Buffer.from(channel);
   const event = [textReply(channel), textReply(text)];
   if (client.subscriptions.listNames('channels').some((subscribedName) => subscribedName.equals(name))) {

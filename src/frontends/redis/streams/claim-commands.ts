@@ -14,7 +14,7 @@ import { toArrayReply, elementReply, argToText } from '../collections/elements.t
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
@@ -28,7 +28,7 @@ import {
   loadEntries,
   resolveConsumerNames,
   touchConsumer,
-  recordPoll,
+  recordEmptyRead,
   type DeliveredEntry,
   type GroupContext,
 } from './deliveries.ts';
@@ -49,13 +49,13 @@ export const claimCommands: readonly Command[] = [
     'Acknowledges pending entries. Returns the number acknowledged.',
     {
       event: '',
-      onKey: (cell, args) => {
-        const context = findGroup(cell, args[2]);
+      onKey: (handle, args) => {
+        const context = findGroup(handle, args[2]);
         if (context === undefined) return integerReply(0);
         const ids = args.slice(3).map(parseIdArg);
         context.group.prefetchPending(ids);
         const acknowledgedCount = ids.filter((id) => context.group.acknowledge(id)).length;
-        if (acknowledgedCount > 0) cell.put(context.stream);
+        if (acknowledgedCount > 0) handle.put(context.stream);
         return integerReply(acknowledgedCount);
       },
     },
@@ -80,11 +80,11 @@ export const claimCommands: readonly Command[] = [
   ),
 ];
 
-/** Looks up a consumer group of the stream in `cell`. Returns undefined if the stream or the group does not exist. */
-export function findGroup(cell: KeyCell, name: Buffer | undefined): GroupContext | undefined {
-  const stream = cell.as('stream');
+/** Looks up a consumer group of the stream in `handle`. Returns undefined if the stream or the group does not exist. */
+export function findGroup(handle: KeyHandle, name: Buffer | undefined): GroupContext | undefined {
+  const stream = handle.as('stream');
   const group = stream?.group(argToText(name));
-  return stream === undefined || group === undefined ? undefined : { cell, stream, group };
+  return stream === undefined || group === undefined ? undefined : { handle, stream, group };
 }
 
 export function noSuchGroupError(
@@ -98,27 +98,27 @@ export function noSuchGroupError(
   );
 }
 
-function xpendingReply(cell: KeyCell, args: Args): Reply {
+function xpendingReply(handle: KeyHandle, args: Args): Reply {
   if (args.length !== 3 && (args.length < 6 || args.length > 9)) throw syntaxError();
   const hasIdleOption = args.length > 3 && toKeyword(args[3]) === 'idle';
   const minIdleMs = hasIdleOption ? parseInteger(args[4]) : 0;
   if (hasIdleOption && args.length < 8) throw syntaxError();
-  const [first, last, countArg, name] = args.slice(hasIdleOption ? 5 : 3);
+  const [first, last, countArg, consumerArg] = args.slice(hasIdleOption ? 5 : 3);
   const count = args.length === 3 ? 0 : Math.max(0, parseInteger(countArg));
   const [start, end] = args.length === 3 ? [minStreamId, maxStreamId] : parseIdRange(first, last);
-  const context = findGroup(cell, args[2]);
+  const context = findGroup(handle, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
   const { group } = context;
   if (args.length === 3) return pendingSummaryReply(group);
-  const consumer = name && group.consumer(argToText(name));
-  if (name !== undefined && consumer === undefined) return arrayReply([]);
+  const consumer = consumerArg && group.consumer(argToText(consumerArg));
+  if (consumerArg !== undefined && consumer === undefined) return arrayReply([]);
 
   const entries: PendingEntry[] = [];
   const range = group.findPendingRange(start, end, consumer?.number);
   for (let from = range.start; from < range.end && entries.length < count; from += pendingBatchSize) {
     const batchSize = minIdleMs > 0 ? pendingBatchSize : Math.min(pendingBatchSize, count - entries.length);
     const batch = group.pending({ start: from, end: Math.min(from + batchSize, range.end) });
-    const idleEntries = batch.filter(({ deliveredMs }) => cell.nowMs - deliveredMs >= minIdleMs);
+    const idleEntries = batch.filter(({ deliveredMs }) => handle.nowMs - deliveredMs >= minIdleMs);
     entries.push(...(minIdleMs > 0 ? idleEntries : batch).slice(0, count - entries.length));
   }
   const names = resolveConsumerNames(group, entries);
@@ -126,7 +126,7 @@ function xpendingReply(cell: KeyCell, args: Args): Reply {
     arrayReply([
       idReply(id),
       elementReply(names.get(number) ?? ''),
-      integerReply(Math.max(0, cell.nowMs - deliveredMs)),
+      integerReply(Math.max(0, handle.nowMs - deliveredMs)),
       integerReply(deliveries),
     ]),
   );
@@ -155,8 +155,8 @@ interface ClaimOptions {
   readonly lastId: StreamId;
 }
 
-function claim(cell: KeyCell, args: Args): Reply {
-  const context = findGroup(cell, args[2]);
+function claim(handle: KeyHandle, args: Args): Reply {
+  const context = findGroup(handle, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
   const minIdleMs = parseNumber(args[4], 'Invalid min-idle-time argument for XCLAIM');
   const ids: StreamId[] = [];
@@ -165,14 +165,14 @@ function claim(cell: KeyCell, args: Args): Reply {
     if (id === undefined) break;
     ids.push(id);
   }
-  const options = parseClaimOptions(args.slice(5 + ids.length), cell.nowMs);
+  const options = parseClaimOptions(args.slice(5 + ids.length), handle.nowMs);
   const { stream, group } = context;
   const { position } = group;
   const advancesLastId = options.lastId > position.lastId;
   if (advancesLastId) group.moveTo({ ...position, lastId: options.lastId });
 
   const isIdle = ({ deliveredMs }: Delivery): boolean =>
-    minIdleMs <= 0 || cell.nowMs - deliveredMs >= minIdleMs;
+    minIdleMs <= 0 || handle.nowMs - deliveredMs >= minIdleMs;
   group.prefetchPending(ids);
   const claimer = new Claimer(context, argToText(args[3]), options);
   const replies: Reply[] = [];
@@ -180,13 +180,13 @@ function claim(cell: KeyCell, args: Args): Reply {
     const { id, fields } = entry;
     const delivery = group.findDelivery(id);
     if (fields === undefined) {
-      if (delivery !== undefined) claimer.drop(id);
+      if (delivery !== undefined) claimer.dropDeleted(id);
     } else if (delivery === undefined ? options.isForced : isIdle(delivery)) {
       claimer.claim(id, delivery?.deliveries ?? 1);
       replies.push(options.isJustId ? idReply(id) : entryReply(entry));
     }
   }
-  if (advancesLastId) cell.put(stream);
+  if (advancesLastId) handle.put(stream);
   claimer.finish();
   return arrayReply(replies);
 }
@@ -240,7 +240,7 @@ function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
 class Claimer {
   #hasChanged = false;
   readonly #context: GroupContext;
-  readonly #name: string;
+  readonly #consumerName: string;
   readonly #options: Pick<ClaimOptions, 'deliveredMs' | 'deliveries' | 'isJustId'>;
   #consumerNumber: number | undefined;
 
@@ -250,12 +250,12 @@ class Claimer {
     options: Pick<ClaimOptions, 'deliveredMs' | 'deliveries' | 'isJustId'>,
   ) {
     this.#context = context;
-    this.#name = name;
+    this.#consumerName = name;
     this.#options = options;
   }
 
   claim(id: StreamId, previousDeliveries: number): void {
-    this.#consumerNumber ??= touchConsumer(this.#context, this.#name, 'active').number;
+    this.#consumerNumber ??= touchConsumer(this.#context, this.#consumerName, 'active').number;
     const { deliveredMs, deliveries, isJustId } = this.#options;
     const deliveryCount = deliveries ?? previousDeliveries + (isJustId ? 0 : 1);
     this.#context.group.deliver(id, {
@@ -268,18 +268,18 @@ class Claimer {
 
   /** Stores the changes. Even a consumer that has claimed nothing has been seen. */
   finish(): void {
-    recordPoll(this.#context, this.#name);
-    if (this.#hasChanged) this.#context.cell.put(this.#context.stream);
+    recordEmptyRead(this.#context, this.#consumerName);
+    if (this.#hasChanged) this.#context.handle.put(this.#context.stream);
   }
 
   /** Removes a deleted entry from the pending list. */
-  drop(id: StreamId): void {
+  dropDeleted(id: StreamId): void {
     this.#context.group.acknowledge(id);
     this.#hasChanged = true;
   }
 }
 
-function autoClaim(cell: KeyCell, args: Args): Reply {
+function autoClaim(handle: KeyHandle, args: Args): Reply {
   const minIdleMs = parseNumber(args[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
   const start = parseRangeStart(args[5]);
   let [count, isJustId] = [defaultClaimCount, false];
@@ -287,18 +287,18 @@ function autoClaim(cell: KeyCell, args: Args): Reply {
     const option = toKeyword(args[index]);
     if (option === 'count' && index + 1 < args.length) {
       const parsedCount = tryParseInt64(args[++index]);
-      if (parsedCount === undefined || parsedCount < 1 || parsedCount > countMax) {
+      if (parsedCount === undefined || parsedCount < 1 || parsedCount > claimCountMax) {
         throw new CommandError('ERR COUNT must be > 0');
       }
       count = Number(parsedCount);
     } else if (option === 'justid') isJustId = true;
     else throw syntaxError();
   }
-  const context = findGroup(cell, args[2]);
+  const context = findGroup(handle, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
   const { stream } = context;
 
-  const options = { deliveredMs: cell.nowMs, deliveries: undefined, isJustId };
+  const options = { deliveredMs: handle.nowMs, deliveries: undefined, isJustId };
   const claimer = new Claimer(context, argToText(args[3]), options);
   const [idleEntries, deletedIds]: [PendingEntry[], StreamId[]] = [[], []];
   let [nextCursor, attemptsLeft] = [minStreamId, count * attemptsPerClaim];
@@ -308,9 +308,9 @@ function autoClaim(cell: KeyCell, args: Args): Reply {
       break;
     }
     if (!exists) {
-      claimer.drop(pending.id);
+      claimer.dropDeleted(pending.id);
       deletedIds.push(pending.id);
-    } else if (minIdleMs <= 0 || cell.nowMs - pending.deliveredMs >= minIdleMs) idleEntries.push(pending);
+    } else if (minIdleMs <= 0 || handle.nowMs - pending.deliveredMs >= minIdleMs) idleEntries.push(pending);
   }
   const ids = idleEntries.map(({ id }) => id);
   const claimedEntries = loadClaimedEntries(stream, ids, options);
@@ -342,7 +342,7 @@ function* iteratePending(
 }
 
 /** The maximum `COUNT` that Redis accepts. */
-const countMax = (2n ** 63n - 1n) / 16n;
+const claimCountMax = (2n ** 63n - 1n) / 16n;
 
 function parseNumber(arg: Buffer | undefined, message: string): number {
   const number = tryParseInt64(arg);

@@ -10,12 +10,12 @@ import type {
 import { ReadCounter } from '../../values/streams/read-counter.ts';
 import { maxStreamId, nextStreamId, minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import type { ReadLimits } from './read-args.ts';
 
 /** A consumer group, with its stream and the cell of the stream's key. */
 export interface GroupContext {
-  readonly cell: KeyCell;
+  readonly handle: KeyHandle;
   readonly stream: Stream;
   readonly group: ConsumerGroup;
 }
@@ -34,28 +34,28 @@ export type DeliveredEntry = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
  * A request that gets no entries records its time only if the recorded time is this old. Otherwise every poll of an empty stream would be
  * a Paxos round and an fsync.
  */
-const seenResolutionMs = 1_000;
+const seenTimeResolutionMs = 1_000;
 
 /** Whether a request that gets no entries has to create the consumer, or to reset its idle time. */
-export function needsTouch({ cell, group }: GroupContext, name: BinaryText): boolean {
-  return cell.nowMs - (group.consumer(name)?.seenMs ?? -Infinity) >= seenResolutionMs;
+export function needsTouch({ handle, group }: GroupContext, name: BinaryText): boolean {
+  return handle.nowMs - (group.consumer(name)?.seenMs ?? -Infinity) >= seenTimeResolutionMs;
 }
 
 /** Records a request that gets no entries. */
-export function recordPoll(context: GroupContext, name: BinaryText): void {
+export function recordEmptyRead(context: GroupContext, name: BinaryText): void {
   if (!needsTouch(context, name)) return;
   touchConsumer(context, name, 'idle');
-  context.cell.put(context.stream);
+  context.handle.put(context.stream);
 }
 
 /** Finds or creates a consumer, and records the time of its request. It is `active` if entries become pending for it. */
 export function touchConsumer(
-  { cell, group }: GroupContext,
+  { handle, group }: GroupContext,
   name: BinaryText,
   activity: 'active' | 'idle',
 ): Consumer {
-  if (group.consumer(name) === undefined) cell.events.push('xgroup-createconsumer');
-  return group.touchConsumer(name, cell.nowMs, activity);
+  if (group.consumer(name) === undefined) handle.events.push('xgroup-createconsumer');
+  return group.touchConsumer(name, handle.nowMs, activity);
 }
 
 /** Whether the stream has entries that have not been delivered to the group. */
@@ -69,7 +69,7 @@ export function deliverNew(
   name: BinaryText,
   { count, bytesMax, needsAck }: ReadLimits & { readonly needsAck: boolean },
 ): NewDeliveries {
-  const { cell, stream, group } = context;
+  const { handle, stream, group } = context;
   const consumer = touchConsumer(context, name, needsAck ? 'active' : 'idle');
   const previousPosition = group.position;
   const { start, end } = stream.findRange(nextStreamId(previousPosition.lastId) ?? maxStreamId);
@@ -78,10 +78,10 @@ export function deliverNew(
   group.moveTo(entries.reduce((position, { id }) => counter.advance(position, id), previousPosition));
   if (needsAck) {
     group.prefetchPending(entries.map(({ id }) => id));
-    const delivery = { consumer: consumer.number, deliveredMs: cell.nowMs, deliveries: 1 };
+    const delivery = { consumer: consumer.number, deliveredMs: handle.nowMs, deliveries: 1 };
     for (const { id } of entries) group.deliver(id, delivery);
   }
-  cell.put(stream);
+  handle.put(stream);
   return { entries, consumer, previousPosition };
 }
 
@@ -90,7 +90,7 @@ export function deliverNew(
  * meantime, nothing is undone and the entries stay pending.
  */
 export function undoDelivery(
-  { cell, stream, group }: GroupContext,
+  { handle, stream, group }: GroupContext,
   { entries, consumer, previousPosition }: NewDeliveries,
 ): void {
   if (entries.length === 0 || group.position.lastId !== entries.at(-1)?.id) return;
@@ -99,7 +99,7 @@ export function undoDelivery(
     const delivery = group.findDelivery(id);
     if (delivery?.consumer === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
   }
-  cell.put(stream);
+  handle.put(stream);
 }
 
 /** Redelivers a consumer's pending entries with ids greater than `after`. */
@@ -109,7 +109,7 @@ export function redeliver(
   after: StreamId,
   { count, bytesMax }: ReadLimits,
 ): DeliveredEntry[] {
-  const { cell, stream, group } = context;
+  const { handle, stream, group } = context;
   const { number } = touchConsumer(context, name, 'idle');
   const { start, end } = group.findPendingRange(nextStreamId(after) ?? minStreamId, maxStreamId, number);
   const ids = group.pendingIds({ start, end: Math.min(end, start + count) });
@@ -118,9 +118,9 @@ export function redeliver(
   for (const { id, fields } of entries) {
     const delivery = group.findDelivery(id);
     if (fields === undefined || delivery === undefined) continue;
-    group.deliver(id, { ...delivery, deliveredMs: cell.nowMs, deliveries: delivery.deliveries + 1 });
+    group.deliver(id, { ...delivery, deliveredMs: handle.nowMs, deliveries: delivery.deliveries + 1 });
   }
-  cell.put(stream);
+  handle.put(stream);
   return entries;
 }
 

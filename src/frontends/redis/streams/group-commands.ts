@@ -8,7 +8,7 @@ import { Stream } from '../../values/streams/stream.ts';
 import { toArrayReply, elementReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, type Args } from '../command/command-args.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import {
   arrayReply,
@@ -42,10 +42,10 @@ export const groupCommands: readonly Command[] = [
   ),
 ];
 
-function runXgroup(cell: KeyCell, args: Args): Reply {
+function runXgroup(handle: KeyHandle, args: Args): Reply {
   const subcommand = toKeyword(args[1]);
   const { createsStream, entriesRead } = parseGroupOptions(args, subcommand);
-  const existing = cell.as('stream');
+  const existing = handle.as('stream');
   if (existing === undefined && !createsStream) {
     throw new CommandError(
       'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM ' +
@@ -59,36 +59,36 @@ function runXgroup(cell: KeyCell, args: Args): Reply {
     lastId: args[4]?.toString('latin1') === '$' ? stream.metadata.lastId : parseId(args[4]),
     entriesRead,
   });
-  const commit = (reply: Reply): Reply => {
-    cell.events.push(`xgroup-${subcommand}`);
-    cell.put(stream);
+  const saveAndReply = (reply: Reply): Reply => {
+    handle.events.push(`xgroup-${subcommand}`);
+    handle.put(stream);
     return reply;
   };
   if (subcommand === 'create') {
     const start = parsePosition(parseIdArg);
     if (group !== undefined) throw new CommandError('BUSYGROUP Consumer Group name already exists');
     stream.addGroup(name, start);
-    return commit(okReply);
+    return saveAndReply(okReply);
   }
   if (subcommand === 'destroy') {
     group?.remove();
-    return group === undefined ? integerReply(0) : commit(integerReply(1));
+    return group === undefined ? integerReply(0) : saveAndReply(integerReply(1));
   }
   if (group === undefined) throw unknownGroupError(args);
   if (subcommand === 'setid') {
     group.moveTo(parsePosition(parseIdOrMinMax));
-    return commit(okReply);
+    return saveAndReply(okReply);
   }
   const consumer = group.consumer(argToText(args[4]));
   if (subcommand === 'createconsumer') {
     if (consumer !== undefined) return integerReply(0);
-    group.touchConsumer(argToText(args[4]), cell.nowMs, 'idle');
-    return commit(integerReply(1));
+    group.touchConsumer(argToText(args[4]), handle.nowMs, 'idle');
+    return saveAndReply(integerReply(1));
   }
   if (consumer === undefined) return integerReply(0);
   const pendingCount = group.pendingCount(consumer.number);
   group.removeConsumer(consumer);
-  return commit(integerReply(pendingCount));
+  return saveAndReply(integerReply(pendingCount));
 }
 
 function parseGroupOptions(
@@ -113,9 +113,9 @@ function unknownGroupError(args: Args): CommandError {
   return new CommandError(`NOGROUP No such consumer group '${group}' for key name '${key}'`, 'latin1');
 }
 
-function runXinfo(cell: KeyCell, args: Args): Reply {
+function runXinfo(handle: KeyHandle, args: Args): Reply {
   const subcommand = toKeyword(args[1]);
-  const stream = cell.as('stream');
+  const stream = handle.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
   if (subcommand === 'stream') return streamInfoReply(stream, args);
   if (subcommand === 'groups') {
@@ -136,8 +136,8 @@ function runXinfo(cell: KeyCell, args: Args): Reply {
     mapReply({
       name: elementReply(name),
       pending: integerReply(group.pendingCount(number)),
-      idle: integerReply(Math.max(0, cell.nowMs - seenMs)),
-      inactive: integerReply(activeMs === undefined ? -1 : Math.max(0, cell.nowMs - activeMs)),
+      idle: integerReply(Math.max(0, handle.nowMs - seenMs)),
+      inactive: integerReply(activeMs === undefined ? -1 : Math.max(0, handle.nowMs - activeMs)),
     }),
   );
 }
@@ -172,7 +172,7 @@ function streamInfoReply(stream: Stream, args: Args): Reply {
     'recorded-first-entry-id': idReply(stream.firstId),
   };
   if (isFull)
-    return fullReply(stream, summary, count < 0 ? defaultFullCount : count === 0 ? Infinity : count);
+    return fullInfoReply(stream, summary, count < 0 ? defaultFullCount : count === 0 ? Infinity : count);
   const [first] = stream.slice({ start: 0, end: 1 });
   const [last] = stream.slice({ start: stream.size - 1, end: stream.size });
   return mapReply({
@@ -186,7 +186,7 @@ function streamInfoReply(stream: Stream, args: Args): Reply {
 /** The default number of items per list in `XINFO STREAM FULL`. */
 const defaultFullCount = 10;
 
-function fullReply(stream: Stream, summary: Readonly<Record<string, Reply>>, count: number): Reply {
+function fullInfoReply(stream: Stream, summary: Readonly<Record<string, Reply>>, count: number): Reply {
   const counter = new ReadCounter(stream);
   const { start, end } = stream.findRange(minStreamId);
   const groups = toArrayReply(stream.groups, (group) => {

@@ -73,7 +73,7 @@ function parseReadArgs(
 ): Omit<GroupReadOptions, 'group' | 'consumer'> & Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> {
   let [count, needsAck]: [number, boolean] = [0, true];
   let timeoutMs: number | undefined;
-  let groupNames: Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> = {};
+  let groupArgs: Partial<Pick<GroupReadOptions, 'group' | 'consumer'>> = {};
   for (let index = 1; index < args.length; index++) {
     const option = toKeyword(args[index]);
     const [value, secondValue] = args.slice(index + 1);
@@ -85,7 +85,7 @@ function parseReadArgs(
       index++;
     } else if (option === 'group' && value !== undefined && secondValue !== undefined) {
       if (command === 'xread') throw groupOnlyError('GROUP');
-      groupNames = { group: value, consumer: secondValue };
+      groupArgs = { group: value, consumer: secondValue };
       index += 2;
     } else if (option === 'noack') {
       if (command === 'xread') throw groupOnlyError('NOACK');
@@ -93,7 +93,7 @@ function parseReadArgs(
     } else if (option === 'streams' && value !== undefined) {
       const streams = splitKeysAndIds(args.slice(index + 1));
       const bytesMax = Math.floor(streamReadBytesMax / streams.keys.length);
-      return { ...streams, count: clampCount(count), bytesMax, timeoutMs, needsAck, ...groupNames };
+      return { ...streams, count: clampCount(count), bytesMax, timeoutMs, needsAck, ...groupArgs };
     } else throw syntaxError();
   }
   throw syntaxError();

@@ -5,7 +5,7 @@ import { argToText } from '../collections/elements.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { arrayReply, CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import { unblockOnError, type TakeResult, type TakeRequest } from '../blocking/take-request.ts';
 import { findGroup, noSuchGroupError } from './claim-commands.ts';
@@ -14,7 +14,7 @@ import {
   deliverNew,
   hasUndelivered,
   needsTouch,
-  recordPoll,
+  recordEmptyRead,
   undoDelivery,
   type GroupContext,
 } from './deliveries.ts';
@@ -39,7 +39,7 @@ export const streamReadCommands: readonly Command[] = [
 ];
 
 /** The part of a reply for one stream. */
-function streamReply({ name }: KeyCell, entries: readonly Parameters<typeof entryReply>[0][]): Reply {
+function streamReply({ name }: KeyHandle, entries: readonly Parameters<typeof entryReply>[0][]): Reply {
   const key = { kind: 'bulk', value: Buffer.from(name) } as const;
   return { kind: 'nested-map', entries: [[key, arrayReply(entries.map(entryReply))]] };
 }
@@ -55,16 +55,16 @@ function createReadRequest(args: Args): TakeRequest {
   const { keys, ids, count, bytesMax, timeoutMs } = parseXread(args);
   /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
   const startIds: (StreamId | undefined)[] = [];
-  const take: TakeRequest['take'] = (cell, keyIndex) => {
+  const take: TakeRequest['take'] = (handle, keyIndex) => {
     const first = nextStreamId(
-      (startIds[keyIndex] ??= unblockOnError(() => resolveStartId(cell, ids[keyIndex]))),
+      (startIds[keyIndex] ??= unblockOnError(() => resolveStartId(handle, ids[keyIndex]))),
     );
-    const stream = cell.as('stream');
+    const stream = handle.as('stream');
     if (stream === undefined || first === undefined) return undefined;
     const { start, end } = stream.findRange(first);
     if (start === end) return undefined;
     return {
-      reply: streamReply(cell, stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax })),
+      reply: streamReply(handle, stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax })),
     };
   };
   const cacheKey: TakeRequest['cacheKey'] = (keyIndex) =>
@@ -73,8 +73,8 @@ function createReadRequest(args: Args): TakeRequest {
 }
 
 /** The id after which `XREAD` starts. */
-function resolveStartId(cell: KeyCell, arg: Buffer | undefined): StreamId {
-  const stream = cell.as('stream');
+function resolveStartId(handle: KeyHandle, arg: Buffer | undefined): StreamId {
+  const stream = handle.as('stream');
   const text = arg?.toString('latin1');
   if (text === '$') return stream?.metadata.lastId ?? minStreamId;
   if (text === '+')
@@ -95,19 +95,19 @@ function createGroupReadRequest(args: Args): TakeRequest {
   const options = parseXreadgroup(args);
   const { keys, ids, group } = options;
   const consumer = argToText(options.consumer);
-  const take: TakeRequest['take'] = (cell, keyIndex, attempt) => {
-    const context = unblockOnError(() => requireGroup(cell, group));
+  const take: TakeRequest['take'] = (handle, keyIndex, attempt) => {
+    const context = unblockOnError(() => requireGroup(handle, group));
     const after = parseAfterId(ids[keyIndex]);
     const isEmpty = after === maxStreamId && !hasUndelivered(context.stream, context.group);
     if (isEmpty && (attempt === 'retry' || !needsTouch(context, consumer))) return undefined;
     // A dry run only needs to know whether an update is due, so it skips the expensive delivery.
-    if (cell.operation.isDryRun === true) return { reply: okReply };
-    if (!isEmpty) return deliver(cell, { ...context, after }, options);
-    recordPoll(context, consumer);
+    if (handle.operation.isDryRun === true) return { reply: okReply };
+    if (!isEmpty) return deliver(handle, { ...context, after }, options);
+    recordEmptyRead(context, consumer);
     return undefined;
   };
-  const check: TakeRequest['check'] = (cell, keyIndex) => {
-    requireGroup(cell, group);
+  const check: TakeRequest['check'] = (handle, keyIndex) => {
+    requireGroup(handle, group);
     parseAfterId(ids[keyIndex]);
   };
   // A read of pending entries never blocks, even if there are none.
@@ -115,9 +115,9 @@ function createGroupReadRequest(args: Args): TakeRequest {
   return { keys, take, check, merge, cacheKey: () => `xreadgroup ${argToText(group)}`, timeoutMs };
 }
 
-function requireGroup(cell: KeyCell, group: Buffer): GroupContext {
-  const context = findGroup(cell, group);
-  if (context === undefined) throw noSuchGroupError(cell.name, group, ' in XREADGROUP with GROUP option');
+function requireGroup(handle: KeyHandle, group: Buffer): GroupContext {
+  const context = findGroup(handle, group);
+  if (context === undefined) throw noSuchGroupError(handle.name, group, ' in XREADGROUP with GROUP option');
   return context;
 }
 
@@ -134,17 +134,17 @@ function parseAfterId(arg: Buffer | undefined): StreamId {
 }
 
 function deliver(
-  cell: KeyCell,
+  handle: KeyHandle,
   context: GroupContext & { readonly after: StreamId },
   options: GroupReadOptions,
 ): TakeResult {
   const consumer = argToText(options.consumer);
   if (context.after !== maxStreamId)
-    return { reply: streamReply(cell, redeliver(context, consumer, context.after, options)) };
+    return { reply: streamReply(handle, redeliver(context, consumer, context.after, options)) };
   const deliveries = deliverNew(context, consumer, options);
-  const restore = (currentCell: KeyCell): void => {
-    const currentContext = findGroup(currentCell, options.group);
+  const restore = (currentHandle: KeyHandle): void => {
+    const currentContext = findGroup(currentHandle, options.group);
     if (currentContext !== undefined) undoDelivery(currentContext, deliveries);
   };
-  return { reply: streamReply(cell, deliveries.entries), restore };
+  return { reply: streamReply(handle, deliveries.entries), restore };
 }

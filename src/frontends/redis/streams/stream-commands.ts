@@ -15,7 +15,7 @@ import { toArrayReply, estimateReplyBytes, lazyReply, argToText } from '../colle
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { entryReply, idReply } from './entry-replies.ts';
@@ -35,30 +35,30 @@ export const streamCommands: readonly Command[] = [
     'Appends an entry to a stream. Returns its id, which is greater than all earlier ids.',
     add,
   ),
-  defineCommand('xlen key', 'stream readonly fast 5.0.0', 'Returns the number of entries.', (cell) =>
-    integerReply(cell.as('stream')?.size ?? 0),
+  defineCommand('xlen key', 'stream readonly fast 5.0.0', 'Returns the number of entries.', (handle) =>
+    integerReply(handle.as('stream')?.size ?? 0),
   ),
   defineCommand(
     'xrange key start end [COUNT count]',
     'stream readonly 5.0.0',
     'Returns the entries between two ids. `-` and `+` are the minimum and maximum id, and `(` makes a bound exclusive.',
-    (cell, args) => readRange(cell, args, 'forward'),
+    (handle, args) => readRange(handle, args, 'forward'),
   ),
   defineCommand(
     'xrevrange key end start [COUNT count]',
     'stream readonly 5.0.0',
     'Like XRANGE, in reverse order.',
-    (cell, args) => readRange(cell, args, 'backward'),
+    (handle, args) => readRange(handle, args, 'backward'),
   ),
   defineCommand(
     'xdel key id [id ...]',
     'stream write fast 5.0.0',
     'Deletes entries. Returns the number of entries deleted.',
-    (cell, args) => {
-      const stream = cell.as('stream');
+    (handle, args) => {
+      const stream = handle.as('stream');
       if (stream === undefined) return integerReply(0);
       const removedCount = stream.remove(args.slice(2).map(parseIdArg));
-      if (removedCount > 0) cell.put(stream);
+      if (removedCount > 0) handle.put(stream);
       return integerReply(removedCount);
     },
   ),
@@ -68,11 +68,11 @@ export const streamCommands: readonly Command[] = [
     'Deletes entries. For each id, returns 1 if deleted, -1 if not found, or 2 if ACKED is given and a consumer group has not acknowledged the entry.',
     {
       event: 'xdel',
-      onKey: (cell, args) => {
-        const stream = cell.as('stream');
+      onKey: (handle, args) => {
+        const stream = handle.as('stream');
         const { ids, referencePolicy } = parseDeleteArgs(args, 2);
         return toArrayReply(ids, (id) =>
-          integerReply(stream === undefined ? -1 : deleteEntry(cell, stream, id, referencePolicy)),
+          integerReply(stream === undefined ? -1 : deleteEntry(handle, stream, id, referencePolicy)),
         );
       },
     },
@@ -87,11 +87,11 @@ export const streamCommands: readonly Command[] = [
     'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     'stream write 5.0.0 nondeterministic_output',
     'Trims a stream to a maximum length or a minimum id. Returns the number of entries removed. With `~`, removes entries only in batches.',
-    (cell, args) => {
+    (handle, args) => {
       const { trim } = parseTrim(args, 'xtrim');
-      const stream = cell.as('stream');
+      const stream = handle.as('stream');
       const removedCount = stream === undefined || trim === undefined ? 0 : trimStream(stream, trim);
-      if (stream !== undefined && removedCount > 0) cell.put(stream);
+      if (stream !== undefined && removedCount > 0) handle.put(stream);
       return integerReply(removedCount);
     },
   ),
@@ -103,16 +103,16 @@ export const streamCommands: readonly Command[] = [
   ),
 ];
 
-function add(cell: KeyCell, args: Args): Reply {
+function add(handle: KeyHandle, args: Args): Reply {
   const { trim, requiresStream, nextIndex } = parseTrim(args, 'xadd');
   if (nextIndex === args.length) throw arityError('xadd');
-  const generateId = parseNewId(args[nextIndex], cell.nowMs);
+  const generateId = parseNewId(args[nextIndex], handle.nowMs);
   const fields = args.slice(nextIndex + 1).map(argToText);
   if (fields.length === 0 || fields.length % 2 !== 0) throw arityError('xadd');
   if (generateId(minStreamId) === minStreamId) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
-  const existing = cell.as('stream');
+  const existing = handle.as('stream');
   if (existing === undefined && requiresStream) return nullReply;
   const stream = existing ?? new Stream();
   const { lastId } = stream.metadata;
@@ -126,9 +126,9 @@ function add(cell: KeyCell, args: Args): Reply {
     );
   }
   stream.add({ id, fields });
-  cell.events.push('xadd');
-  if (trim !== undefined && trimStream(stream, trim) > 0) cell.events.push('xtrim');
-  cell.put(stream);
+  handle.events.push('xadd');
+  if (trim !== undefined && trimStream(stream, trim) > 0) handle.events.push('xtrim');
+  handle.put(stream);
   return idReply(id);
 }
 
@@ -176,27 +176,32 @@ function parseDeleteArgs(
  * Deletes an entry. Returns 1 if it was deleted, and -1 if it does not exist. With `ACKED`, keeps the entry and returns 2 if a consumer
  * group has not acknowledged it.
  */
-function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, referencePolicy: ReferencePolicy): number {
+function deleteEntry(
+  handle: KeyHandle,
+  stream: Stream,
+  id: StreamId,
+  referencePolicy: ReferencePolicy,
+): number {
   if (referencePolicy === 'acked' && filterUnreferenced(stream, [id]).length === 0) return 2;
   const wasPending = referencePolicy === 'delref' && removeReferences(stream, [id]);
   const isDeleted = stream.remove([id]) > 0;
-  if (wasPending || isDeleted) cell.put(stream);
+  if (wasPending || isDeleted) handle.put(stream);
   return isDeleted ? 1 : -1;
 }
 
-function acknowledgeAndDelete(cell: KeyCell, args: Args): Reply {
-  const stream = cell.as('stream');
+function acknowledgeAndDelete(handle: KeyHandle, args: Args): Reply {
+  const stream = handle.as('stream');
   const { ids, referencePolicy } = parseDeleteArgs(args, 3);
   const group = stream?.group(argToText(args[2]));
   group?.prefetchPending(ids);
   return toArrayReply(ids, (id) => {
     if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
-    cell.put(stream);
-    return integerReply(Math.abs(deleteEntry(cell, stream, id, referencePolicy)));
+    handle.put(stream);
+    return integerReply(Math.abs(deleteEntry(handle, stream, id, referencePolicy)));
   });
 }
 
-function readRange(cell: KeyCell, args: Args, direction: 'forward' | 'backward'): Reply {
+function readRange(handle: KeyHandle, args: Args, direction: 'forward' | 'backward'): Reply {
   const [first, last] = direction === 'forward' ? [args[2], args[3]] : [args[3], args[2]];
   const [start, end] = parseIdRange(first, last);
   let count = Infinity;
@@ -204,7 +209,7 @@ function readRange(cell: KeyCell, args: Args, direction: 'forward' | 'backward')
     if (toKeyword(args[index]) !== 'count' || index + 1 >= args.length) throw syntaxError();
     count = Math.max(0, parseInteger(args[index + 1]));
   }
-  const stream = cell.as('stream');
+  const stream = handle.as('stream');
   if (stream === undefined) return arrayReply([]);
   if (count === 0) return { kind: 'null-array' };
   const matchingRange = stream.findRange(start, end);
@@ -220,7 +225,7 @@ function readRange(cell: KeyCell, args: Args, direction: 'forward' | 'backward')
   );
 }
 
-function setId(cell: KeyCell, args: Args): Reply {
+function setId(handle: KeyHandle, args: Args): Reply {
   const lastId = parseIdArg(args[2]);
   let [entriesAdded, maxDeletedId]: [number | undefined, StreamId | undefined] = [undefined, undefined];
   for (let index = 3; index < args.length; index += 2) {
@@ -237,7 +242,7 @@ function setId(cell: KeyCell, args: Args): Reply {
       }
     } else throw syntaxError();
   }
-  const stream = cell.as('stream');
+  const stream = handle.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
   if (lastId < stream.topId) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than the target stream top item');
@@ -252,6 +257,6 @@ function setId(cell: KeyCell, args: Args): Reply {
     ...(entriesAdded === undefined ? {} : { entriesAdded }),
     ...(maxDeletedId === undefined || maxDeletedId === minStreamId ? {} : { maxDeletedId }),
   });
-  cell.put(stream);
+  handle.put(stream);
   return okReply;
 }

@@ -58,9 +58,9 @@ export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): P
           'ERR syntax error, MAXLEN and MINID options at the same time are not compatible',
         );
       }
-      const sign = index + 2 < args.length ? args[index + 1]?.toString('latin1') : '';
-      isExact = sign !== '~';
-      if (sign === '~' || sign === '=') index++;
+      const operator = index + 2 < args.length ? args[index + 1]?.toString('latin1') : '';
+      isExact = operator !== '~';
+      if (operator === '~' || operator === '=') index++;
       const arg = args[++index];
       retention =
         option === 'minid' ? { from: parseIdArg(arg) } : { length: parseNonNegative(arg, 'MAXLEN') };
@@ -108,8 +108,8 @@ export function trimStream(
   const batchSize =
     isExact || removableCount === size ? 1 : Math.max(1, Math.min(entriesPerPageBatch, trimBatch.entries));
   // Batches of 100 entries are aligned to the first entry ever added, not to the oldest remaining entry.
-  const trimmedCount = batchSize === trimBatch.entries ? stream.metadata.entriesAdded - size : 0;
-  const count = Math.max(0, removableCount - ((trimmedCount + removableCount) % batchSize));
+  const priorTrimCount = batchSize === trimBatch.entries ? stream.metadata.entriesAdded - size : 0;
+  const count = Math.max(0, removableCount - ((priorTrimCount + removableCount) % batchSize));
   if (count === 0) return 0;
   if (referencePolicy === 'delref') removeReferences(stream, listIds(stream, { start: 0, end: count }));
   stream.trim(count);

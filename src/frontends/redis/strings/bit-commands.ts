@@ -3,11 +3,11 @@
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { toHalfOpenRange } from './string-edit-commands.ts';
-import { getStringBytes, checkLength } from './string-cell.ts';
+import { getStringBytes, checkLength } from './string-access.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 
 /** The number of bits in a 512 MiB string, the maximum size in Redis. */
@@ -24,9 +24,9 @@ export const bitCommands: readonly Command[] = [
     'getbit key offset',
     'string readonly fast 2.2.0 @bitmap',
     'Returns the bit at an offset, or 0 if the offset is past the end of the value.',
-    (cell, args) => {
+    (handle, args) => {
       const offset = parseBitOffset(args[2]);
-      return integerReply(bitAt(getStringBytes(cell), offset));
+      return integerReply(bitAt(getStringBytes(handle), offset));
     },
   ),
   defineCommand(
@@ -43,24 +43,24 @@ export const bitCommands: readonly Command[] = [
   ),
 ];
 
-function setBit(cell: KeyCell, args: Args): Reply {
+function setBit(handle: KeyHandle, args: Args): Reply {
   const offset = parseBitOffset(args[2]);
   const bit = tryParseInt64(args[3]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
-  const current = getStringBytes(cell);
+  const current = getStringBytes(handle);
   const length = Math.max(current.length, (offset >>> 3) + 1);
-  checkLength(cell, length);
+  checkLength(handle, length);
   const bytes = new Uint8Array(length);
   bytes.set(current);
   bytes[offset >>> 3] = withBit(bytes[offset >>> 3] ?? 0, offset, bit === 1);
-  cell.putBytes(bytes);
+  handle.putBytes(bytes);
   return integerReply(bitAt(current, offset));
 }
 
-function countBits(cell: KeyCell, args: Args): Reply {
+function countBits(handle: KeyHandle, args: Args): Reply {
   const unit = toKeyword(args[4]);
   if (args.length === 3 || args.length > 5 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
-  const bytes = getStringBytes(cell);
+  const bytes = getStringBytes(handle);
   if (args.length === 2) return integerReply(countOnes(bytes));
   const range = { start: parseInteger(args[2]), end: parseInteger(args[3]) };
   if (unit !== 'bit') return integerReply(countOnes(bytes.subarray(...toHalfOpenRange(range, bytes.length))));
@@ -72,23 +72,23 @@ function countBits(cell: KeyCell, args: Args): Reply {
   return integerReply(countOnes(rangeBytes) - onesBefore - onesAfter);
 }
 
-function findBit(cell: KeyCell, args: Args): Reply {
+function findBit(handle: KeyHandle, args: Args): Reply {
   const bit = parseInteger(args[2]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR The bit argument must be 1 or 0.');
   const unit = toKeyword(args[5]);
   if (args.length > 6 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
   const [start, end] = [args[3], args[4]].map((arg) => (arg === undefined ? undefined : parseInteger(arg)));
-  const bytes = cell.as('string')?.bytes;
+  const bytes = handle.as('string')?.bytes;
   if (bytes === undefined) return integerReply(bit === 0 ? 0 : -1);
-  const width = unit === 'bit' ? 1 : 8;
-  const length = (bytes.length * 8) / width;
+  const unitBits = unit === 'bit' ? 1 : 8;
+  const length = (bytes.length * 8) / unitBits;
   // Unlike `BITCOUNT`, `BITPOS` clamps both positions before it checks their order.
   const range = { start: Math.max(start ?? 0, -length), end: Math.max(end ?? -1, -length) };
-  const [from, to] = toHalfOpenRange(range, length).map((position) => position * width);
+  const [from, to] = toHalfOpenRange(range, length).map((position) => position * unitBits);
   const bitOffset = findFirstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
   // If no end is given, the value is treated as padded with zeros on the right.
-  const isUnbounded = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
-  return integerReply(bitOffset ?? (isUnbounded ? bytes.length * 8 : -1));
+  const isZeroPadded = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
+  return integerReply(bitOffset ?? (isZeroPadded ? bytes.length * 8 : -1));
 }
 
 function findFirstBit(

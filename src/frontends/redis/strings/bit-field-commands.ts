@@ -3,11 +3,11 @@
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInt64 } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import { bitAt, parseBitOffset, invalidBitOffsetError, withBit } from './bit-commands.ts';
-import { getStringBytes, checkLength } from './string-cell.ts';
+import { getStringBytes, checkLength } from './string-access.ts';
 
 interface Field {
   readonly isSigned: boolean;
@@ -28,18 +28,18 @@ export const bitFieldCommands: readonly Command[] = [
     'bitfield key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] SET encoding offset value | INCRBY encoding offset increment ...]',
     'string write 3.2.0 denyoom @bitmap',
     'Reads, sets and increments bit fields, such as `u8` or `i5`, in a value.',
-    { event: 'setbit', onKey: (cell, args) => applyOperations(cell, parseOperations(args)) },
+    { event: 'setbit', onKey: (handle, args) => applyOperations(handle, parseOperations(args)) },
   ),
   defineCommand(
     'bitfield_ro key [GET encoding offset [GET encoding offset ...]]',
     'string readonly fast 6.0.0 @bitmap',
     'Reads bit fields in a value.',
-    (cell, args) => {
+    (handle, args) => {
       const operations = parseOperations(args);
       if (operations.some(({ name }) => name !== 'get')) {
         throw new CommandError('ERR BITFIELD_RO only supports the GET subcommand');
       }
-      return applyOperations(cell, operations);
+      return applyOperations(handle, operations);
     },
   ),
 ];
@@ -84,13 +84,13 @@ function parseField(type: Buffer | undefined, offset: Buffer | undefined): Field
   return { isSigned: sign === 'i', bits, offset: bitOffset };
 }
 
-function applyOperations(cell: KeyCell, operations: readonly Operation[]): Reply {
-  const current = getStringBytes(cell);
+function applyOperations(handle: KeyHandle, operations: readonly Operation[]): Reply {
+  const current = getStringBytes(handle);
   const endOffsets = operations.map(({ name, field }) =>
     name === 'get' ? 0 : Math.ceil((field.offset + field.bits) / 8),
   );
   const length = Math.max(current.length, ...endOffsets);
-  checkLength(cell, length);
+  checkLength(handle, length);
   const bytes = new Uint8Array(length);
   bytes.set(current);
   const replies = operations.map(({ name, field, value, overflow }) => {
@@ -103,7 +103,7 @@ function applyOperations(cell: KeyCell, operations: readonly Operation[]): Reply
     writeNumber(bytes, field, newValue);
     return integerReply(name === 'incrby' ? newValue : oldValue);
   });
-  if (operations.some(({ name }) => name !== 'get')) cell.putBytes(bytes);
+  if (operations.some(({ name }) => name !== 'get')) handle.putBytes(bytes);
   return arrayReply(replies);
 }
 
@@ -129,6 +129,6 @@ function applyOverflow(
   const wrapped = isSigned ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
   if (wrapped === value || overflow === 'wrap') return wrapped;
   if (overflow === 'fail') return undefined;
-  const size = 1n << BigInt(isSigned ? bits - 1 : bits);
-  return value > 0n ? size - 1n : isSigned ? -size : 0n;
+  const limit = 1n << BigInt(isSigned ? bits - 1 : bits);
+  return value > 0n ? limit - 1n : isSigned ? -limit : 0n;
 }

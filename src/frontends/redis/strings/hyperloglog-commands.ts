@@ -3,7 +3,7 @@
 import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { integerReply, okReply } from '../protocol/reply.ts';
 import {
   addElement,
@@ -18,12 +18,12 @@ export const hyperLogLogCommands: readonly Command[] = [
     'pfadd key [element ...]',
     'string write fast 2.8.9 denyoom @hyperloglog',
     'Adds elements to a HyperLogLog. Returns 1 if its estimate may have changed.',
-    (cell, args) => {
-      const current = cell.as('string')?.bytes;
+    (handle, args) => {
+      const current = handle.as('string')?.bytes;
       const registers = decodeRegisters(current);
       let isChanged = current === undefined;
       for (const element of args.slice(2)) if (addElement(registers, element)) isChanged = true;
-      if (isChanged) cell.putBytes(encodeRegisters(registers));
+      if (isChanged) handle.putBytes(encodeRegisters(registers));
       return integerReply(isChanged ? 1 : 0);
     },
   ),
@@ -33,7 +33,7 @@ export const hyperLogLogCommands: readonly Command[] = [
     'Estimates the number of distinct elements in the union of one or more HyperLogLogs.',
     {
       isPipelineBarrier: () => false,
-      onKey: (cell, args) => integerReply(estimateCardinality(mergeRegisters(cell, args))),
+      onKey: (handle, args) => integerReply(estimateCardinality(mergeRegisters(handle, args))),
     },
   ),
   defineCommand(
@@ -42,8 +42,8 @@ export const hyperLogLogCommands: readonly Command[] = [
     'Merges HyperLogLogs into the first key, which is created if it is missing.',
     {
       event: 'pfadd',
-      onKey: (cell, args) => {
-        cell.putBytes(encodeRegisters(mergeRegisters(cell, args)));
+      onKey: (handle, args) => {
+        handle.putBytes(encodeRegisters(mergeRegisters(handle, args)));
         return okReply;
       },
     },
@@ -51,9 +51,9 @@ export const hyperLogLogCommands: readonly Command[] = [
 ];
 
 /** The union of the HyperLogLogs at the command's keys. Each register of the union is the maximum of that register across all keys. */
-function mergeRegisters(cell: KeyCell, args: Args): Registers {
-  const registerSets = args.slice(1).map((key) => decodeRegisters(cell.forKey(key).as('string')?.bytes));
+function mergeRegisters(handle: KeyHandle, args: Args): Registers {
+  const registerSets = args.slice(1).map((key) => decodeRegisters(handle.forKey(key).as('string')?.bytes));
   return registerSets.reduce((union, registers) =>
-    union.map((run, index) => Math.max(run, registers[index] ?? 0)),
+    union.map((rank, index) => Math.max(rank, registers[index] ?? 0)),
   );
 }

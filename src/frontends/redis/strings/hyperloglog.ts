@@ -10,7 +10,7 @@ import { CommandError } from '../protocol/reply.ts';
 
 const registerCount = 2 ** 14;
 /** The maximum value of a register: the longest possible run of zeros, plus one. */
-const runMax = 64 - 14 + 1;
+const rankMax = 64 - 14 + 1;
 const headerBytes = 16;
 const denseBytes = headerBytes + (registerCount * 6) / 8;
 /**
@@ -51,19 +51,19 @@ export function addElement(registers: Registers, element: Uint8Array): boolean {
   const hash = murmurHash64(element);
   const index = Number(hash & 0x3fffn);
   const rest = hash >> 14n;
-  let run = 1;
-  while (run < runMax && ((rest >> BigInt(run - 1)) & 1n) === 0n) run++;
-  if (run <= (registers[index] ?? 0)) return false;
-  registers[index] = run;
+  let rank = 1;
+  while (rank < rankMax && ((rest >> BigInt(rank - 1)) & 1n) === 0n) rank++;
+  if (rank <= (registers[index] ?? 0)) return false;
+  registers[index] = rank;
   return true;
 }
 
 /** Estimates the number of distinct elements with Otmar Ertl's method (arXiv:1702.01284). The standard error is about 0.8%. */
 export function estimateCardinality(registers: Registers): number {
   const histogram = new Array<number>(64).fill(0);
-  for (const run of registers) histogram[run] = (histogram[run] ?? 0) + 1;
-  let sum = registerCount * tau(1 - (histogram[runMax] ?? 0) / registerCount);
-  for (let run = runMax - 1; run >= 1; run--) sum = (sum + (histogram[run] ?? 0)) / 2;
+  for (const rank of registers) histogram[rank] = (histogram[rank] ?? 0) + 1;
+  let sum = registerCount * tau(1 - (histogram[rankMax] ?? 0) / registerCount);
+  for (let rank = rankMax - 1; rank >= 1; rank--) sum = (sum + (histogram[rank] ?? 0)) / 2;
   sum += registerCount * sigma((histogram[0] ?? 0) / registerCount);
   return Math.round((0.5 / Math.LN2) * registerCount * (registerCount / sum));
 }
@@ -101,8 +101,8 @@ function decodeDense(bytes: Uint8Array): Registers {
 
 function encodeDense(registers: Registers): Uint8Array {
   const body = new Uint8Array(denseBytes - headerBytes);
-  for (const [index, run] of registers.entries()) {
-    const [offset, shifted] = [(index * 6) >>> 3, run << ((index * 6) & 7)];
+  for (const [index, rank] of registers.entries()) {
+    const [offset, shifted] = [(index * 6) >>> 3, rank << ((index * 6) & 7)];
     body[offset] = (body[offset] ?? 0) | (shifted & 0xff);
     if (shifted > 0xff) body[offset + 1] = shifted >>> 8;
   }
@@ -139,13 +139,13 @@ function decodeSparse(bytes: Uint8Array): Registers {
 function encodeSparse(registers: Registers): Uint8Array | undefined {
   const body: number[] = [];
   for (let index = 0; index < registerCount;) {
-    const run = registers[index] ?? 0;
-    if (run > 32 || body.length > sparseBytesMax) return undefined;
-    const lengthMax = run === 0 ? registerCount : 4;
+    const rank = registers[index] ?? 0;
+    if (rank > 32 || body.length > sparseBytesMax) return undefined;
+    const lengthMax = rank === 0 ? registerCount : 4;
     let length = 1;
-    while (length < lengthMax && registers[index + length] === run) length++;
+    while (length < lengthMax && registers[index + length] === rank) length++;
     index += length;
-    if (run > 0) body.push(0x80 | ((run - 1) << 2) | (length - 1));
+    if (rank > 0) body.push(0x80 | ((rank - 1) << 2) | (length - 1));
     else if (length > 64) body.push(0x40 | ((length - 1) >>> 8), (length - 1) & 0xff);
     else body.push(length - 1);
   }

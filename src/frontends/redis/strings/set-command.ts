@@ -17,9 +17,9 @@ import {
   type Args,
 } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import { setString, stringReply } from './string-cell.ts';
+import { setString, stringReply } from './string-access.ts';
 
 interface SetOptions {
   /** The `NX`, `XX`, `IFEQ` or `IFNE` option. `value` is the operand of `IFEQ` or `IFNE`. */
@@ -52,35 +52,35 @@ export const msetexCommand: Command = defineCommand(
   { keys: { first: 2, last: 2, step: 2, numKeysIndex: 1 }, event: '', onKey: setMany },
 );
 
-function setMany(cell: KeyCell, args: Args): Reply {
+function setMany(handle: KeyHandle, args: Args): Reply {
   const count = Number(tryParseInt64(args[1]) ?? 0);
   if (count < 1) throw new CommandError('ERR invalid numkeys value');
   if (2 + 2 * count > args.length) throw new CommandError('ERR wrong number of key-value pairs');
   const { condition, expiry, keepsExpiry, returnsOldValue } = parseSetOptions(args, 2 + 2 * count);
   if (returnsOldValue || condition?.name.startsWith('if') === true) throw syntaxError();
   const expiresAtMs =
-    expiry && parsePositiveExpiryMs(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
+    expiry && parsePositiveExpiryMs(expiry.option, expiry.amount, { time: handle.time, command: 'msetex' });
   // Check the expiry before changing any key. `hasPassed` throws if the clock is too uncertain to decide whether the expiry is in the past.
-  if (expiresAtMs !== undefined) hasPassed(expiresAtMs, cell.time);
-  const cells = extractKeys(msetexCommand, args).map((key) => cell.forKey(key));
-  if (condition !== undefined && !cells.every((keyCell) => isConditionMet(condition, keyCell)))
+  if (expiresAtMs !== undefined) hasPassed(expiresAtMs, handle.time);
+  const handles = extractKeys(msetexCommand, args).map((key) => handle.forKey(key));
+  if (condition !== undefined && !handles.every((keyHandle) => isConditionMet(condition, keyHandle)))
     return integerReply(0);
-  for (const [index, keyCell] of cells.entries())
-    keyCell.withEvent('set', () =>
-      setString(keyCell, args[3 + 2 * index], keepsExpiry ? keyCell.expiresAtMs : expiresAtMs),
+  for (const [index, keyHandle] of handles.entries())
+    keyHandle.withEvent('set', () =>
+      setString(keyHandle, args[3 + 2 * index], keepsExpiry ? keyHandle.expiresAtMs : expiresAtMs),
     );
   return integerReply(1);
 }
 
-function set(cell: KeyCell, args: Args): Reply {
+function set(handle: KeyHandle, args: Args): Reply {
   const options = parseSetOptions(args);
   const { expiry } = options;
   const expiresAtMs =
-    expiry && parsePositiveExpiryMs(expiry.option, expiry.amount, { time: cell.time, command: 'set' });
-  const oldValueReply = options.returnsOldValue ? stringReply(cell) : undefined;
-  if (options.condition !== undefined && !isConditionMet(options.condition, cell))
+    expiry && parsePositiveExpiryMs(expiry.option, expiry.amount, { time: handle.time, command: 'set' });
+  const oldValueReply = options.returnsOldValue ? stringReply(handle) : undefined;
+  if (options.condition !== undefined && !isConditionMet(options.condition, handle))
     return oldValueReply ?? nullReply;
-  setString(cell, args[2], options.keepsExpiry ? cell.expiresAtMs : expiresAtMs);
+  setString(handle, args[2], options.keepsExpiry ? handle.expiresAtMs : expiresAtMs);
   return oldValueReply ?? okReply;
 }
 
@@ -89,15 +89,15 @@ function isBlind({ condition, returnsOldValue, keepsExpiry }: SetOptions): boole
   return condition === undefined && !returnsOldValue && !keepsExpiry;
 }
 
-function isConditionMet({ name, value }: NonNullable<SetOptions['condition']>, cell: KeyCell): boolean {
-  if (name === 'nx') return cell.value === undefined;
-  if (name === 'xx') return cell.value !== undefined;
-  return hasValue(cell, value) === (name === 'ifeq');
+function isConditionMet({ name, value }: NonNullable<SetOptions['condition']>, handle: KeyHandle): boolean {
+  if (name === 'nx') return handle.value === undefined;
+  if (name === 'xx') return handle.value !== undefined;
+  return hasValue(handle, value) === (name === 'ifeq');
 }
 
 /** Whether a key holds exactly this string. */
-export function hasValue(cell: KeyCell, value: Buffer): boolean {
-  const current = cell.as('string');
+export function hasValue(handle: KeyHandle, value: Buffer): boolean {
+  const current = handle.as('string');
   return current !== undefined && value.equals(current.bytes);
 }
 

@@ -10,11 +10,11 @@ import {
   arityError,
   type Args,
 } from '../command/command-args.ts';
-import { defineCommand, type Version } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import { defineCommand, type RedisVersion } from '../command/define-command.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { hasValue, setCommand, msetexCommand } from './set-command.ts';
-import { setString, stringReply } from './string-cell.ts';
+import { setString, stringReply } from './string-access.ts';
 
 const emptyBuffer: Buffer = Buffer.alloc(0);
 
@@ -37,9 +37,9 @@ export const stringCommands: readonly Command[] = [
     'Sets a key only if it does not exist. Returns 1 if it was set.',
     {
       event: 'set',
-      onKey: (cell, args) => {
-        if (cell.value !== undefined) return integerReply(0);
-        setString(cell, args[2]);
+      onKey: (handle, args) => {
+        if (handle.value !== undefined) return integerReply(0);
+        setString(handle, args[2]);
         return integerReply(1);
       },
     },
@@ -51,9 +51,9 @@ export const stringCommands: readonly Command[] = [
     {
       event: 'set',
       isPipelineBarrier: () => true,
-      onKey: (cell, args) => {
-        const oldValueReply = stringReply(cell);
-        setString(cell, args[2]);
+      onKey: (handle, args) => {
+        const oldValueReply = stringReply(handle);
+        setString(handle, args[2]);
         return oldValueReply;
       },
     },
@@ -61,9 +61,9 @@ export const stringCommands: readonly Command[] = [
   defineCommand('getdel key', 'string write fast 6.2.0', 'Deletes a key and returns its value.', {
     event: 'del',
     isPipelineBarrier: () => true,
-    onKey: (cell) => {
-      const oldValueReply = stringReply(cell);
-      if (oldValueReply.kind !== 'null') cell.delete();
+    onKey: (handle) => {
+      const oldValueReply = stringReply(handle);
+      if (oldValueReply.kind !== 'null') handle.delete();
       return oldValueReply;
     },
   }),
@@ -81,9 +81,9 @@ export const stringCommands: readonly Command[] = [
   ),
   defineCommand('delifeq key value', 'string write fast 9.0.0', 'The Valkey name for DELEX with IFEQ.', {
     event: 'del',
-    onKey: (cell, [, , value = emptyBuffer]) => {
-      const isConditionMet = hasValue(cell, value);
-      if (isConditionMet) cell.delete();
+    onKey: (handle, [, , value = emptyBuffer]) => {
+      const isConditionMet = hasValue(handle, value);
+      if (isConditionMet) handle.delete();
       return integerReply(Number(isConditionMet));
     },
   }),
@@ -102,23 +102,27 @@ export const stringCommands: readonly Command[] = [
   msetexCommand,
 ];
 
-function defineSetWithTtl(name: string, option: 'ex' | 'px', argument: string, since: Version): Command {
+function defineSetWithTtl(name: string, option: 'ex' | 'px', unit: string, since: RedisVersion): Command {
   return defineCommand(
-    `${name} key ${argument} value`,
+    `${name} key ${unit} value`,
     `string write ${since} denyoom`,
-    `Sets a value with a TTL in ${argument}.`,
+    `Sets a value with a TTL in ${unit}.`,
     {
       event: 'set',
       isBlind: () => true,
-      onKey: (cell, args) => {
-        setString(cell, args[3], parsePositiveExpiryMs(option, args[2], { time: cell.time, command: name }));
+      onKey: (handle, args) => {
+        setString(
+          handle,
+          args[3],
+          parsePositiveExpiryMs(option, args[2], { time: handle.time, command: name }),
+        );
         return okReply;
       },
     },
   );
 }
 
-function getAndExpire(cell: KeyCell, args: Args): Reply {
+function getAndExpire(handle: KeyHandle, args: Args): Reply {
   let option = '';
   let amount: Buffer | undefined;
   for (let index = 2; index < args.length; index++) {
@@ -131,37 +135,38 @@ function getAndExpire(cell: KeyCell, args: Args): Reply {
     amount = args[++index];
     if (amount === undefined) throw syntaxError();
   }
-  const value = stringReply(cell);
+  const value = stringReply(handle);
   if (value.kind === 'null') return value;
   if (isExpiryOption(option)) {
-    cell.expireAt(parsePositiveExpiryMs(option, amount, { time: cell.time, command: 'getex' }));
+    handle.expireAt(parsePositiveExpiryMs(option, amount, { time: handle.time, command: 'getex' }));
   } else if (option === 'persist') {
-    cell.withEvent('persist', () => cell.expireAt(0));
+    handle.withEvent('persist', () => handle.expireAt(0));
   }
   return value;
 }
 
-function deleteIf(cell: KeyCell, args: Args): Reply {
+function deleteIf(handle: KeyHandle, args: Args): Reply {
   const option = toKeyword(args[2]);
   if (args.length > 2 && (args.length !== 4 || !/^if(?:eq|ne)$/.test(option))) throw syntaxError();
-  const exists = cell.value !== undefined;
-  const isConditionMet = args[3] === undefined || (exists && hasValue(cell, args[3]) === (option === 'ifeq'));
-  if (isConditionMet) cell.delete();
+  const exists = handle.value !== undefined;
+  const isConditionMet =
+    args[3] === undefined || (exists && hasValue(handle, args[3]) === (option === 'ifeq'));
+  if (isConditionMet) handle.delete();
   return integerReply(exists && isConditionMet ? 1 : 0);
 }
 
-function getMany(cell: KeyCell, args: Args): Reply {
+function getMany(handle: KeyHandle, args: Args): Reply {
   return lazyReply('array', args.slice(1), (key) => {
-    const keyCell = cell.peek(key);
-    return keyCell.value?.kind === 'string' ? stringReply(keyCell) : nullReply;
+    const keyHandle = handle.peek(key);
+    return keyHandle.value?.kind === 'string' ? stringReply(keyHandle) : nullReply;
   });
 }
 
-function setMany(cell: KeyCell, args: Args): Reply {
+function setMany(handle: KeyHandle, args: Args): Reply {
   if (args.length % 2 === 0) throw arityError('mset');
   for (let index = 1; index < args.length; index += 2) {
-    const keyCell = cell.forKey(args[index] ?? emptyBuffer);
-    keyCell.withEvent('set', () => setString(keyCell, args[index + 1]));
+    const keyHandle = handle.forKey(args[index] ?? emptyBuffer);
+    keyHandle.withEvent('set', () => setString(keyHandle, args[index + 1]));
   }
   return okReply;
 }

@@ -5,11 +5,11 @@
 
 import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
-import { defineCommand, type Version } from '../command/define-command.ts';
-import type { KeyCell } from '../engine/key-cell.ts';
+import { defineCommand, type RedisVersion } from '../command/define-command.ts';
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { addFloats, addIntegers, parseInteger, negate, parseInt64 } from '../command/numbers.ts';
 import { CommandError, integerReply, textReply, type Reply } from '../protocol/reply.ts';
-import { getStringBytes, checkLength } from './string-cell.ts';
+import { getStringBytes, checkLength } from './string-access.ts';
 import type { Int64 } from '../../values/int64.ts';
 
 const zero = Buffer.from('0');
@@ -28,9 +28,9 @@ export const stringEditCommands: readonly Command[] = [
     'incrbyfloat key increment',
     'string write fast 2.6.0 denyoom',
     'Increments a number by a decimal amount.',
-    (cell, args) => {
-      const sum = addFloats(cell.as('string')?.bytes ?? zero, args[2] ?? emptyBuffer);
-      cell.putBytes(Buffer.from(sum));
+    (handle, args) => {
+      const sum = addFloats(handle.as('string')?.bytes ?? zero, args[2] ?? emptyBuffer);
+      handle.putBytes(Buffer.from(sum));
       return textReply(sum);
     },
   ),
@@ -38,16 +38,18 @@ export const stringEditCommands: readonly Command[] = [
     'append key value',
     'string write fast 2.0.0 denyoom',
     'Appends bytes to a value. Returns the new length.',
-    (cell, args) => writeAt(cell, getStringBytes(cell).length, args[2] ?? emptyBuffer),
+    (handle, args) => writeAt(handle, getStringBytes(handle).length, args[2] ?? emptyBuffer),
   ),
   defineCommand(
     'setrange key offset value',
     'string write 2.2.0 denyoom',
     'Overwrites part of a value. Pads with zero bytes if the offset is past the end. Returns the new length.',
-    (cell, args) => {
+    (handle, args) => {
       const [offset, bytes = emptyBuffer] = [parseInteger(args[2]), args[3]];
       if (offset < 0) throw new CommandError('ERR offset is out of range');
-      return bytes.length === 0 ? integerReply(getStringBytes(cell).length) : writeAt(cell, offset, bytes);
+      return bytes.length === 0
+        ? integerReply(getStringBytes(handle).length)
+        : writeAt(handle, offset, bytes);
     },
   ),
   defineGetRange(
@@ -56,38 +58,38 @@ export const stringEditCommands: readonly Command[] = [
     '2.4.0',
   ),
   defineGetRange('substr', 'An alias of GETRANGE.', '1.0.0'),
-  defineCommand('strlen key', 'string readonly fast 2.2.0', 'Returns the length of a value.', (cell) =>
-    integerReply(getStringBytes(cell).length),
+  defineCommand('strlen key', 'string readonly fast 2.2.0', 'Returns the length of a value.', (handle) =>
+    integerReply(getStringBytes(handle).length),
   ),
 ];
 
 function defineIncrement(syntax: string, summary: string, parseIncrement: (args: Args) => Int64): Command {
   return defineCommand(syntax, 'string write fast 1.0.0 denyoom', summary, {
     event: 'incrby',
-    onKey: (cell, args) => {
+    onKey: (handle, args) => {
       const increment = parseIncrement(args);
-      const sum = addIntegers(parseInt64(cell.as('string')?.bytes ?? zero), increment);
-      cell.putBytes(Buffer.from(String(sum)));
+      const sum = addIntegers(parseInt64(handle.as('string')?.bytes ?? zero), increment);
+      handle.putBytes(Buffer.from(String(sum)));
       return integerReply(sum);
     },
   });
 }
 
-function writeAt(cell: KeyCell, offset: number, bytes: Uint8Array): Reply {
-  const current = getStringBytes(cell);
+function writeAt(handle: KeyHandle, offset: number, bytes: Uint8Array): Reply {
+  const current = getStringBytes(handle);
   const length = Math.max(current.length, offset + bytes.length);
-  checkLength(cell, length);
+  checkLength(handle, length);
   const result = new Uint8Array(length);
   result.set(current);
   result.set(bytes, offset);
-  cell.putBytes(result);
+  handle.putBytes(result);
   return integerReply(length);
 }
 
-function defineGetRange(name: string, summary: string, since: Version): Command {
-  return defineCommand(`${name} key start end`, `string readonly ${since}`, summary, (cell, args) => {
+function defineGetRange(name: string, summary: string, since: RedisVersion): Command {
+  return defineCommand(`${name} key start end`, `string readonly ${since}`, summary, (handle, args) => {
     const [start, end] = [parseInteger(args[2]), parseInteger(args[3])];
-    const bytes = getStringBytes(cell);
+    const bytes = getStringBytes(handle);
     return { kind: 'bulk', value: bytes.subarray(...toHalfOpenRange({ start, end }, bytes.length)) };
   });
 }

@@ -58,7 +58,7 @@ interface TrackingState extends TrackingSettings {
   pendingNames: Buffer[];
 }
 
-interface Server {
+interface TrackingContext {
   readonly node: NodeApi;
   readonly sessions: ReadonlySet<TrackedClient>;
   readonly access: { readonly users: Users | undefined };
@@ -80,12 +80,12 @@ interface RedirectedInvalidation {
   readonly names: readonly string[] | null;
 }
 
-const channel = Buffer.from('redirected-keys');
+const redirectChannel = Buffer.from('redirected-keys');
 /** The maximum number of tracked keys. When it is exceeded, the oldest key is invalidated, as with Redis' `tracking-table-max-keys`. */
-const keysMax = 200_000;
+const trackedKeysMax = 200_000;
 
 export class ClientTracking implements KeyChangeListener {
-  readonly #server: Server;
+  readonly #server: TrackingContext;
   readonly #clients = new Map<TrackedClient, TrackingState>();
   /**
    * The tracking table, oldest key first. For each stored key, it lists the clients that have read the key, and the key name that each
@@ -100,17 +100,17 @@ export class ClientTracking implements KeyChangeListener {
   /** The number of tracking clients. */
   size = 0;
 
-  constructor(server: Server) {
+  constructor(server: TrackingContext) {
     this.#server = server;
     this.#expiries = new KeyDeadlines({
       wallNow: () => server.node.wallNow(),
       after: (delayMs, callback) => server.after(delayMs, callback),
       onDue: (key) => this.#invalidate(key),
     });
-    server.node.messages.subscribe('nodes', channel, {
+    server.node.messages.subscribe('nodes', redirectChannel, {
       receive: ({ content }) => {
         const { to, names } = JSON.parse(Buffer.from(content).toString()) as RedirectedInvalidation;
-        return this.#redirect(
+        return this.#deliverLocally(
           to,
           names?.map((name) => Buffer.from(name, 'latin1')),
         );
@@ -210,7 +210,7 @@ export class ClientTracking implements KeyChangeListener {
     // The key is a view into the request buffer. It is copied as a string, since a small `Buffer` would keep its whole 8 KiB pool alive.
     this.#readers.set(storedKey, readers.set(client, key.toString('latin1')));
     const [oldest = ''] = this.#readers.keys();
-    if (this.#readers.size > keysMax) this.#invalidate(oldest);
+    if (this.#readers.size > trackedKeysMax) this.#invalidate(oldest);
   }
 
   /** Schedules invalidations for the key's expiry and, if it is a hash, for the first field expiry after `readAtMs`. */
@@ -295,14 +295,14 @@ export class ClientTracking implements KeyChangeListener {
       if (client.protocol === 3) client.push(invalidationReply(names));
       return;
     }
-    if (this.#redirect(redirect, names)) return;
+    if (this.#deliverLocally(redirect, names)) return;
     const message: RedirectedInvalidation = {
       to: redirect,
       names: names?.map((name) => name.toString('latin1')) ?? null,
     };
     const content = Buffer.from(JSON.stringify(message));
     const delivery = this.#server.node.messages.publish({
-      channel,
+      channel: redirectChannel,
       content,
       isSharded: false,
       isInternal: true,
@@ -316,7 +316,7 @@ export class ClientTracking implements KeyChangeListener {
   }
 
   /** Delivers an invalidation to the connection with id `to`. Returns false if that connection is not on this node. */
-  #redirect(to: number, names: readonly Buffer[] | undefined): boolean {
+  #deliverLocally(to: number, names: readonly Buffer[] | undefined): boolean {
     const target = [...this.#server.sessions].find(({ id }) => id === to);
     if (target?.protocol === 3) target.push(invalidationReply(names));
     // RESP2 has no push type, so the invalidation is sent as a pub/sub message, and only to a subscribed connection.

@@ -5,7 +5,7 @@ import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
 import { distinct, mapInBatches } from '../engine/key-batches.ts';
-import { crossGroupError } from '../engine/operation-cells.ts';
+import { crossGroupError } from '../engine/operation-handles.ts';
 import { runOperation } from '../engine/operation.ts';
 import { Transaction } from './transaction.ts';
 

@@ -16,30 +16,38 @@ import type { Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { DatabaseContext, Session } from '../session.ts';
 import { errorToReply } from '../engine/store-replies.ts';
-import { updatesService, type ResultsHead, type UpdateResult, type UpdatesHead } from './updates-content.ts';
+import {
+  updatesService,
+  type ResultsHeader,
+  type UpdateResult,
+  type UpdatesHeader,
+} from './updates-content.ts';
 
-const needsMemory = new StoreError(
+const needsMemoryError = new StoreError(
   'OVERLOADED',
   'the command needs more memory than a forwarded command may use; nothing was changed',
 );
-const tooEarly = new StoreError(
+const tooEarlyError = new StoreError(
   'OVERLOADED',
   'the script has to wait for the earlier writes of its connection',
 );
 
 /** Only the sender knows when the earlier writes have finished. */
-const earlierAtSender: EarlierWrites = { isPending: () => true, wait: () => Promise.reject(tooEarly) };
+const senderEarlierWrites: EarlierWrites = {
+  isPending: () => true,
+  wait: () => Promise.reject(tooEarlyError),
+};
 
 /** Registers the handler, if this node has other workers. `isSimulated` is that of `MeteredRequest`. */
 export function serveWorkerUpdates(server: DatabaseContext, { isSimulated = false } = {}): void {
   const encoder = new ReplyEncoder();
   const sessions = new ForwardedSessions(server);
   server.node.workers?.serve(updatesService, async (content, client) => {
-    const { header, parts } = decodeForwarded<UpdatesHead>(content);
+    const { header, parts } = decodeForwarded<UpdatesHeader>(content);
     const { keyspaceEvents } = server;
     if (header.events !== (keyspaceEvents.isEnabled ? keyspaceEvents.flags : '')) {
       const results = header.steps.map(() => 'declined' as const);
-      return encodeForwarded<ResultsHead>({ header: { acknowledged: undefined, results }, parts: [] });
+      return encodeForwarded<ResultsHeader>({ header: { acknowledged: undefined, results }, parts: [] });
     }
     const session = sessions.open(header, client);
     const reservation = new SmallReservation(session, header.steps.length);
@@ -50,42 +58,46 @@ export function serveWorkerUpdates(server: DatabaseContext, { isSimulated = fals
       isSimulated,
     };
     session.request = request;
-    const running = decodeCalls(session, header, parts).map(({ run }, at) => {
-      request.earlierWrites = header.early.includes(at) ? earlierAtSender : undefined;
+    const pendingResults = decodeCalls(session, header, parts).map(({ run }, index) => {
+      request.earlierWrites = header.early.includes(index) ? senderEarlierWrites : undefined;
       return run()
         .catch((error: unknown) =>
-          error === needsMemory ? 'declined' : error === tooEarly ? 'too early' : errorToReply(error),
+          error === needsMemoryError
+            ? 'declined'
+            : error === tooEarlyError
+              ? 'too early'
+              : errorToReply(error),
         )
-        .finally(() => reservation.unfinished--);
+        .finally(() => reservation.pendingCount--);
     });
     const replies: Reply[] = [];
-    const results = (await Promise.all(running)).map((result, at): UpdateResult => {
+    const results = (await Promise.all(pendingResults)).map((result, index): UpdateResult => {
       if (typeof result === 'string') return result;
       const items =
-        result.kind === 'array' && header.steps[at]?.watched !== undefined ? result.items : undefined;
+        result.kind === 'array' && header.steps[index]?.watched !== undefined ? result.items : undefined;
       for (const reply of items ?? [result]) replies.push(reply);
       return items?.length ?? 'reply';
     });
     reservation.account.close();
     const acknowledged = session.takeMinAckCount();
-    return encodeForwarded<ResultsHead>({
+    return encodeForwarded<ResultsHeader>({
       header: { acknowledged, results },
       parts: encodeReplies(encoder, replies, header),
     });
   });
 }
 
-/** A reservation that never waits for memory. It rejects with `needsMemory` instead. */
+/** A reservation that never waits for memory. It rejects with `needsMemoryError` instead. */
 class SmallReservation extends Reservation {
   /** The number of updates that have no result yet. */
-  unfinished: number;
+  pendingCount: number;
   readonly #session: Session;
   #isExhausted = false;
 
   constructor(session: Session, updates: number) {
     super(new ReplyAccount(session.server.replyBudget), alwaysNext);
     this.#session = session;
-    this.unfinished = updates;
+    this.pendingCount = updates;
   }
 
   override tryGrow(bytes: number): boolean {
@@ -95,9 +107,9 @@ class SmallReservation extends Reservation {
   /** While an update is deferred, later updates are deferred too (memory/operation-meter.ts). Wait for all, so that none overtakes it. */
   override async wait(): Promise<void> {
     const { server, deferredMeters } = this.#session;
-    while (!this.#isExhausted && this.unfinished > deferredMeters.length)
+    while (!this.#isExhausted && this.pendingCount > deferredMeters.length)
       await new Promise<void>((resolve) => server.after(1, resolve));
     this.#isExhausted = true;
-    throw needsMemory;
+    throw needsMemoryError;
   }
 }

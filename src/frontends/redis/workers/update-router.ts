@@ -20,7 +20,7 @@ import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { writeErrorToReply } from '../engine/store-replies.ts';
-import { updatesService, type ResultsHead, type UpdatesHead } from './updates-content.ts';
+import { updatesService, type ResultsHeader, type UpdatesHeader } from './updates-content.ts';
 
 /** A call or a transaction that needs consensus. */
 export interface RoutedUpdate {
@@ -44,11 +44,11 @@ export function routeUpdate(
   if (first === undefined || session.isForwarded) return update.runHere();
   let router = routers.get(session);
   if (router === undefined) routers.set(session, (router = new UpdateRouter(session, workers)));
-  return router.run(recordOf(session, first), update);
+  return router.run(recordKeyOf(session, first), update);
 }
 
 /** The stored key of the record that holds a key. */
-function recordOf(session: Session, key: Buffer): Uint8Array {
+function recordKeyOf(session: Session, key: Buffer): Uint8Array {
   const stored = session.toStoredKey(key);
   return session.node.groupOf(stored) ?? stored;
 }
@@ -61,15 +61,15 @@ const argumentHeapBytes = 100;
 
 /** The unanswered updates whose first key is in one record. */
 interface Route {
-  readonly name: string;
-  readonly record: Uint8Array;
-  running: number;
+  readonly mapKey: string;
+  readonly recordKey: Uint8Array;
+  inFlight: number;
   /** The message that carries the running updates; undefined if they were started on this worker. */
   message: Message | undefined;
-  readonly waiting: Entry[];
+  readonly waiting: QueuedUpdate[];
 }
 
-interface Entry {
+interface QueuedUpdate {
   readonly update: RoutedUpdate;
   readonly route: Route;
   readonly resolve: (reply: Reply | Promise<Reply>) => void;
@@ -79,7 +79,7 @@ interface Entry {
 interface Message {
   readonly worker: NodeId;
   /** The updates, with calls that need nothing from this process. */
-  readonly updates: (Pick<RoutedUpdate, 'calls' | 'watched'> & { readonly entry: Entry })[];
+  readonly updates: (Pick<RoutedUpdate, 'calls' | 'watched'> & { readonly entry: QueuedUpdate })[];
   bytes: number;
 }
 
@@ -87,41 +87,47 @@ class UpdateRouter {
   readonly #session: Session;
   readonly #workers: WorkersApi;
   /** Tells the other workers that the client has left, so that they may skip its queued updates. */
-  readonly #left: AbortSignal;
+  readonly #disconnectSignal: AbortSignal;
   readonly #routes = new Map<string, Route>();
   /** The messages that still take updates. */
-  readonly #open = new Map<NodeId, Message>();
+  readonly #openMessages = new Map<NodeId, Message>();
 
   constructor(session: Session, workers: WorkersApi) {
     this.#session = session;
     this.#workers = workers;
-    const leaving = new AbortController();
-    session.onLeave = () => leaving.abort();
+    const controller = new AbortController();
+    session.disconnectHook = () => controller.abort();
     // Each message in flight listens to the signal.
-    setMaxListeners(0, (this.#left = leaving.signal));
+    setMaxListeners(0, (this.#disconnectSignal = controller.signal));
   }
 
-  run(record: Uint8Array, update: RoutedUpdate): Promise<Reply> {
-    const name = keyToString(keyBytes(record));
-    const route = this.#routes.get(name) ?? { name, record, running: 0, message: undefined, waiting: [] };
-    this.#routes.set(name, route);
+  run(recordKey: Uint8Array, update: RoutedUpdate): Promise<Reply> {
+    const mapKey = keyToString(keyBytes(recordKey));
+    const route = this.#routes.get(mapKey) ?? {
+      mapKey,
+      recordKey,
+      inFlight: 0,
+      message: undefined,
+      waiting: [],
+    };
+    this.#routes.set(mapKey, route);
     return new Promise((resolve, reject) => {
       if (route.waiting.push({ update, route, resolve, reject }) === 1) this.#startWaiting(route);
     });
   }
 
   #startWaiting(route: Route): void {
-    const replica = this.#mayForward() ? this.#workers.workerFor(route.record) : undefined;
+    const targetWorker = this.#mayForward() ? this.#workers.workerFor(route.recordKey) : undefined;
     for (let entry = route.waiting[0]; entry !== undefined; entry = route.waiting[0]) {
-      const portable = replica === undefined ? undefined : this.#makePortable(entry);
-      const worker = portable && replica;
-      const isJoining =
+      const portable = targetWorker === undefined ? undefined : this.#makePortable(entry);
+      const worker = portable && targetWorker;
+      const canJoin =
         worker === undefined
           ? route.message === undefined
-          : route.message !== undefined && route.message === this.#open.get(worker);
-      if (route.running > 0 && !isJoining) return;
+          : route.message !== undefined && route.message === this.#openMessages.get(worker);
+      if (route.inFlight > 0 && !canJoin) return;
       route.waiting.shift();
-      route.running++;
+      route.inFlight++;
       route.message = worker === undefined ? undefined : this.#openMessage(worker);
       if (route.message === undefined || portable === undefined) void this.#runHere(entry);
       else this.#add(route.message, entry, portable);
@@ -142,8 +148,8 @@ class UpdateRouter {
   #makePortable({
     update: { calls, keys },
     route,
-  }: Entry): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
-    if (!keys.every((key) => equalBytes(recordOf(this.#session, key), route.record))) return undefined;
+  }: QueuedUpdate): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
+    if (!keys.every((key) => equalBytes(recordKeyOf(this.#session, key), route.recordKey))) return undefined;
     const portable: Call[] = [];
     let bytes = 0;
     for (const { command, args: commandArgs } of calls) {
@@ -160,9 +166,9 @@ class UpdateRouter {
   }
 
   #openMessage(worker: NodeId): Message {
-    let message = this.#open.get(worker);
+    let message = this.#openMessages.get(worker);
     if (message === undefined) {
-      this.#open.set(worker, (message = { worker, updates: [], bytes: 0 }));
+      this.#openMessages.set(worker, (message = { worker, updates: [], bytes: 0 }));
       void this.#send(message);
     }
     return message;
@@ -170,29 +176,29 @@ class UpdateRouter {
 
   #add(
     message: Message,
-    entry: Entry,
+    entry: QueuedUpdate,
     { calls, bytes }: { readonly calls: readonly Call[]; readonly bytes: number },
   ): void {
     const { watched } = entry.update;
     message.updates.push({ entry, calls, ...(watched && { watched }) });
     message.bytes += bytes;
-    if (message.bytes > forwardedBytesMax) this.#open.delete(message.worker);
+    if (message.bytes > forwardedBytesMax) this.#openMessages.delete(message.worker);
   }
 
   /** Never rejects. */
   async #send(message: Message): Promise<void> {
     // Yield once, so that the rest of a pipeline joins the message.
     await Promise.resolve();
-    if (this.#open.get(message.worker) === message) this.#open.delete(message.worker);
+    if (this.#openMessages.get(message.worker) === message) this.#openMessages.delete(message.worker);
     const entries = message.updates.map(({ entry }) => entry);
     const results = await this.#exchange(message).catch((error: unknown) =>
       entries.map(() => writeErrorToReply(error)),
     );
-    for (const [at, entry] of entries.entries()) {
-      const result = results[at] ?? 'declined';
+    for (const [index, entry] of entries.entries()) {
+      const result = results[index] ?? 'declined';
       if (result === 'declined') void this.#runHere(entry);
       else {
-        entry.resolve(result === 'too early' ? this.#runInOrder(entry) : result);
+        entry.resolve(result === 'too early' ? this.#rerunAfterWrites(entry) : result);
         this.#finish(entry.route);
       }
     }
@@ -203,17 +209,17 @@ class UpdateRouter {
     const session = this.#session;
     const { keyspaceEvents } = session.server;
     const { header, parts } = encodeOperations(session, updates);
-    const early = updates.flatMap(({ entry }, at) =>
-      entry.update.earlier?.isPending() === true ? [at] : [],
+    const early = updates.flatMap(({ entry }, index) =>
+      entry.update.earlier?.isPending() === true ? [index] : [],
     );
     const events = keyspaceEvents.isEnabled ? keyspaceEvents.flags : '';
-    const content = encodeForwarded<UpdatesHead>({ header: { ...header, events, early }, parts });
+    const content = encodeForwarded<UpdatesHeader>({ header: { ...header, events, early }, parts });
     const answer = await this.#workers.send(worker, {
       service: updatesService,
       content,
       updates: updates.length,
       client: session,
-      signal: this.#left,
+      signal: this.#disconnectSignal,
     });
     if (answer.kind === 'declined') return [];
     if (answer.kind === 'unknown')
@@ -221,28 +227,28 @@ class UpdateRouter {
     const {
       header: { acknowledged, results },
       parts: encoded,
-    } = decodeForwarded<ResultsHead>(answer.content);
+    } = decodeForwarded<ResultsHeader>(answer.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
     if (acknowledged !== undefined) session.recordAckCount(acknowledged);
     const declined = results.filter((result) => result === 'declined').length;
     if (declined > 0) session.server.observer.count('redis.updates_handed_back', declined);
-    let end = 0;
+    let partIndex = 0;
     return results.map((result) => {
-      if (result === 'reply') return toEncodedReply(encoded[end++] ?? new Uint8Array(0));
+      if (result === 'reply') return toEncodedReply(encoded[partIndex++] ?? new Uint8Array(0));
       return typeof result === 'number'
-        ? arrayReply(encoded.slice(end, (end += result)).map(toEncodedReply))
+        ? arrayReply(encoded.slice(partIndex, (partIndex += result)).map(toEncodedReply))
         : result;
     });
   }
 
   /** Runs a discarded script again, once the earlier writes of its connection have finished. No other update of its key has started. */
-  async #runInOrder({ update, route }: Entry): Promise<Reply> {
+  async #rerunAfterWrites({ update, route }: QueuedUpdate): Promise<Reply> {
     await update.earlier?.wait();
-    return await this.run(route.record, { ...update, earlier: undefined });
+    return await this.run(route.recordKey, { ...update, earlier: undefined });
   }
 
-  async #runHere({ update, route, resolve, reject }: Entry): Promise<void> {
+  async #runHere({ update, route, resolve, reject }: QueuedUpdate): Promise<void> {
     try {
       // Await even a synchronous error, since `#finish` must not run inside `#startWaiting`.
       resolve(await (async () => await update.runHere())());
@@ -253,8 +259,8 @@ class UpdateRouter {
   }
 
   #finish(route: Route): void {
-    if (--route.running > 0) return;
+    if (--route.inFlight > 0) return;
     if (route.waiting.length > 0) this.#startWaiting(route);
-    else this.#routes.delete(route.name);
+    else this.#routes.delete(route.mapKey);
   }
 }

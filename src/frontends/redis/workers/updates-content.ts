@@ -7,7 +7,7 @@ import type { RequestHeader } from '../home/forwarded-call-format.ts';
 
 export const updatesService = 'redis';
 
-export interface UpdatesHead extends RequestHeader {
+export interface UpdatesHeader extends RequestHeader {
   /** The sender's `notify-keyspace-events`. A change of that setting reaches the other workers a moment later. */
   readonly events: string;
   /** The indexes of the scripts that have started before the earlier writes of their connection finished (scripts/speculative-scripts.ts). */
@@ -23,7 +23,7 @@ export interface UpdatesHead extends RequestHeader {
  */
 export type UpdateResult = 'reply' | number | 'declined' | 'too early';
 
-export interface ResultsHead {
+export interface ResultsHeader {
   /** The number of replicas that acknowledged the least-replicated write; undefined if nothing was written. */
   readonly acknowledged: number | undefined;
   readonly results: readonly UpdateResult[];

@@ -28,7 +28,7 @@ import type { Outbox } from '../pubsub/outbox.ts';
 import { wrongTypeError, type Reply } from '../protocol/reply.ts';
 
 /** The context that all cells of one operation (`operation.ts`) share. */
-export interface CellContext {
+export interface OperationContext {
   /** The time against which expiries are checked. */
   readonly time: TimeBounds;
   /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
@@ -46,7 +46,7 @@ export interface CellContext {
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
   readonly isMonitored?: boolean;
   /** The operation's key group; absent in a single-key operation. */
-  readonly group?: OperationGroup | undefined;
+  readonly group?: OperationKeyGroup | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */
   readonly isDryRun?: boolean;
   /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
@@ -55,8 +55,8 @@ export interface CellContext {
   ensureOrdered?: (() => void) | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
-  /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.forKey` then returns the same cell for every key. */
-  forKey?(key: Buffer, database: number, use?: 'once'): KeyCell;
+  /** Returns the cell of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same cell for every key. */
+  forKey?(key: Buffer, database: number, use?: 'once'): KeyHandle;
   /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
   meter?: OperationMeter | undefined;
 }
@@ -75,13 +75,13 @@ export interface KeyListing {
 }
 
 /** Identifies a cell's key by its name and its database index. */
-export interface CellKey {
+export interface DatabaseKey {
   readonly name: Buffer;
   readonly database: number;
 }
 
 /** The key group on which an operation runs, with a function to list the group's keys. */
-export interface OperationGroup {
+export interface OperationKeyGroup {
   readonly server: {
     readonly database: Database;
     readonly scanCursors: ScanCursors;
@@ -106,14 +106,14 @@ export interface OperationGroup {
  * A run throws `MissingPagesError` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
  * read from the store.
  */
-export type OperationBody<Result = Reply> = (cell: KeyCell) => MaybeSliced<Result>;
+export type OperationBody<Result = Reply> = (handle: KeyHandle) => MaybeSliced<Result>;
 
 type ValueOfKind<Kind extends ValueKind> = Extract<RedisValue, { readonly kind: Kind }>;
 
-const emptyKey: CellKey = { name: Buffer.alloc(0), database: 0 };
+const emptyKey: DatabaseKey = { name: Buffer.alloc(0), database: 0 };
 
-export class KeyCell {
-  readonly operation: CellContext;
+export class KeyHandle {
+  readonly operation: OperationContext;
   readonly name: Buffer;
   /** The index of the key's database. */
   readonly database: number;
@@ -130,8 +130,8 @@ export class KeyCell {
 
   constructor(
     stored: CurrentValue | undefined,
-    operation: CellContext,
-    { name, database }: CellKey = emptyKey,
+    operation: OperationContext,
+    { name, database }: DatabaseKey = emptyKey,
   ) {
     this.#stored = stored;
     this.operation = operation;
@@ -167,13 +167,13 @@ export class KeyCell {
    * Returns the cell of another key in the same operation, or this cell if `key` names this cell's key. Throws `CommandError` if the key
    * can't be added to the operation.
    */
-  forKey(key: Buffer, database = this.database): KeyCell {
+  forKey(key: Buffer, database = this.database): KeyHandle {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
     return this.operation.forKey?.(key, database) ?? this;
   }
 
   /** Like `forKey`, for a key that is only read once. The operation does not keep a new cell, so the cell must not be changed. */
-  peek(key: Buffer): KeyCell {
+  peek(key: Buffer): KeyHandle {
     if (key.length > 0 && key.equals(this.name)) return this;
     return this.operation.forKey?.(key, this.database, 'once') ?? this;
   }
@@ -182,7 +182,7 @@ export class KeyCell {
    * Adds all `keys` to the operation and returns the cell of the first key, or this cell if `keys` is empty. Throws `CommandError` if a key
    * can't be added.
    */
-  forKeys(keys: readonly Buffer[]): KeyCell {
+  forKeys(keys: readonly Buffer[]): KeyHandle {
     const [first = this] = keys.map((key) => this.forKey(key));
     return first;
   }
@@ -316,7 +316,7 @@ export class KeyCell {
    */
   withEvent<Result>(
     event: string,
-    run: (cell: KeyCell, args: readonly Buffer[]) => Result,
+    run: (handle: KeyHandle, args: readonly Buffer[]) => Result,
     args: readonly Buffer[] = [],
   ): Result {
     if (event === '') return run(this, args);

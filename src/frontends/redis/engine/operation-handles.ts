@@ -13,12 +13,12 @@ import type { AccessMode } from '../../operations/execute-operation.ts';
 import { formatForError } from '../command/command-args.ts';
 import { toStoredKey } from '../databases/database.ts';
 import {
-  KeyCell,
-  type OperationGroup,
+  KeyHandle,
+  type OperationKeyGroup,
   type KeyListing,
   type KeyQuery,
-  type CellContext,
-} from './key-cell.ts';
+  type OperationContext,
+} from './key-handle.ts';
 import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { Outbox } from '../pubsub/outbox.ts';
@@ -59,7 +59,7 @@ export function toQueryKey({ cursor, pattern, count }: KeyQuery): string {
 
 /** The state that all runs of an operation share. */
 export interface OperationState {
-  readonly path: OperationMode;
+  readonly runMode: OperationMode;
   /** Whether the work never modifies a value, so that it may share decoded values with other operations. */
   readonly sharesValues: boolean;
   /** The keys that the operation declared up front. */
@@ -77,21 +77,21 @@ export interface OperationState {
   readonly listings: ReadonlyMap<string, KeyListing> | undefined;
 }
 
-export interface CellChange extends KeyMutation {
-  readonly cell: KeyCell;
+export interface HandleMutation extends KeyMutation {
+  readonly handle: KeyHandle;
 }
 
-interface OperationCell {
+interface HandleEntry {
   /** The stored name of the cell's key. */
   readonly storedKey: Uint8Array;
-  readonly cell: KeyCell;
+  readonly handle: KeyHandle;
 }
 
-export const noChanges: readonly CellChange[] = [];
+export const noChanges: readonly HandleMutation[] = [];
 
-const readingPaths: ReadonlySet<OperationMode> = new Set(['read', 'plain read', 'dry run', 'no key']);
+const readOnlyModes: ReadonlySet<OperationMode> = new Set(['read', 'plain read', 'dry run', 'no key']);
 
-export class OperationCells implements CellContext {
+export class OperationHandles implements OperationContext {
   readonly time: TimeBounds;
   readonly valueBytesMax: number;
   readonly treeThresholdBytes: number;
@@ -100,7 +100,7 @@ export class OperationCells implements CellContext {
   readonly isDryRun: boolean;
   readonly valueCache: DecodedValueCache | undefined;
   /** The cell of the first key. */
-  readonly first: KeyCell;
+  readonly first: KeyHandle;
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
@@ -109,27 +109,27 @@ export class OperationCells implements CellContext {
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;
   readonly #getStored: KeyValues;
-  readonly #firstCell: OperationCell;
+  readonly #firstEntry: HandleEntry;
   /** The other cells, by stored key as text. Not allocated for a single-key operation. */
-  #otherCells: Map<string, OperationCell> | undefined;
+  #otherEntries: Map<string, HandleEntry> | undefined;
   #random: (() => number) | undefined;
   #seedCount = 0;
 
   /** Throws `CommandError` if the operation may not access its first key. */
   constructor(operation: OperationState, getStored: KeyValues, time: TimeBounds) {
-    const { server, path } = operation;
+    const { server, runMode } = operation;
     this.#operation = operation;
-    this.#isAtomic = path === 'update' || path === 'read';
+    this.#isAtomic = runMode === 'update' || runMode === 'read';
     this.#getStored = getStored;
     this.time = time;
     this.valueBytesMax = server.valueBytesMax;
     this.treeThresholdBytes = server.node.treeThresholdBytes;
     this.storesFieldExpiries = server.node.storesFieldExpiries;
     this.isMonitored = server.monitors.size > 0;
-    this.isDryRun = path === 'dry run';
+    this.isDryRun = runMode === 'dry run';
     this.valueCache = operation.sharesValues ? server.valueCache : undefined;
-    this.#firstCell = this.#createCell(operation.key, operation.name, server.database.index);
-    this.first = this.#firstCell.cell;
+    this.#firstEntry = this.#createEntry(operation.key, operation.name, server.database.index);
+    this.first = this.#firstEntry.handle;
   }
 
   get random(): () => number {
@@ -151,16 +151,16 @@ export class OperationCells implements CellContext {
     }));
   }
 
-  get group(): OperationGroup | undefined {
+  get group(): OperationKeyGroup | undefined {
     const { server } = this.#operation;
-    const name = this.#isAtomic ? server.node.groupOf(this.#firstCell.storedKey) : undefined;
+    const name = this.#isAtomic ? server.node.groupOf(this.#firstEntry.storedKey) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
   /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
-  forKey(name: Buffer, database: number, use?: 'once'): KeyCell {
-    const { server, path, declaredKeys } = this.#operation;
-    if (path === 'dry run') return new KeyCell(undefined, this, { name, database });
+  forKey(name: Buffer, database: number, use?: 'once'): KeyHandle {
+    const { server, runMode, declaredKeys } = this.#operation;
+    if (runMode === 'dry run') return new KeyHandle(undefined, this, { name, database });
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
     // store.
     if (!this.#isAtomic && declaredKeys.length < 2) throw new UndeclaredKeyError(name);
@@ -168,102 +168,105 @@ export class OperationCells implements CellContext {
     if (context === undefined) throw new CommandError('ERR DB index is out of range');
     const storedKey = toStoredKey(context.database, name);
     // Read-only cells need not be cached.
-    if (path === 'plain read') return this.#createCell(storedKey, name, database).cell;
-    if (equalBytes(storedKey, this.#firstCell.storedKey)) return this.first;
+    if (runMode === 'plain read') return this.#createEntry(storedKey, name, database).handle;
+    if (equalBytes(storedKey, this.#firstEntry.storedKey)) return this.first;
     const mapKey = toMapKey(storedKey);
-    const existing = this.#otherCells?.get(mapKey);
-    if (existing !== undefined) return existing.cell;
-    if (this.#isAtomic && !canUpdateAtomically(server.node, this.#firstCell.storedKey, storedKey))
-      throw crossGroupError([this.#firstCell.storedKey, storedKey]);
-    const newCell = this.#createCell(storedKey, name, database);
-    if (use === undefined || path !== 'read') (this.#otherCells ??= new Map()).set(mapKey, newCell);
-    return newCell.cell;
+    const existing = this.#otherEntries?.get(mapKey);
+    if (existing !== undefined) return existing.handle;
+    if (this.#isAtomic && !canUpdateAtomically(server.node, this.#firstEntry.storedKey, storedKey))
+      throw crossGroupError([this.#firstEntry.storedKey, storedKey]);
+    const entry = this.#createEntry(storedKey, name, database);
+    if (use === undefined || runMode !== 'read') (this.#otherEntries ??= new Map()).set(mapKey, entry);
+    return entry.handle;
   }
 
   /** Returns a page of keys, adjusted for the operation's own changes. Throws `MissingListingError` if the page has not been fetched yet. */
   listKeys(query: KeyQuery): KeyListing {
-    const { listings, server, path } = this.#operation;
+    const { listings, server, runMode } = this.#operation;
     const listing = listings?.get(toQueryKey(query));
     if (listing === undefined) throw new MissingListingError(query);
     const { cursor, pattern } = query;
     // The first page includes the keys that the operation itself has created.
-    const createdCells = (cursor === '0' && path !== 'no key' ? this.#cells : []).filter(
-      ({ storedKey, cell: { name, database } }) =>
+    const createdEntries = (cursor === '0' && runMode !== 'no key' ? this.#entries : []).filter(
+      ({ storedKey, handle: { name, database } }) =>
         database === server.database.index &&
         (pattern === undefined || matchesGlob(pattern, name)) &&
         this.#getStored(storedKey) === undefined &&
         this.#isVisibleToAll(storedKey),
     );
     const keysByName = new Map(
-      [...listing.keys, ...createdCells.map(({ cell }) => cell.name)].map((key) => [toMapKey(key), key]),
+      [...listing.keys, ...createdEntries.map(({ handle }) => handle.name)].map((key) => [
+        toMapKey(key),
+        key,
+      ]),
     );
     const exists = (key: Uint8Array): boolean =>
-      this.#findCell(toStoredKey(server.database, key))?.cell.exists ?? true;
+      this.#findEntry(toStoredKey(server.database, key))?.handle.exists ?? true;
     return { keys: [...keysByName.values()].filter(exists), cursor: listing.cursor };
   }
 
-  #findCell(storedKey: Uint8Array): OperationCell | undefined {
-    return equalBytes(storedKey, this.#firstCell.storedKey)
-      ? this.#firstCell
-      : this.#otherCells?.get(toMapKey(storedKey));
+  #findEntry(storedKey: Uint8Array): HandleEntry | undefined {
+    return equalBytes(storedKey, this.#firstEntry.storedKey)
+      ? this.#firstEntry
+      : this.#otherEntries?.get(toMapKey(storedKey));
   }
 
-  #createCell(storedKey: Uint8Array, name: Buffer, database: number): OperationCell {
-    const { server, path } = this.#operation;
+  #createEntry(storedKey: Uint8Array, name: Buffer, database: number): HandleEntry {
+    const { server, runMode } = this.#operation;
     if (this.#isAtomic && server.node.siblings.keys.has(keyBytes(storedKey)))
       throw new CommandError(
         `ERR "${formatForError(Buffer.from(storedKey), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
       );
-    if (!server.access.isAuthDisabled && path !== 'no key') this.#checkUse(storedKey);
-    return { storedKey, cell: new KeyCell(this.#getStored(storedKey), this, { name, database }) };
+    if (!server.access.isAuthDisabled && runMode !== 'no key') this.#checkAccess(storedKey);
+    return { storedKey, handle: new KeyHandle(this.#getStored(storedKey), this, { name, database }) };
   }
 
-  get #cells(): readonly OperationCell[] {
-    return this.#otherCells === undefined
-      ? [this.#firstCell]
-      : [this.#firstCell, ...this.#otherCells.values()];
+  get #entries(): readonly HandleEntry[] {
+    return this.#otherEntries === undefined
+      ? [this.#firstEntry]
+      : [this.#firstEntry, ...this.#otherEntries.values()];
   }
 
   /** The stored names of the keys that the run has accessed so far. */
   get storedKeys(): readonly Uint8Array[] {
-    return this.#cells.map(({ storedKey }) => storedKey);
+    return this.#entries.map(({ storedKey }) => storedKey);
   }
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
-  get changes(): readonly CellChange[] {
-    if (readingPaths.has(this.#operation.path)) return noChanges;
-    const first = this.#changeOf(this.#firstCell);
+  get changes(): readonly HandleMutation[] {
+    if (readOnlyModes.has(this.#operation.runMode)) return noChanges;
+    const first = this.#changeOf(this.#firstEntry);
     const changes = first === undefined ? [] : [first];
-    if (this.#otherCells === undefined) return changes;
-    for (const other of this.#otherCells.values()) {
+    if (this.#otherEntries === undefined) return changes;
+    for (const other of this.#otherEntries.values()) {
       const change = this.#changeOf(other);
       if (change !== undefined) changes.push(change);
     }
     return changes;
   }
 
-  #changeOf({ storedKey: key, cell }: OperationCell): CellChange | undefined {
-    const { mutation } = cell;
+  #changeOf({ storedKey: key, handle }: HandleEntry): HandleMutation | undefined {
+    const { mutation } = handle;
     if (mutation.kind === 'keep') return undefined;
     if (!this.#operation.server.access.isAuthDisabled) this.#checkWrite(key);
-    return { key, mutation, cell };
+    return { key, mutation, handle };
   }
 
   /** A page of the key group's keys, including the operation's changes so far. */
-  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<OperationGroup['keysAfter']> {
+  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<OperationKeyGroup['keysAfter']> {
     const getStored = this.#getStored;
     const storedKeys = getStored.keysAfter?.(after, limit) ?? [];
     const last = storedKeys.length < limit ? undefined : storedKeys.at(-1);
     const isInPage = (key: Uint8Array): boolean =>
       (after === undefined || compareBytes(key, after) > 0) &&
       (last === undefined || compareBytes(key, last) < 0);
-    const createdCells = this.#cells.filter(
+    const createdEntries = this.#entries.filter(
       ({ storedKey }) => isInPage(storedKey) && getStored(storedKey) === undefined,
     );
     const exists = (key: Uint8Array): boolean =>
-      this.#findCell(key)?.cell.exists ?? getStored(key) !== undefined;
+      this.#findEntry(key)?.handle.exists ?? getStored(key) !== undefined;
     return {
-      keys: [...storedKeys, ...createdCells.map(({ storedKey }) => storedKey)]
+      keys: [...storedKeys, ...createdEntries.map(({ storedKey }) => storedKey)]
         .filter((key) => this.#isVisibleToAll(key) && exists(key))
         .toSorted(compareBytes),
       last,
@@ -275,8 +278,8 @@ export class OperationCells implements CellContext {
     return this.#operation.sessions.every((session) => session.isPermitted((user) => user.mayRead(key)));
   }
 
-  #checkUse(key: Uint8Array): void {
-    const mayChange = !readingPaths.has(this.#operation.path);
+  #checkAccess(key: Uint8Array): void {
+    const mayChange = !readOnlyModes.has(this.#operation.runMode);
     this.#checkPermission(key, (user) => user.mayRead(key) || (mayChange && user.mayWrite(key)));
   }
 
