@@ -152,7 +152,7 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'body-limit',
     guarantee: 'a chunked body is refused at the limit, while it comes',
     file: 'src/frontends/http/connection/body-reader.ts',
-    find: 'if (length > this.#limits.bodyBytesMax) return this.fail(tooLarge(this.#limits.bodyBytesMax));',
+    find: 'if (length > this.#limits.bodyBytesMax) return this.fail(tooLargeError(this.#limits.bodyBytesMax));',
     replace: '',
     tests: ['src/frontends/http/connection/body-reader.test.ts'],
   },

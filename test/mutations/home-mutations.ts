@@ -26,8 +26,8 @@ export const homeMutations: readonly Mutation[] = [
     name: 'home-request-goes-no-further',
     guarantee: 'a request never goes to and fro between regions that take each other for the home',
     file: 'src/frontends/http/http-server.ts',
-    find: 'keys.handleLocally(exchange, target)',
-    replace: 'keys.handle(exchange, target)',
+    find: 'keyHandler.handleLocally(exchange, target)',
+    replace: 'keyHandler.handle(exchange, target)',
     tests: ['src/frontends/http/kv/home-exchange.test.ts'],
   },
   {

@@ -64,7 +64,7 @@ export const operatorMutations: readonly Mutation[] = [
     guarantee: 'a second repair is refused while one is in flight',
     file: 'src/frontends/http/admin/maintenance-job.ts',
     find: `if (this.#state === 'running') {`,
-    replace: 'if (this.#number < 0) {',
+    replace: 'if (this.#runNumber < 0) {',
     tests: ['src/frontends/http/router.test.ts'],
   },
   {

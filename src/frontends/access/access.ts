@@ -69,7 +69,7 @@ export class Access {
   }
 
   /** Registers a callback that runs whenever the users change. Returns a function that unregisters it. */
-  onChange(listener: () => void): () => void {
+  onUsersChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }

@@ -19,14 +19,14 @@ export class FailureCounter {
 
   /** Returns how long an address must wait before it may try another password; 0 if it is not blocked. */
   remainingBlockMs(address: string): number {
-    const failures = this.#findRecent(toRateLimitSource(address));
+    const failures = this.#findInWindow(toRateLimitSource(address));
     if (failures === undefined || failures.count < clientLimits.loginFailuresMax) return 0;
     return failures.sinceMs + clientLimits.loginWindowMs - this.#now();
   }
 
   add(address: string): void {
     const source = toRateLimitSource(address);
-    const failures = this.#findRecent(source);
+    const failures = this.#findInWindow(source);
     if (failures !== undefined) {
       failures.count++;
       return;
@@ -38,7 +38,7 @@ export class FailureCounter {
     this.#bySource.set(source, { sinceMs: this.#now(), count: 1 });
   }
 
-  #findRecent(source: string): Failures | undefined {
+  #findInWindow(source: string): Failures | undefined {
     const failures = this.#bySource.get(source);
     if (failures === undefined) return undefined;
     if (this.#now() - failures.sinceMs < clientLimits.loginWindowMs) return failures;

@@ -41,7 +41,7 @@ const dummyHash = parsePasswordHash(`$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'
 export class PasswordChecker {
   readonly #failures: FailureCounter;
   /** The HMAC key for the cached digests. Only this process knows it, so the timing of a digest comparison reveals nothing. */
-  readonly #key = randomBytes(32);
+  readonly #hmacKey = randomBytes(32);
   /** Caches of correct and of wrong logins, oldest first. Each entry is a digest of the name, the stored hash and the password. */
   readonly #validDigests = new Set<string>();
   readonly #invalidDigests = new Set<string>();
@@ -59,14 +59,14 @@ export class PasswordChecker {
     // Normalise the credentials in the same way as the users file does; see `readPassword` and `usersSchema`.
     const name = credentials.name?.replace(trailingNewline, '').normalize('NFC');
     const secret = credentials.secret.replace(trailingNewline, '');
-    const tokenUser = users.findByToken(hashToken(secret));
+    const tokenUser = users.findByTokenHash(hashToken(secret));
     if (tokenUser !== undefined && (name === undefined || name === tokenUser.name))
       return { kind: 'authenticated', user: tokenUser };
     if (name === undefined) return invalidLogin;
     const user = users.findByName(name);
     const hash = user?.password ?? dummyHash;
     if (hash === undefined) return invalidLogin;
-    const digest = createHmac('sha256', this.#key)
+    const digest = createHmac('sha256', this.#hmacKey)
       .update(JSON.stringify([name, hash.text, secret]))
       .digest('base64');
     const findCached = (): LoginResult | undefined => {
@@ -75,12 +75,12 @@ export class PasswordChecker {
         ? { kind: 'authenticated', user }
         : undefined;
     };
-    const checkBlocked = (): LoginResult | undefined => {
+    const blockedResult = (): LoginResult | undefined => {
       const waitMs = this.#failures.remainingBlockMs(address);
       return waitMs > 0 ? { kind: 'blocked', waitMs } : undefined;
     };
-    const cachedResult = findCached() ?? checkBlocked();
-    if (cachedResult !== undefined) return cachedResult;
+    const earlyResult = findCached() ?? blockedResult();
+    if (earlyResult !== undefined) return earlyResult;
 
     const source = toRateLimitSource(address);
     const checkId = `${source} ${digest}`;
@@ -90,7 +90,7 @@ export class PasswordChecker {
       check = this.#queue
         .run(source, async () => {
           // While this check waited, the same password may have been checked for another address, or this address may have been blocked.
-          if ((findCached() ?? checkBlocked()) !== undefined) return;
+          if ((findCached() ?? blockedResult()) !== undefined) return;
           const isValid = (await verifyPassword(secret, hash)) && user !== undefined;
           cacheDigest(isValid ? this.#validDigests : this.#invalidDigests, digest);
           if (!isValid) this.#failures.add(address);
@@ -98,7 +98,7 @@ export class PasswordChecker {
         .finally(() => this.#pendingChecks.delete(checkId));
       this.#pendingChecks.set(checkId, check);
     }
-    return check.then(() => findCached() ?? checkBlocked() ?? { kind: 'busy' });
+    return check.then(() => findCached() ?? blockedResult() ?? { kind: 'busy' });
   }
 }
 

@@ -113,7 +113,7 @@ export class Users {
     return this.#byName.get(name);
   }
 
-  findByToken(hash: string): User | undefined {
+  findByTokenHash(hash: string): User | undefined {
     return this.#byToken.get(hash);
   }
 

@@ -34,7 +34,7 @@ import { consoleRedirect, isConsolePath } from './console/console-routes.ts';
 import { toErrorReply, refuseNotApplied } from './connection/error-reply.ts';
 import { createHeapBudgets } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
-import type { KeyExchange, FrontendLoad } from './kv/key-exchange.ts';
+import type { KeyRequestContext, FrontendLoad } from './kv/key-request-context.ts';
 import { KeyHandler } from './kv/key-handler.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
 import { ReplyRecorder } from './kv/reply-recorder.ts';
@@ -158,7 +158,7 @@ export function createHttpFrontend(options: {
     admitRequest(access, users, { exchange: reply, target, permission, serve: serveAs });
   }
 
-  function serveFastPath(exchange: KeyExchange, url: string): void {
+  function serveFastPath(exchange: KeyRequestContext, url: string): void {
     const target = parseTargetOrRefuse(exchange, url);
     if (target === undefined) return;
     const { users } = access;
@@ -246,15 +246,18 @@ function withDefaults(
   };
 }
 
-function answerForwardedRequests(store: NodeAccess, keys: KeyHandler, budget: ReplyBudget): void {
+function answerForwardedRequests(store: NodeAccess, keyHandler: KeyHandler, budget: ReplyBudget): void {
   serveForwardedRequests(store.node, budget, (exchange, target) => {
-    if (isKeyPath(target.path)) keys.handleLocally(exchange, target);
+    if (isKeyPath(target.path)) keyHandler.handleLocally(exchange, target);
     else void serveForwardedTransaction(store, exchange);
   });
 }
 
 /** Parses a request's path and query. If they are invalid, sends an error reply and returns undefined. */
-function parseTargetOrRefuse(exchange: Pick<KeyExchange, 'refuse'>, url: string): RequestTarget | undefined {
+function parseTargetOrRefuse(
+  exchange: Pick<KeyRequestContext, 'refuse'>,
+  url: string,
+): RequestTarget | undefined {
   try {
     return parseTarget(url);
   } catch (error) {

@@ -92,21 +92,21 @@ class JsonScanner implements JsonScanResult {
       if (byte === quote) this.#isInString = !this.#isInString;
       else if (this.#isInString) offset += byte === backslash ? 1 : 0;
       else if (byte === comma || byte === colon) this.valueCount++;
-      else if (byte === openArray || byte === openObject) this.#open();
+      else if (byte === openArray || byte === openObject) this.#enterContainer();
       else if (byte === closeArray || byte === closeObject) this.#depth--;
-      else if (byte === minus || isDigit(byte)) offset = this.#skipNumber(offset - 1);
+      else if (byte === minus || isDigit(byte)) offset = this.#scanNumber(offset - 1);
     }
     this.#offset = offset;
   }
 
-  #open(): void {
+  #enterContainer(): void {
     this.valueCount++;
     if (++this.#depth <= jsonLimits.depthMax) return;
     throw new StoreError('LIMIT_EXCEEDED', `the body is nested more than ${jsonLimits.depthMax} levels deep`);
   }
 
   /** Scans the number at `start`, records it if it would lose precision, and returns its end offset. */
-  #skipNumber(start: number): number {
+  #scanNumber(start: number): number {
     const bytes = this.#bytes;
     let end = start;
     let hasExponent = false;
@@ -148,8 +148,8 @@ function significantDigits(text: string): string {
 function withQuotesAt(bytes: Uint8Array, offsets: readonly number[]): Uint8Array {
   const quoted = Buffer.alloc(bytes.length + offsets.length, '"');
   let from = 0;
-  for (const [quotes, to] of [...offsets, bytes.length].entries()) {
-    quoted.set(bytes.subarray(from, to), from + quotes);
+  for (const [quoteCount, to] of [...offsets, bytes.length].entries()) {
+    quoted.set(bytes.subarray(from, to), from + quoteCount);
     from = to;
   }
   return quoted;

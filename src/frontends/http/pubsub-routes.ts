@@ -79,7 +79,7 @@ interface EncodedEvent {
 export class PubSubStreams {
   readonly #options: PubSubRoutesOptions;
   /** Caches the encoded events of messages being delivered, so that each message is encoded once for all its subscribers. */
-  readonly #events = new WeakMap<ChannelMessage, EncodedEvent[]>();
+  readonly #encodedEvents = new WeakMap<ChannelMessage, EncodedEvent[]>();
 
   constructor(options: PubSubRoutesOptions) {
     this.#options = options;
@@ -127,10 +127,10 @@ export class PubSubStreams {
     pattern: Uint8Array | undefined,
   ): Uint8Array {
     // All subscribers of one pattern receive the message before those of the next, so cache only the current pattern's events.
-    const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
+    const events = this.#encodedEvents.get(message)?.filter((event) => event.pattern === pattern) ?? [];
     const cached = events.find((event) => event.encoder === encoder);
     const bytes = cached?.bytes ?? encoder(message, pattern);
-    if (cached === undefined) this.#events.set(message, [...events, { encoder, pattern, bytes }]);
+    if (cached === undefined) this.#encodedEvents.set(message, [...events, { encoder, pattern, bytes }]);
     return bytes;
   }
 
@@ -167,8 +167,8 @@ function parseSubscriptions(query: string): Subscriptions {
   const channels: Uint8Array[] = [];
   const patterns: Uint8Array[] = [];
   for (const part of query.split('&')) {
-    const equals = part.indexOf('=');
-    const [name, value] = [part.slice(0, Math.max(equals, 0)), part.slice(equals + 1)];
+    const equalsIndex = part.indexOf('=');
+    const [name, value] = [part.slice(0, Math.max(equalsIndex, 0)), part.slice(equalsIndex + 1)];
     // HTML forms and most libraries encode a space as `+`.
     const bytes = percentDecode(value.replaceAll('+', ' '));
     if (name === 'channel') channels.push(bytes);

@@ -11,14 +11,14 @@ export function parseQueryFields<Name extends string>(
   const fields: Partial<Record<Name, Uint8Array>> = {};
   for (const part of query.split('&')) {
     if (part === '') continue;
-    const equals = part.indexOf('=');
-    const name = names.find((candidate) => candidate === part.slice(0, Math.max(equals, 0)));
+    const equalsIndex = part.indexOf('=');
+    const name = names.find((candidate) => candidate === part.slice(0, Math.max(equalsIndex, 0)));
     if (name === undefined || fields[name] !== undefined)
       throw badRequest(
         `invalid or repeated query parameter "${part.slice(0, 64)}"; the valid parameters are ${names.join(', ')}`,
       );
     // HTML forms and most libraries encode a space as `+`.
-    fields[name] = percentDecode(part.slice(equals + 1).replaceAll('+', ' '));
+    fields[name] = percentDecode(part.slice(equalsIndex + 1).replaceAll('+', ' '));
   }
   return fields;
 }

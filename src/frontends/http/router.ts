@@ -13,7 +13,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { backupRoutes, type BackupSnapshotStore } from './admin/backup-routes.ts';
 import { validateInput } from './validate-input.ts';
-import type { FrontendLoad } from './kv/key-exchange.ts';
+import type { FrontendLoad } from './kv/key-request-context.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 import { clusterRoutes, type PeerHttpClient } from './monitoring/cluster-routes.ts';
 import { consoleRoutes } from './console/console-routes.ts';

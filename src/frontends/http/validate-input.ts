@@ -40,9 +40,9 @@ function describeIssue(issue: z.core.$ZodRawIssue): string {
     case 'invalid_type':
       return issue.input === undefined ? 'missing' : `must be of type ${issue.expected}`;
     case 'too_small':
-      return `must ${verbs[issue.origin] ?? 'be'} ${issue.inclusive === false ? '>' : '>='} ${issue.minimum}`;
+      return `must ${lengthPhrases[issue.origin] ?? 'be'} ${issue.inclusive === false ? '>' : '>='} ${issue.minimum}`;
     case 'too_big':
-      return `must ${verbs[issue.origin] ?? 'be'} ${issue.inclusive === false ? '<' : '<='} ${issue.maximum}`;
+      return `must ${lengthPhrases[issue.origin] ?? 'be'} ${issue.inclusive === false ? '<' : '<='} ${issue.maximum}`;
     case 'invalid_value':
       return `must be one of: ${issue.values.join(', ')}`;
     case 'invalid_format':
@@ -53,4 +53,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string {
 }
 
 /** The verb phrases used in errors about the length of a string or an array. */
-const verbs: Readonly<Record<string, string>> = { string: 'have a length', array: 'have an item count' };
+const lengthPhrases: Readonly<Record<string, string>> = {
+  string: 'have a length',
+  array: 'have an item count',
+};

@@ -14,7 +14,7 @@ import { decodeSecret, type Credentials, type LoginResult } from '../../access/p
 import type { Permission } from '../../access/permission.ts';
 import type { User, Users } from '../../access/users.ts';
 import { isRedisPath, refuseNotApplied, type ErrorReply } from '../connection/error-reply.ts';
-import type { KeyExchange } from '../kv/key-exchange.ts';
+import type { KeyRequestContext } from '../kv/key-request-context.ts';
 import { isKeyPath, parseKeyPath, type RequestTarget } from '../kv/key-path.ts';
 import { mayBeForged } from './cross-origin-guard.ts';
 
@@ -31,10 +31,10 @@ export function admitRequest(
   {
     exchange,
     target,
-    permission: required,
+    permission: routePermission,
     serve,
   }: {
-    readonly exchange: KeyExchange;
+    readonly exchange: KeyRequestContext;
     readonly target: RequestTarget;
     /** Undefined if no route matches the method and path; the reply is then 404 or 405. */
     readonly permission: Permission | undefined;
@@ -43,14 +43,14 @@ export function admitRequest(
 ): void {
   const { method = '', remoteAddress } = exchange;
   // For an unknown route, any user may receive the 404 or 405.
-  const permission = required ?? 'user';
+  const permission = routePermission ?? 'user';
   if (permission === 'none') return serve(undefined);
 
   function authorize(user: User | undefined): void {
-    if (user !== undefined && isAllowed(user, permission, parseKeys(target))) return serve(user);
+    if (user !== undefined && isAllowed(user, permission, keysOfPath(target))) return serve(user);
     // These paths contain keys and values, so only their prefix is logged.
     const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
-    const reason = `${method} ${required === undefined ? '(unknown route)' : path} without permission`;
+    const reason = `${method} ${routePermission === undefined ? '(unknown route)' : path} without permission`;
     access.recordRefusal({ user: user?.name, address: remoteAddress, reason });
     // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
     if (user === undefined || user === users.anonymous) return refuseNotApplied(exchange, loginRequired);
@@ -82,7 +82,7 @@ export function admitRequest(
  * preflight. Any page can put a token in a URL, so a URL token qualifies only if authentication is enabled and the token was verified.
  */
 export function hasExplicitToken(
-  { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
+  { requestHeaders, user }: Pick<KeyRequestContext, 'requestHeaders' | 'user'>,
   target: RequestTarget,
 ): boolean {
   return hasBearer(requestHeaders) || (user !== undefined && queryAuthorization(target) !== undefined);
@@ -93,7 +93,7 @@ function hasBearer({ authorization = '' }: IncomingHttpHeaders): boolean {
 }
 
 function resolveAuthorization(
-  { method, requestHeaders }: KeyExchange,
+  { method, requestHeaders }: KeyRequestContext,
   target: RequestTarget,
 ): string | undefined {
   const queryCredentials = queryAuthorization(target);
@@ -138,7 +138,7 @@ function toLoginError(login: Exclude<LoginResult, { readonly kind: 'authenticate
  * The key of a `/kv` request, as a list of one. The list is empty for other paths. It is also empty if the key is invalid; the handler
  * refuses such a request later.
  */
-function parseKeys({ path }: RequestTarget): readonly Uint8Array[] {
+function keysOfPath({ path }: RequestTarget): readonly Uint8Array[] {
   if (!isKeyPath(path)) return [];
   try {
     return [parseKeyPath(path)];

@@ -21,11 +21,11 @@ export type CutRequest = (typeof cutRequests)[number];
 
 export class ConsistentCut {
   readonly #operator: CoordinatedBackup;
-  #mark: (() => void) | undefined;
-  #finish: () => void = () => undefined;
+  #markLogEnd: (() => void) | undefined;
+  #resolveFinish: () => void = () => undefined;
   /** Whether the `finish` request has arrived. If it arrives before this node's copy is ready, the copy completes without waiting. */
-  #isFinished = false;
-  #release: () => boolean = () => false;
+  #isFinishRequested = false;
+  #resumeCommits: () => boolean = () => false;
   /** A timer that aborts the copy if the backup command stops sending requests. */
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -35,14 +35,14 @@ export class ConsistentCut {
 
   /** Copies the store, and then waits for the other nodes. */
   async copyTo(path: string): Promise<void> {
-    this.#isFinished = false;
+    this.#isFinishRequested = false;
     await this.#operator.backup(path, (mark) => this.#waitForFinish(mark));
   }
 
   /** Waits for `finish`. Rejects if the backup command stops sending requests. */
   async #waitForFinish(mark: () => void): Promise<void> {
-    if (this.#isFinished) return;
-    this.#mark = mark;
+    if (this.#isFinishRequested) return;
+    this.#markLogEnd = mark;
     try {
       await new Promise<void>((resolve, reject) => {
         const timeoutError = new StoreError(
@@ -50,12 +50,12 @@ export class ConsistentCut {
           'the backup command stopped responding before the copy was finished',
         );
         this.#idleTimer = setTimeout(() => reject(timeoutError), clientLimits.backupIdleMsMax).unref();
-        this.#finish = resolve;
+        this.#resolveFinish = resolve;
       });
     } finally {
       clearTimeout(this.#idleTimer);
       this.#idleTimer = undefined;
-      this.#mark = undefined;
+      this.#markLogEnd = undefined;
     }
   }
 
@@ -63,18 +63,20 @@ export class ConsistentCut {
     this.#idleTimer?.refresh();
     switch (request) {
       case 'meet':
-        return this.#mark !== undefined;
+        return this.#markLogEnd !== undefined;
       case 'hold':
-        this.#release = await this.#operator.freezeLedgers(Math.min(holdMs, clientLimits.commitPauseMsMax));
+        this.#resumeCommits = await this.#operator.freezeLedgers(
+          Math.min(holdMs, clientLimits.commitPauseMsMax),
+        );
         return true;
       case 'mark':
-        this.#mark?.();
-        return this.#mark !== undefined;
+        this.#markLogEnd?.();
+        return this.#markLogEnd !== undefined;
       case 'release':
-        return this.#release();
+        return this.#resumeCommits();
       case 'finish':
-        this.#isFinished = true;
-        this.#finish();
+        this.#isFinishRequested = true;
+        this.#resolveFinish();
         return true;
     }
   }

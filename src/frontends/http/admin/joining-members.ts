@@ -11,7 +11,7 @@ export const supportedLevelHeader = 'x-mini-dynamo-level';
 export const clusterIdHeader = 'x-mini-dynamo-cluster';
 
 /** Throws `BAD_REQUEST` if the joining node belongs to another cluster. */
-export function checkCluster(
+export function checkClusterId(
   { id }: ClusterRecord,
   joinerClusterId: string | readonly string[] | undefined,
 ): void {
@@ -37,10 +37,10 @@ export interface JoiningMember {
 /** Validates the joining members and fills in their defaults. Throws `BAD_REQUEST`. */
 export function resolveJoiningMembers(
   record: ClusterRecord,
-  joining: readonly JoiningMember[],
+  joiners: readonly JoiningMember[],
   isDown: (id: NodeId) => boolean,
 ): readonly ClusterMember[] {
-  return joining.map((member) => {
+  return joiners.map((member) => {
     const { id, address, clients = address, weight = 1, node } = member;
     for (const text of [address, clients]) validateAddress(record, member, text, isDown);
     return {
@@ -49,7 +49,7 @@ export function resolveJoiningMembers(
       clients,
       weight,
       disk: '',
-      zone: member.zone ?? chooseZone(record, joining, member),
+      zone: member.zone ?? chooseZone(record, joiners, member),
       ...(node === undefined ? {} : { node: parseNodeId(node) }),
     };
   });
@@ -82,7 +82,7 @@ function validateAddress(
  */
 function chooseZone(
   { members }: ClusterRecord,
-  joining: readonly JoiningMember[],
+  joiners: readonly JoiningMember[],
   { id, node = id }: JoiningMember,
 ): string {
   if (members.every((member) => member.zone === (member.node ?? member.id))) return node;
@@ -92,7 +92,7 @@ function chooseZone(
       `the members of this cluster have zones (${zones}): specify the zone of ${node} with --zone`,
     );
   }
-  if (joining.length === 1) return '';
+  if (joiners.length === 1) return '';
   throw badRequest(
     `${node} has several workers, but the members of this cluster have no zones. Zones are needed to keep the replicas of a key ` +
       'on different machines: give each member a zone first (mini-dynamo set <id> --zone <name>)',

@@ -8,7 +8,7 @@ import { errorMessageOf, StoreError } from '../../../core/errors.ts';
 
 export class MaintenanceJob<Report> {
   readonly #name: string;
-  #number = 0;
+  #runNumber = 0;
   #state: 'idle' | 'running' | 'done' | 'failed' = 'idle';
   #report: Report | undefined;
   #error = '';
@@ -20,7 +20,7 @@ export class MaintenanceJob<Report> {
 
   /** The sequence number of the latest task since the node started; 0 if none has run. */
   get number(): number {
-    return this.#number;
+    return this.#runNumber;
   }
 
   get state(): 'idle' | 'running' | 'done' | 'failed' {
@@ -42,7 +42,7 @@ export class MaintenanceJob<Report> {
     if (this.#state === 'running') {
       throw new StoreError('OVERLOADED', `a ${this.#name} is already running`, { retryable: true });
     }
-    this.#number++;
+    this.#runNumber++;
     this.#state = 'running';
     this.#report = undefined;
     this.#error = '';

@@ -24,30 +24,30 @@ const repairBody = z
 type RepairFields = NonNullable<z.infer<typeof repairBody>>;
 
 export function maintenanceRoutes(node: NodeApi): readonly Route[] {
-  const repair = new MaintenanceJob<RepairReport>('repair');
-  const scrub = new MaintenanceJob<ScrubReport>('scrub');
-  const compact = new MaintenanceJob<{ readonly logBytes: number }>('compaction');
+  const repairJob = new MaintenanceJob<RepairReport>('repair');
+  const scrubJob = new MaintenanceJob<ScrubReport>('scrub');
+  const compactJob = new MaintenanceJob<{ readonly logBytes: number }>('compaction');
   const logBytes = ({ logBytes: bytes }: { readonly logBytes: number }) => ({ wal_bytes: bytes });
   return [
-    route('GET /debug/repair', 'admin', () => json(jobJson(repair, repairJson))),
+    route('GET /debug/repair', 'admin', () => json(jobJson(repairJob, repairJson))),
     routeWithBody('POST /debug/repair', 'admin', repairBody, ({ body }) => {
       const partition = resolvePartition(node, body ?? {});
       const partitions = partition === undefined ? undefined : [partition];
-      repair.start((onProgress) => node.operator.repair({ partitions, onProgress }));
-      return json(jobJson(repair, repairJson), 202);
+      repairJob.start((onProgress) => node.operator.repair({ partitions, onProgress }));
+      return json(jobJson(repairJob, repairJson), 202);
     }),
-    route('GET /debug/scrub', 'admin', () => json(jobJson(scrub, scrubReportJson))),
+    route('GET /debug/scrub', 'admin', () => json(jobJson(scrubJob, scrubReportJson))),
     routeWithBody('POST /debug/scrub', 'admin', emptyBody, () => {
-      scrub.start((onProgress) => node.operator.scrub(onProgress));
-      return json(jobJson(scrub, scrubReportJson), 202);
+      scrubJob.start((onProgress) => node.operator.scrub(onProgress));
+      return json(jobJson(scrubJob, scrubReportJson), 202);
     }),
-    route('GET /debug/compact', 'admin', () => json(jobJson(compact, logBytes))),
+    route('GET /debug/compact', 'admin', () => json(jobJson(compactJob, logBytes))),
     routeWithBody('POST /debug/compact', 'admin', emptyBody, () => {
-      compact.start(async () => {
+      compactJob.start(async () => {
         await node.operator.compact();
         return { logBytes: node.storage().logBytes };
       });
-      return json(jobJson(compact, logBytes), 202);
+      return json(jobJson(compactJob, logBytes), 202);
     }),
   ];
 }
@@ -95,7 +95,7 @@ function scrubReportJson(report: ScrubReport): Record<string, unknown> {
 }
 
 /** The scrub status in `/debug/persist`. */
-export function scrubJson({ periodMs, newest, completed }: ScrubStatus): Record<string, unknown> {
+export function scrubStatusJson({ periodMs, newest, completed }: ScrubStatus): Record<string, unknown> {
   const base = { days: periodMs / 86_400_000, completed };
   if (newest === undefined) return { ...base, state: 'idle' };
   return {

@@ -33,7 +33,7 @@ import { emptyBody, integerSchema } from '../validate-input.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { toErrorReply, httpStatusOf } from '../connection/error-reply.ts';
 import {
-  checkCluster,
+  checkClusterId,
   clusterIdHeader,
   resolveJoiningMembers,
   supportedLevelHeader,
@@ -122,7 +122,7 @@ export function membersRoutes({
     route('GET /cluster/plan', 'admin', () => json(planJson(node))),
     routeWithBody('POST /cluster/members', 'admin', joinBody, ({ body, reply }) =>
       replyToChange(reply, async () => {
-        checkCluster(members.record, reply.requestHeaders[clusterIdHeader]);
+        checkClusterId(members.record, reply.requestHeaders[clusterIdHeader]);
         checkLevel(members.record, reply);
         checkJoinRequirements(joinConfig, body);
         const isDown = (name: string): boolean => node.peers().some((peer) => peer.id === name && !peer.up);
@@ -238,13 +238,13 @@ function checkNoDataLoss(
   lostIds: readonly NodeId[],
   quorum: QuorumSettings,
 ): void {
-  const partitions = replicaSets.flatMap((replicas, partition) => {
+  const atRiskPartitions = replicaSets.flatMap((replicas, partition) => {
     const remaining = replicas.filter((replica) => !lostIds.includes(replica)).length;
     return remaining < requiredSourceCount(replicas.length, quorum) ? [partition] : [];
   });
-  if (partitions.length === 0) return;
+  if (atRiskPartitions.length === 0) return;
   throw badRequest(
-    `without ${lostIds.join(', ')}, writes may be lost in partitions ${formatPartitions(partitions)}: start those nodes, or accept the loss`,
+    `without ${lostIds.join(', ')}, writes may be lost in partitions ${formatPartitions(atRiskPartitions)}: start those nodes, or accept the loss`,
   );
 }
 
@@ -335,8 +335,8 @@ function clusterJson(
     members: status.map(
       ({ member, partitionCount, isUp, silentMs, reachableBy, toFetch, softwareVersion, maxLevel }) => {
         const gains = next?.owners.filter(
-          (after, partition) =>
-            after.includes(member.id) && replicaSets[partition]?.includes(member.id) !== true,
+          (nextReplicas, partition) =>
+            nextReplicas.includes(member.id) && replicaSets[partition]?.includes(member.id) !== true,
         );
         return {
           ...memberJson(member),
@@ -421,7 +421,7 @@ function stagedChangeJson({ replacedBy, ...change }: StagedChange): object {
 function planJson(node: NodeApi): object {
   const { record } = node.members;
   const plan = node.members.plan();
-  const bytesPerCopy = partitionBytes(node);
+  const bytesPerCopy = averagePartitionBytes(node);
   return {
     version: plan.version,
     changing: record.next !== undefined,
@@ -440,7 +440,7 @@ function planJson(node: NodeApi): object {
 }
 
 /** The average size in bytes of a partition on this node's disk; undefined if the node owns no partition. */
-function partitionBytes(node: NodeApi): number | undefined {
+function averagePartitionBytes(node: NodeApi): number | undefined {
   const ownedPartitions =
     node.ring().partitionsPerNode.find((replica) => replica.id === node.id)?.partitions ?? 0;
   return ownedPartitions === 0 ? undefined : node.storage().liveBytes / ownedPartitions;
@@ -452,7 +452,7 @@ function partitionBytes(node: NodeApi): number | undefined {
  */
 function countMultiMovePartitions({ owners: replicaSets }: ClusterRecord, plan: RebalancePlan): number {
   return plan.owners.filter(
-    (after, partition) =>
-      after.filter((replica) => replicaSets[partition]?.includes(replica) !== true).length > 1,
+    (nextReplicas, partition) =>
+      nextReplicas.filter((replica) => replicaSets[partition]?.includes(replica) !== true).length > 1,
   ).length;
 }

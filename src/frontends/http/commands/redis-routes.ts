@@ -95,7 +95,7 @@ export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readon
         reply,
         parsed.filter((args) => typeof args !== 'string'),
       );
-      return await buildResponse(200, arrayJson(results.each(parsed)));
+      return await buildResponse(200, arrayJson(results.resultsFor(parsed)));
     }),
     routeWithCommands('POST /redis/multi-exec', commands, bodyBytesMax, async ({ body, reply }) => {
       const calls = requireAllValid(await parseCommands(requireCommandList(body), argumentCodec));
@@ -103,7 +103,7 @@ export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readon
       // A refused transaction returns a single error instead of one reply per command.
       if (results.isError) return await buildSingleResponse(results);
       results.enterArray();
-      return await buildResponse(200, arrayJson(results.each(calls)));
+      return await buildResponse(200, arrayJson(results.resultsFor(calls)));
     }),
     route('GET /redis/*', 'user', runPathCommand),
     routeWithBytes('POST /redis/*', 'user', bodyBytesMax, runPathCommand),
@@ -186,7 +186,7 @@ function buildSingleResponse(results: ResultReader): Promise<RouteResponse> {
   return buildResponse(results.isError ? 400 : 200, results.next());
 }
 
-const ok = Buffer.from('OK');
+const okBytes = Buffer.from('OK');
 
 /** Converts each Redis reply to `{"result":…}` or `{"error":"…"}`. */
 class ResultReader {
@@ -213,13 +213,13 @@ class ResultReader {
     const encode = this.#encode;
     // A top-level `OK` is never base64-encoded, even if the client requested that encoding.
     const encodeTopLevel = (bytes: Buffer): JsonChunks =>
-      bytes.equals(ok) ? textJson(bytes) : encode(bytes);
+      bytes.equals(okBytes) ? textJson(bytes) : encode(bytes);
     const string = this.#reader.nextType === '*' ? encode : encodeTopLevel;
     return fieldJson('result', this.#reader.readJson({ string, error: encode }));
   }
 
   /** Yields one result per command. A command that failed to parse was not executed, so its result is the parse error. */
-  *each(parsed: readonly ParsedCommand[]): Iterable<JsonChunks> {
+  *resultsFor(parsed: readonly ParsedCommand[]): Iterable<JsonChunks> {
     for (const args of parsed)
       yield typeof args === 'string' ? [JSON.stringify({ error: `ERR ${args}` })] : this.next();
   }

@@ -16,7 +16,7 @@ import type { IncomingMessage } from 'node:http';
 import { freeBytes } from '../../../core/bytes/byte-pool.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
-import type { BodyLimits, FrontendLoad } from '../kv/key-exchange.ts';
+import type { BodyLimits, FrontendLoad } from '../kv/key-request-context.ts';
 
 /** A body that is being received. The connection calls `fail` to abort it. */
 export interface PendingBody {
@@ -45,7 +45,7 @@ const noBytes = new Uint8Array(0);
  * Throws `VALUE_TOO_LARGE` if the declared body length exceeds the limit. Otherwise sends `100 Continue` if the client is waiting for it.
  */
 export function admitBody(request: IncomingMessage, reply: BodyReply, bodyBytesMax: number): void {
-  if (Number(request.headers['content-length'] ?? 0) > bodyBytesMax) throw tooLarge(bodyBytesMax);
+  if (Number(request.headers['content-length'] ?? 0) > bodyBytesMax) throw tooLargeError(bodyBytesMax);
   if (reply.awaitsContinue) {
     reply.awaitsContinue = false;
     reply.writeContinue();
@@ -107,13 +107,13 @@ export class BodyReader implements PendingBody {
   readonly #onData = (chunk: Uint8Array): void => {
     if (this.#settled) return;
     const length = this.#length + chunk.length;
-    if (length > this.#limits.bodyBytesMax) return this.fail(tooLarge(this.#limits.bodyBytesMax));
+    if (length > this.#limits.bodyBytesMax) return this.fail(tooLargeError(this.#limits.bodyBytesMax));
     if (this.#length === 0) {
       // The parser never reuses a chunk, so the body of a small value needs no copy.
-      if (!this.#charge(chunk.length)) return this.fail(overloaded());
+      if (!this.#tryCharge(chunk.length)) return this.fail(overloadedError());
       this.#buffer = chunk;
     } else {
-      if (length > this.#buffer.length && !this.#grow(length)) return this.fail(overloaded());
+      if (length > this.#buffer.length && !this.#grow(length)) return this.fail(overloadedError());
       this.#buffer.set(chunk, this.#length);
     }
     this.#length = length;
@@ -141,10 +141,10 @@ export class BodyReader implements PendingBody {
   /** Grows the buffer to at least `length` bytes. Returns false if the budget is exhausted. */
   #grow(length: number): boolean {
     const isDeclared = !Number.isNaN(this.#declaredBytes);
-    const end = isDeclared ? this.#declaredBytes : this.#limits.bodyBytesMax;
+    const capacityMax = isDeclared ? this.#declaredBytes : this.#limits.bodyBytesMax;
     const factor = isDeclared ? declaredGrowthFactor : 2;
-    const capacity = Math.max(length, Math.min(factor * this.#buffer.length, end));
-    if (!this.#charge(capacity - this.#buffer.length)) return false;
+    const capacity = Math.max(length, Math.min(factor * this.#buffer.length, capacityMax));
+    if (!this.#tryCharge(capacity - this.#buffer.length)) return false;
     const buffer = Buffer.allocUnsafeSlow(capacity);
     buffer.set(this.#buffer.subarray(0, this.#length));
     if (this.#isOwnBuffer) freeBytes(this.#buffer);
@@ -153,17 +153,17 @@ export class BodyReader implements PendingBody {
     return true;
   }
 
-  #charge(bytes: number): boolean {
+  #tryCharge(bytes: number): boolean {
     if (this.#load.bodyBytes + bytes > this.#limits.bodyBytesInFlightMax) return false;
     this.#load.bodyBytes += bytes;
     return true;
   }
 }
 
-function tooLarge(bodyBytesMax: number): StoreError {
+function tooLargeError(bodyBytesMax: number): StoreError {
   return new StoreError('VALUE_TOO_LARGE', `the body exceeds the limit of ${formatExactSize(bodyBytesMax)}`);
 }
 
-function overloaded(): StoreError {
+function overloadedError(): StoreError {
   return new StoreError('OVERLOADED', 'this node has too much request data in flight', { retryable: true });
 }

@@ -20,7 +20,7 @@ import { ReplyAccount } from '../../memory/reservation.ts';
 import type { PendingBody } from './body-reader.ts';
 import type { ClientReply, ReplyConnection } from './client-reply.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
-import type { FrontendLoad } from '../kv/key-exchange.ts';
+import type { FrontendLoad } from '../kv/key-request-context.ts';
 import { STATUS_CODES } from './node-http.ts';
 import type { ReplyRecorder } from '../kv/reply-recorder.ts';
 
@@ -82,7 +82,7 @@ export class ReadStallTimer {
   }
 
   /** Called when the socket times out. Restarts the timeout if the client has time left. */
-  hasExpired(): boolean {
+  expireOrRearm(): boolean {
     const { limits, replyBudget } = this.#context;
     this.#stalledMs += this.#socket.timeout ?? 0;
     if (replyBudget.waiterCount > 0 || this.#stalledMs >= limits.stallMs) return true;
@@ -99,15 +99,15 @@ export class ClientConnection implements ReplyConnection {
   #queue: ClientReply[] = [];
   #running = 0;
   /** Whether a request other than GET or HEAD is running. If so, no other request may start. */
-  #writing = false;
+  #isWriteRunning = false;
   #unflushed = 0;
-  #queuedBytes = 0;
-  #body: PendingBody | undefined;
+  #unflushedBytes = 0;
+  #pendingBody: PendingBody | undefined;
   #failure: ErrorReply | undefined;
   #pumping = false;
   #paused = false;
-  #stalled = false;
-  #abandoned = false;
+  #isReadStalled = false;
+  #ignoresRequests = false;
   #isClosed = false;
   #lastUsedMs = Date.now();
 
@@ -143,7 +143,7 @@ export class ClientConnection implements ReplyConnection {
   /** Accepts the next request from the parser, and either starts or holds it. */
   accept(reply: ClientReply): void {
     // After an error that closes the connection, the parser may still emit requests. They must not run.
-    if (this.#abandoned || this.#failure !== undefined || this.#socket.destroyed) return;
+    if (this.#ignoresRequests || this.#failure !== undefined || this.#socket.destroyed) return;
     const { limits, load } = this.#context;
     reply.clientConnection = this;
     reply.on('close', onReplyClose);
@@ -153,7 +153,7 @@ export class ClientConnection implements ReplyConnection {
     if (this.#queue.length > limits.queuedMax || load.requests > limits.requestsMax) {
       return this.#disconnect('pipelined_too_many');
     }
-    this.#updateReading();
+    this.#updateBackpressure();
   }
 
   /** Called just before a handler writes a reply with a body of `bodyBytes` bytes to the socket. */
@@ -161,16 +161,16 @@ export class ClientConnection implements ReplyConnection {
     if (this.#isClosed || reply.phase !== 'running') return;
     reply.phase = 'answered';
     this.#context.replyRecorder.record(reply, performance.now() - reply.startedAtMs, reply.failure);
-    reply.queuedBytes = bodyBytes + replyOverheadBytes;
+    reply.outputBytes = bodyBytes + replyOverheadBytes;
     if (bodyBytes > unreservedBytesMax || reply.activeReservation !== undefined)
       reply.reservation.resize(bodyBytes);
     if (bodyBytes > replySmallBytesMax) this.#stallTimer.start();
     this.#running--;
-    this.#writing = false;
+    this.#isWriteRunning = false;
     this.#unflushed++;
-    this.#queuedBytes += reply.queuedBytes;
+    this.#unflushedBytes += reply.outputBytes;
     this.#context.load.requests--;
-    this.#context.load.outputBytes += reply.queuedBytes;
+    this.#context.load.outputBytes += reply.outputBytes;
   }
 
   /** Called when a reply has been flushed or discarded. */
@@ -180,17 +180,17 @@ export class ClientConnection implements ReplyConnection {
     reply.activeReservation?.release();
     if (reply.phase === 'answered') {
       this.#unflushed--;
-      this.#queuedBytes -= reply.queuedBytes;
-      load.outputBytes -= reply.queuedBytes;
+      this.#unflushedBytes -= reply.outputBytes;
+      load.outputBytes -= reply.outputBytes;
     } else if (reply.phase !== 'closed') {
       if (reply.phase === 'running') {
         this.#running--;
-        this.#writing = false;
+        this.#isWriteRunning = false;
       }
       load.requests--;
     }
     // The next request gets the usual timeout. `node:http` replaces it if the connection is idle.
-    if (reply.queuedBytes > replySmallBytesMax && this.account.bytes === 0 && this.idleSinceMs === undefined)
+    if (reply.outputBytes > replySmallBytesMax && this.account.bytes === 0 && this.idleSinceMs === undefined)
       this.#socket.setTimeout(this.#context.limits.stallMs);
     reply.phase = 'closed';
     this.pump();
@@ -207,13 +207,13 @@ export class ClientConnection implements ReplyConnection {
       this.#start(next);
     }
     this.#pumping = false;
-    this.#updateReading();
+    this.#updateBackpressure();
     if (this.#running + this.#unflushed + this.#queue.length === 0) this.#onIdle();
   }
 
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
   setPendingBody(body: PendingBody | undefined): void {
-    this.#body = body;
+    this.#pendingBody = body;
     if (body !== undefined && this.#failure !== undefined) failIncomplete(body, this.#failure);
   }
 
@@ -221,25 +221,25 @@ export class ClientConnection implements ReplyConnection {
   fail(error: ErrorReply): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
-    if (this.#body !== undefined) failIncomplete(this.#body, error);
-    this.#updateReading();
+    if (this.#pendingBody !== undefined) failIncomplete(this.#pendingBody, error);
+    this.#updateBackpressure();
     if (this.#running + this.#unflushed + this.#queue.length === 0) this.#onIdle();
   }
 
   /** Drops the held requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
-  abandon(): void {
-    this.#abandoned = true;
+  dropQueued(): void {
+    this.#ignoresRequests = true;
     this.#context.load.requests -= this.#queue.length;
     this.#queue = [];
-    this.#updateReading();
+    this.#updateBackpressure();
   }
 
   /** Called when the socket's idle timeout expires. */
   onTimeout(): void {
-    if (this.#body?.complete === false) {
+    if (this.#pendingBody?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
     } else if (this.#unflushed > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
-      if (this.#stalled || this.#stallTimer.hasExpired()) this.#disconnect('not_reading');
+      if (this.#isReadStalled || this.#stallTimer.expireOrRearm()) this.#disconnect('not_reading');
     } else if (this.#running > 0) {
       // The client is waiting for this node's reply, so restart the timeout.
       this.#socket.setTimeout(this.#context.limits.stallMs);
@@ -261,10 +261,10 @@ export class ClientConnection implements ReplyConnection {
 
   #canStart(reply: ClientReply): boolean {
     const { limits } = this.#context;
-    if (this.#writing || this.#running + this.#unflushed >= limits.pipelineMax) return false;
+    if (this.#isWriteRunning || this.#running + this.#unflushed >= limits.pipelineMax) return false;
     if (this.#running > 0 && (!isRead(reply) || this.#context.isSaturated())) return false;
     const reserved = (this.#running + 1) * limits.replyBytesMax;
-    return this.#queuedBytes + reserved <= limits.outputBytesMax || this.#running + this.#unflushed === 0;
+    return this.#unflushedBytes + reserved <= limits.outputBytesMax || this.#running + this.#unflushed === 0;
   }
 
   #start(reply: ClientReply): void {
@@ -272,7 +272,7 @@ export class ClientConnection implements ReplyConnection {
     reply.phase = 'running';
     reply.startedAtMs = performance.now();
     this.#running++;
-    this.#writing = !isRead(reply);
+    this.#isWriteRunning = !isRead(reply);
     if (load.stopping) {
       refuseNotApplied(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
     } else if (load.requests > limits.requestsMax) {
@@ -282,7 +282,7 @@ export class ClientConnection implements ReplyConnection {
     }
   }
 
-  #updateReading(): void {
+  #updateBackpressure(): void {
     if (this.#socket.destroyed) return;
     const mustPause = this.#queue.length > 0 || this.#failure !== undefined;
     if (mustPause !== this.#paused) {
@@ -291,11 +291,11 @@ export class ClientConnection implements ReplyConnection {
       else this.#socket.resume();
     }
     // If requests are held but none is running, they are waiting for the client to read its replies.
-    const stalled = this.#queue.length > 0 && this.#running === 0;
-    if (stalled !== this.#stalled) {
-      this.#stalled = stalled;
+    const isReadStalled = this.#queue.length > 0 && this.#running === 0;
+    if (isReadStalled !== this.#isReadStalled) {
+      this.#isReadStalled = isReadStalled;
       const { limits } = this.#context;
-      this.#socket.setTimeout(stalled ? limits.readStallMs : limits.stallMs);
+      this.#socket.setTimeout(isReadStalled ? limits.readStallMs : limits.stallMs);
     }
   }
 
@@ -305,7 +305,7 @@ export class ClientConnection implements ReplyConnection {
     this.#isClosed = true;
     this.account.close();
     load.requests -= this.#running + this.#queue.length;
-    load.outputBytes -= this.#queuedBytes;
+    load.outputBytes -= this.#unflushedBytes;
     this.#queue = [];
   }
 

@@ -13,7 +13,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { Reservation, type ReplyAccount, type ReplyOrder } from '../../memory/reservation.ts';
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
-import type { IncomingBody, KeyExchange, FrontendLoad, BodyLimits } from '../kv/key-exchange.ts';
+import type { IncomingBody, KeyRequestContext, FrontendLoad, BodyLimits } from '../kv/key-request-context.ts';
 import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { ServerResponse } from './node-http.ts';
 
@@ -39,14 +39,14 @@ export interface ReplyConnection {
   /** Starts the queued requests that are now allowed to run. */
   pump(): void;
   /** Drops the queued requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
-  abandon(): void;
+  dropQueued(): void;
 }
 
-export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange, ReplyOrder {
+export class ClientReply extends ServerResponse<IncomingMessage> implements KeyRequestContext, ReplyOrder {
   clientConnection: ReplyConnection | undefined = undefined;
   phase: ReplyPhase = 'queued';
   /** The bytes charged to the connection's output limit while this reply is in the `answered` phase. */
-  queuedBytes = 0;
+  outputBytes = 0;
   /** The reply's reservation, once it has needed one. */
   activeReservation: Reservation | undefined = undefined;
   /** Whether the client is waiting for `100 Continue` before it sends the body. */
@@ -121,7 +121,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void {
     const connection = this.clientConnection;
     if (this.destroyed || this.headersSent || connection === undefined) return;
-    if (connection.stopping || hasLargeBody(this.req)) headers.push('Connection', 'close');
+    if (connection.stopping || hasLargeUnreadBody(this.req)) headers.push('Connection', 'close');
     connection.onReplying(this, body === undefined ? 0 : body.length);
     this.sendHead(status, headers);
     if (body instanceof Uint8Array && body.length <= clientLimits.httpInlineBodyBytesMax) {
@@ -151,7 +151,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
    * delay would reset the connection before the client reads the reply.
    */
   refuse(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void {
-    const mustClose = this.clientConnection?.failed === true || hasLargeBody(this.req);
+    const mustClose = this.clientConnection?.failed === true || hasLargeUnreadBody(this.req);
     if (mustClose && !this.awaitsContinue) return this.refuseAndClose(error, extraHeaders);
     this.sendError(error, extraHeaders);
   }
@@ -160,7 +160,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   refuseAndClose(error: ErrorReply, extraHeaders: readonly OutgoingHttpHeader[] = []): void {
     const connection = this.clientConnection;
     if (this.destroyed || this.headersSent || connection === undefined) return;
-    connection.abandon();
+    connection.dropQueued();
     const { status, headers, body } = renderError(error, this.req.headers.accept, this.url);
     this.failure = error;
     this.sendHead(status, [...headers, ...extraHeaders, 'Connection', 'close']);
@@ -179,7 +179,7 @@ function toLatin1(bytes: Uint8Array): string {
 }
 
 /** Whether the rest of the body may be too large to skip. */
-function hasLargeBody(request: IncomingMessage): boolean {
+function hasLargeUnreadBody(request: IncomingMessage): boolean {
   if (request.complete) return false;
   if (request.headers['transfer-encoding'] !== undefined) return true;
   return Number(request.headers['content-length'] ?? 0) > clientLimits.httpSkippedBodyBytesMax;

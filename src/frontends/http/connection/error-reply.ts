@@ -61,14 +61,14 @@ export function renderError(error: ErrorReply, accept: string | undefined, path 
   const { status: defaultStatus, retryAfterSeconds } = httpStatusOf(error.code);
   const { status = defaultStatus } = error;
   const isForRedis = isRedisPath(path);
-  const json = isForRedis || prefersJson(accept, status === 503 || status === 507);
+  const isJson = isForRedis || prefersJson(accept, status === 503 || status === 507);
   const fields = isForRedis
     ? { error: `${error.code} ${error.message}` }
     : { code: error.code, message: error.message, ...error.details };
-  const body = json ? `${JSON.stringify(fields)}\n` : `${error.message}\n`;
+  const body = isJson ? `${JSON.stringify(fields)}\n` : `${error.message}\n`;
   const headers: OutgoingHttpHeader[] = [
     'Content-Type',
-    json ? 'application/json; charset=utf-8' : 'text/plain; charset=utf-8',
+    isJson ? 'application/json; charset=utf-8' : 'text/plain; charset=utf-8',
     'Content-Length',
     Buffer.byteLength(body),
     // Without this header, a proxy may cache a 404 or 405 indefinitely (RFC 9111, §4.2.2).
@@ -115,18 +115,18 @@ export function refuseNotApplied(reply: RefusableRequest, error: ErrorReply): vo
 /** Whether the `Accept` header prefers JSON to plain text. Returns `fallback` if the header names neither. */
 export function prefersJson(accept: string | undefined, fallback: boolean): boolean {
   if (accept === undefined || accept === '*/*') return fallback;
-  const json = acceptQuality(accept, ['application/json', 'application/*', '*/json']);
-  const text = acceptQuality(accept, ['text/plain', 'text/*']);
-  if (json === 0 && text === 0) return fallback;
-  return json >= text;
+  const jsonQuality = acceptQuality(accept, ['application/json', 'application/*', '*/json']);
+  const textQuality = acceptQuality(accept, ['text/plain', 'text/*']);
+  if (jsonQuality === 0 && textQuality === 0) return fallback;
+  return jsonQuality >= textQuality;
 }
 
 /** The highest quality value that an `Accept` header gives to any of these types, 0 to 1. */
-export function acceptQuality(accept: string, names: readonly string[]): number {
+export function acceptQuality(accept: string, mediaTypes: readonly string[]): number {
   let quality = 0;
   for (const range of accept.toLowerCase().split(',')) {
     const [type = '', ...parameters] = range.split(';');
-    if (names.includes(type.trim())) quality = Math.max(quality, parseQuality(parameters));
+    if (mediaTypes.includes(type.trim())) quality = Math.max(quality, parseQuality(parameters));
   }
   return quality;
 }

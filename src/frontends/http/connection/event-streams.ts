@@ -37,8 +37,8 @@ interface OpenStream {
 /** The open streams, which share one keep-alive timer. */
 export class EventStreams {
   readonly #observer: Observer;
-  readonly #budget: HeapBudget;
-  readonly #open = new Map<ClientReply, OpenStream>();
+  readonly #heapBudget: HeapBudget;
+  readonly #streams = new Map<ClientReply, OpenStream>();
   /** Charged for the unsent events of all streams. */
   readonly #account: ReplyAccount;
   #timer: NodeJS.Timeout | undefined;
@@ -46,7 +46,7 @@ export class EventStreams {
   constructor(observer: Observer, budget: HeapBudget, replyBudget: ReplyBudget) {
     this.#account = new ReplyAccount(replyBudget);
     this.#observer = observer;
-    this.#budget = budget;
+    this.#heapBudget = budget;
   }
 
   /**
@@ -61,7 +61,7 @@ export class EventStreams {
   ): void {
     const { socket } = reply.req;
     if (reply.destroyed || socket.destroyed) throw badRequest('the client disconnected');
-    const release = this.#budget.charge(estimateHeapBytes(subscriptions));
+    const release = this.#heapBudget.charge(estimateHeapBytes(subscriptions));
     let unsubscribe: () => void;
     try {
       unsubscribe = subscribe();
@@ -78,10 +78,10 @@ export class EventStreams {
       unsubscribe();
       release();
     };
-    this.#open.set(reply, { sentAtMs: 0, unsentBytes: 0 });
+    this.#streams.set(reply, { sentAtMs: 0, unsentBytes: 0 });
     // Listen on the socket too. A pipelined reply emits no `close` event if it is still waiting for its turn on the socket.
     socket.once('end', destroyReply).once('close', close);
-    reply.once('close', close).on('drain', () => this.#countUnsent(reply));
+    reply.once('close', close).on('drain', () => this.#chargeUnsent(reply));
     // Mark the request as answered, so that the open stream does not block other requests.
     reply.clientConnection?.onReplying(reply, 0);
     const type = 'text/event-stream; charset=utf-8';
@@ -93,22 +93,22 @@ export class EventStreams {
   }
 
   send(reply: ClientReply, events: string | Uint8Array): void {
-    const stream = this.#open.get(reply);
+    const stream = this.#streams.get(reply);
     if (stream === undefined || reply.destroyed || reply.writableEnded) return;
-    const isFull = this.#account.budget.isOverdrawn;
-    if (reply.writableLength > (isFull ? overdrawnBacklogBytesMax : clientLimits.clientOutputBytesMax)) {
+    const isOverdrawn = this.#account.budget.isOverdrawn;
+    if (reply.writableLength > (isOverdrawn ? overdrawnBacklogBytesMax : clientLimits.clientOutputBytesMax)) {
       this.#observer.count('http.disconnected.messages_not_read');
       reply.req.socket.destroy();
       return;
     }
     // A `Buffer` keeps queued bytes outside the heap.
     reply.write(typeof events === 'string' ? Buffer.from(events) : events);
-    this.#countUnsent(reply);
+    this.#chargeUnsent(reply);
     stream.sentAtMs = Date.now();
   }
 
-  #countUnsent(reply: ClientReply): void {
-    const stream = this.#open.get(reply);
+  #chargeUnsent(reply: ClientReply): void {
+    const stream = this.#streams.get(reply);
     if (stream === undefined) return;
     this.#account.adjust(0, reply.writableLength - stream.unsentBytes);
     stream.unsentBytes = reply.writableLength;
@@ -116,14 +116,14 @@ export class EventStreams {
 
   /** Closes all streams when the node stops. */
   closeAll(): void {
-    for (const reply of this.#open.keys()) reply.end();
+    for (const reply of this.#streams.keys()) reply.end();
   }
 
   /** Unregisters a stream. Returns false if it was already unregistered. */
   #unregister(reply: ClientReply): boolean {
-    this.#account.adjust(0, -(this.#open.get(reply)?.unsentBytes ?? 0));
-    if (!this.#open.delete(reply)) return false;
-    if (this.#open.size === 0) {
+    this.#account.adjust(0, -(this.#streams.get(reply)?.unsentBytes ?? 0));
+    if (!this.#streams.delete(reply)) return false;
+    if (this.#streams.size === 0) {
       clearInterval(this.#timer);
       this.#timer = undefined;
     }
@@ -133,7 +133,7 @@ export class EventStreams {
   /** Sends a keep-alive comment on idle streams. */
   #sendKeepAlives(): void {
     const idleSinceMs = Date.now() - (2 * keepAliveMsMax) / 3;
-    for (const [reply, { sentAtMs }] of this.#open) {
+    for (const [reply, { sentAtMs }] of this.#streams) {
       if (sentAtMs <= idleSinceMs) this.send(reply, ':\n\n');
     }
   }

@@ -13,7 +13,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { clientLimits } from '../../client-limits.ts';
 import { mayBeBrowser } from '../access/cross-origin-guard.ts';
-import { isHost } from './request-framing.ts';
+import { isValidHost } from './request-framing.ts';
 
 export interface FastPathRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
@@ -71,7 +71,7 @@ const methods = [
 
 /** Parses fast-path requests. Each connection needs its own reader, because the reader caches the last header block. */
 export class FastPathRequestReader {
-  #block = '';
+  #headerBlock = '';
   #headers: IncomingHttpHeaders = {};
   #bodyBytes = 0;
   #isCached = false;
@@ -88,7 +88,7 @@ export class FastPathRequestReader {
     const target = head.slice(method.length + 1, lineEnd - versionSuffix.length);
     if (!targetPattern.test(target)) return undefined;
     const block = head.slice(lineEnd + 2);
-    if (!(this.#isCached && block === this.#block) && !this.#parseHeaders(block)) return undefined;
+    if (!(this.#isCached && block === this.#headerBlock) && !this.#parseHeaders(block)) return undefined;
     const bodyStart = end + headEnd.length;
     if (packet.length - bodyStart !== this.#bodyBytes) return undefined;
     if (method !== 'PUT' && this.#bodyBytes > 0) return undefined;
@@ -110,9 +110,9 @@ export class FastPathRequestReader {
     // Browser requests need the origin check in `http-server.ts`.
     if (mayBeBrowser(headers)) return false;
     const { host, connection, 'content-length': length = '0' } = headers;
-    if (host === undefined || !isHost(host) || !lengthPattern.test(length)) return false;
+    if (host === undefined || !isValidHost(host) || !lengthPattern.test(length)) return false;
     if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return false;
-    this.#block = block;
+    this.#headerBlock = block;
     this.#headers = headers;
     this.#bodyBytes = Number(length);
     this.#isCached = true;

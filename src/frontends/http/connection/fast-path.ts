@@ -19,7 +19,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { ReadStallTimer, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
-import type { IncomingBody, KeyExchange } from '../kv/key-exchange.ts';
+import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
 import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { STATUS_CODES } from './node-http.ts';
 import { FastPathRequestReader, type FastPathRequest } from './fast-path-request.ts';
@@ -30,7 +30,7 @@ export interface FastPathOptions {
   readonly bodyBytesInFlightMax: number;
   readonly keepAliveMs: number;
   /** Handles one request, and replies through `exchange`, possibly asynchronously. */
-  readonly serve: (exchange: KeyExchange, target: string) => void;
+  readonly serve: (exchange: KeyRequestContext, target: string) => void;
   /** Hands the connection over to `node:http`. All unparsed bytes have been put back in the socket's buffer. */
   readonly onHandOver: (socket: Socket) => void;
 }
@@ -50,9 +50,9 @@ export class FastPathConnection {
   #flushing = false;
   #bodyBytes = 0;
   /** Whether the client has half-closed the connection, so that no further request will arrive. */
-  #ended = false;
+  #isHalfClosed = false;
   #lastUsedMs = Date.now();
-  readonly #keepAlive: string;
+  readonly #keepAliveHeaders: string;
 
   constructor(socket: Socket, options: FastPathOptions) {
     this.#socket = socket;
@@ -60,7 +60,7 @@ export class FastPathConnection {
     this.account = new ReplyAccount(options.context.replyBudget);
     this.#stallTimer = new ReadStallTimer(socket, options.context);
     const keepAliveSeconds = Math.floor(options.keepAliveMs / 1_000);
-    this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAliveSeconds}\r\n`;
+    this.#keepAliveHeaders = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAliveSeconds}\r\n`;
     socket.setNoDelay(true);
     socket.setTimeout(options.keepAliveMs);
     socket.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose);
@@ -87,7 +87,7 @@ export class FastPathConnection {
 
   /** Whether this request is still running and its client still connected. */
   isServing(exchange: FastPathExchange): boolean {
-    return this.#exchange === exchange && !this.#ended;
+    return this.#exchange === exchange && !this.#isHalfClosed;
   }
 
   /** Sends the reply, which may be an error. Does nothing unless `exchange` is the running request. */
@@ -97,11 +97,14 @@ export class FastPathConnection {
     failure: ErrorReply | undefined,
   ): void {
     if (this.#exchange !== exchange) return;
-    this.#settle();
+    this.#releaseLoad();
     const { load, replyRecorder } = this.#options.context;
     replyRecorder.record(exchange, performance.now() - this.#startedAtMs, failure);
-    const shouldClose = load.stopping || this.#ended;
-    this.#write(formatHead(status, headers, shouldClose ? connectionCloseHeader : this.#keepAlive), body);
+    const shouldClose = load.stopping || this.#isHalfClosed;
+    this.#write(
+      formatHead(status, headers, shouldClose ? connectionCloseHeader : this.#keepAliveHeaders),
+      body,
+    );
     this.#lastUsedMs = dateSecond * 1_000;
     if (this.#socket.writableLength === 0) {
       exchange.activeReservation?.release();
@@ -178,7 +181,7 @@ export class FastPathConnection {
   }
 
   /** Removes the running request from the load counters, once it has been answered or its connection has closed. */
-  #settle(): void {
+  #releaseLoad(): void {
     if (this.#exchange === undefined) return;
     const { load } = this.#options.context;
     load.requests--;
@@ -203,7 +206,7 @@ export class FastPathConnection {
 
   /** Handles a half-close. The client may still be waiting for its reply, so only an idle connection is closed. */
   readonly #onEnd = (): void => {
-    this.#ended = true;
+    this.#isHalfClosed = true;
     if (this.#exchange === undefined && !this.#flushing) this.#socket.destroySoon();
   };
 
@@ -212,14 +215,14 @@ export class FastPathConnection {
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#exchange !== undefined || (this.#flushing && !this.#stallTimer.hasExpired())) return;
+    if (this.#exchange !== undefined || (this.#flushing && !this.#stallTimer.expireOrRearm())) return;
     if (this.#flushing) this.#options.context.observer.count('http.disconnected.not_reading');
     this.#socket.destroy();
   };
 
   readonly #onClose = (): void => {
     this.account.close();
-    this.#settle();
+    this.#releaseLoad();
   };
 }
 
@@ -230,7 +233,7 @@ interface RenderedResponse {
 }
 
 /** One request and its reply. */
-class FastPathExchange implements KeyExchange {
+class FastPathExchange implements KeyRequestContext {
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
   /** The reply's reservation, once it has needed one. */
@@ -251,7 +254,7 @@ class FastPathExchange implements KeyExchange {
     return this.#request.target;
   }
 
-  get requestHeaders(): KeyExchange['requestHeaders'] {
+  get requestHeaders(): KeyRequestContext['requestHeaders'] {
     return this.#request.headers;
   }
 
@@ -320,10 +323,14 @@ function currentDateLine(): string {
   return dateLine;
 }
 
-function formatHead(status: number, headers: readonly OutgoingHttpHeader[], connection: string): string {
+function formatHead(
+  status: number,
+  headers: readonly OutgoingHttpHeader[],
+  connectionHeaders: string,
+): string {
   let head = getStatusLine(status);
   for (let index = 0; index < headers.length; index += 2) {
     head += `${String(headers[index])}: ${String(headers[index + 1])}\r\n`;
   }
-  return `${head}${currentDateLine()}${connection}\r\n`;
+  return `${head}${currentDateLine()}${connectionHeaders}\r\n`;
 }

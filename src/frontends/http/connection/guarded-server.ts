@@ -23,7 +23,7 @@ export interface HttpTimeouts {
   /** Interval at which `headersMs` and `requestMs` are checked. */
   readonly checkMs: number;
   /** How long idle connections stay open after the node starts shutting down. */
-  readonly lateRequestMs: number;
+  readonly idleGraceMs: number;
 }
 
 export const defaultHttpTimeouts: HttpTimeouts = {
@@ -32,7 +32,7 @@ export const defaultHttpTimeouts: HttpTimeouts = {
   keepAliveMs: clientLimits.httpKeepAliveMs,
   checkMs: clientLimits.httpTimeoutCheckMs,
   // Busy clients send their next request within this time.
-  lateRequestMs: 250,
+  idleGraceMs: 250,
 };
 
 /** The fields that `node:http` adds to a parser error. */
@@ -48,7 +48,7 @@ export interface GuardedServer {
   /** Closes the connections that have been idle longest. Returns false if no connection is idle. */
   readonly closeIdle: () => boolean;
   /**
-   * Shuts down the server. Busy connections close after their last reply, and idle connections after `lateRequestMs`. Any that remain after
+   * Shuts down the server. Busy connections close after their last reply, and idle connections after `idleGraceMs`. Any that remain after
    * `graceMs` are destroyed.
    */
   readonly close: (graceMs: number) => Promise<void>;
@@ -150,7 +150,7 @@ export function createGuardedServer(
     // connection simply closed, the client would not know the outcome.
     const idleTimer = setTimeout(() => {
       for (const connection of connections) connection.stop();
-    }, timeouts.lateRequestMs);
+    }, timeouts.idleGraceMs);
     const graceTimer = setTimeout(() => {
       for (const connection of connections) connection.destroy();
     }, graceMs);

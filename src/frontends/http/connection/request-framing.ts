@@ -14,17 +14,18 @@ import type { ErrorReply } from './error-reply.ts';
 const hostAndPort = /^(?:\[[\w:.~!$&'()*+,;=%-]+\]|[\w.~!$&'()*+,;=%-]*)(?::\d*)?$/;
 
 /** Whether `text` is a valid `Host` header value, with or without a port. */
-export function isHost(text: string): boolean {
+export function isValidHost(text: string): boolean {
   return hostAndPort.test(text);
 }
 
 /** Returns the error for a request with invalid or ambiguous framing; undefined if the framing is valid. */
 export function checkFraming(request: IncomingMessage): ErrorReply | undefined {
-  const hosts = countHosts(request.rawHeaders);
-  if (hosts > 1) return { code: 'BAD_REQUEST', message: 'the request has more than one Host header' };
+  const hostCount = countHosts(request.rawHeaders);
+  if (hostCount > 1) return { code: 'BAD_REQUEST', message: 'the request has more than one Host header' };
   const isHttp11 = request.httpVersionMajor === 1 && request.httpVersionMinor === 1;
-  if (hosts === 0 && isHttp11) return { code: 'BAD_REQUEST', message: 'missing Host header' };
-  if (!isHost(request.headers.host ?? '')) return { code: 'BAD_REQUEST', message: 'invalid Host header' };
+  if (hostCount === 0 && isHttp11) return { code: 'BAD_REQUEST', message: 'missing Host header' };
+  if (!isValidHost(request.headers.host ?? ''))
+    return { code: 'BAD_REQUEST', message: 'invalid Host header' };
   const coding = request.headers['transfer-encoding'];
   if (coding === undefined) return undefined;
   if (!isHttp11) return { code: 'BAD_REQUEST', message: 'Transfer-Encoding requires HTTP/1.1' };
@@ -35,10 +36,10 @@ export function checkFraming(request: IncomingMessage): ErrorReply | undefined {
 }
 
 function countHosts(rawHeaders: readonly string[]): number {
-  let hosts = 0;
+  let hostCount = 0;
   for (let index = 0; index < rawHeaders.length; index += 2) {
     const name = rawHeaders[index];
-    if (name !== undefined && name.length === 4 && name.toLowerCase() === 'host') hosts++;
+    if (name !== undefined && name.length === 4 && name.toLowerCase() === 'host') hostCount++;
   }
-  return hosts;
+  return hostCount;
 }

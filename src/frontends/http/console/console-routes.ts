@@ -27,7 +27,7 @@ const files: readonly (readonly [path: `/${string}`, page: Page, file: string, t
   ['/ui/playground/README.txt', 'playground', 'README.txt', textType],
 ];
 
-const policy = [
+const securityPolicy = [
   "default-src 'none'",
   ...["script-src 'self'", "style-src 'self'", "img-src 'self'", "connect-src 'self'"],
   ...["base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"],
@@ -46,7 +46,7 @@ export function consoleRoutes(): readonly Route[] {
 
 function withSecurityHeaders(type: string, body: string | Uint8Array): RouteResponse {
   const headers = [
-    ...['Content-Security-Policy', policy],
+    ...['Content-Security-Policy', securityPolicy],
     ...['Referrer-Policy', 'no-referrer'],
     ...['X-Content-Type-Options', 'nosniff'],
   ];

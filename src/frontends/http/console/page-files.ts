@@ -12,7 +12,7 @@ type Files = ReadonlyMap<string, Uint8Array>;
 
 /** This folder exists only in `dist`, not in a checkout's sources. */
 const distFolder = new URL('../../../static/', import.meta.url);
-const bundler = new URL('../../../../scripts/build/bundle-pages.mjs', import.meta.url);
+const bundlerUrl = new URL('../../../../scripts/build/bundle-pages.mjs', import.meta.url);
 
 const bundleCache = new Map<Page, Promise<Files>>();
 
@@ -32,6 +32,8 @@ export async function readPageFile(page: Page, name: string): Promise<Uint8Array
 }
 
 async function bundle(page: Page): Promise<Files> {
-  const script = (await import(String(bundler))) as { readonly bundlePage: (page: Page) => Promise<Files> };
+  const script = (await import(String(bundlerUrl))) as {
+    readonly bundlePage: (page: Page) => Promise<Files>;
+  };
   return await script.bundlePage(page);
 }

@@ -59,27 +59,32 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
       'user',
       watchBody,
       async ({ body, reply }) => {
-        const names = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
+        const keyList = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
         const prefixes = body.prefixes.map((prefix) => Buffer.from(prefix));
-        if (names.length + prefixes.length === 0)
+        if (keyList.length + prefixes.length === 0)
           throw badRequest('specify at least one key or prefix to watch');
         const isReadable = (key: Uint8Array): boolean => {
           const { users } = access;
           const user = reply.user && users?.findCurrent(reply.user);
           return users === undefined || (user !== undefined && (key.length === 0 || user.mayRead(key)));
         };
-        const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);
-        if (!mayRead()) throw readDeniedError;
-        if (names.length > 0 && node.watchedKeyCount() + names.length > heap.watchedKeysMax) {
+        const mayReadAll = (): boolean => [...keyList, ...prefixes].every(isReadable);
+        if (!mayReadAll()) throw readDeniedError;
+        if (keyList.length > 0 && node.watchedKeyCount() + keyList.length > heap.watchedKeysMax) {
           const message = `this node can watch at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
           throw new StoreError('OVERLOADED', message, { retryable: true });
         }
         const watch = new WatchStream(isReadable, (events) => {
-          if (mayRead()) streams.send(reply, events);
+          if (mayReadAll()) streams.send(reply, events);
           else reply.destroy();
         });
-        streams.open(reply, { names, patterns: prefixes }, ': watching\n\n', () => () => watch.stop());
-        await watch.start(node, names, prefixes);
+        streams.open(
+          reply,
+          { names: keyList, patterns: prefixes },
+          ': watching\n\n',
+          () => () => watch.stop(),
+        );
+        await watch.start(node, keyList, prefixes);
         return undefined;
       },
       bodyBytesMax,
@@ -89,9 +94,9 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
       'user',
       lockBody,
       ({ body, reply }) => {
-        const names = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
-        checkMayWrite(reply.user, names);
-        acquireLock(updateQueues, streams, { reply, names });
+        const keyList = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
+        checkMayWrite(reply.user, keyList);
+        acquireLock(updateQueues, streams, { reply, keyList });
         return undefined;
       },
       bodyBytesMax,
@@ -104,18 +109,18 @@ const readDeniedError = new StoreError(
   'this user lacks read permission for one or more of these keys',
 );
 
-function checkMayWrite(user: User | undefined, names: readonly Uint8Array[]): void {
-  if (names.every((key) => user?.mayWrite(key) !== false)) return;
+function checkMayWrite(user: User | undefined, keyList: readonly Uint8Array[]): void {
+  if (keyList.every((key) => user?.mayWrite(key) !== false)) return;
   throw new StoreError('PERMISSION_DENIED', 'this user lacks write permission for one or more of these keys');
 }
 
 function acquireLock(
   updateQueues: UpdateQueues,
   streams: EventStreams,
-  { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
+  { reply, keyList }: { readonly reply: ClientReply; readonly keyList: readonly Uint8Array[] },
 ): void {
-  streams.open(reply, { names }, ': in line\n\n', () => {
-    const lock = updateQueues.acquire(names.map((name) => keyToString(keyBytes(name))));
+  streams.open(reply, { names: keyList }, ': in line\n\n', () => {
+    const lock = updateQueues.acquire(keyList.map((name) => keyToString(keyBytes(name))));
     void lock.acquired.then(() => streams.send(reply, 'data: {}\n\n'));
     return lock.release;
   });
@@ -135,8 +140,8 @@ class WatchStream implements KeyChangeListener {
     this.#send = send;
   }
 
-  async start(node: NodeApi, names: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
-    for (const key of names)
+  async start(node: NodeApi, keyList: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
+    for (const key of keyList)
       this.#unsubscribers.push(node.watch(key, undefined, () => this.#enqueue(toKeyFields(key))));
     if (prefixes.length > 0) {
       this.#prefixes = prefixes;

@@ -9,7 +9,7 @@
  * A sample can miss small branches. The storage index tracks the top-level branches, so the first page also lists those from the index.
  */
 
-import { setImmediate as nextTick } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
@@ -43,7 +43,7 @@ const scanBatchSize = 1_000;
 const readBatchSize = 50;
 /** Maximum number of top-level branches that a page takes from the index, in addition to the sampled branches. */
 const branchesMax = 1_000;
-const tokenSpace = 2 ** 32;
+const tokenHighCount = 2 ** 32;
 
 interface TreeQuery {
   readonly from: ScanPosition;
@@ -76,7 +76,7 @@ export function keyTreeRoute(node: NodeApi): Route {
     const readTypes: TypeReader = (keys) =>
       readSummaries(reservation, keys, (key, memory) => readKeyInfo(node, key, memory));
     const page: PageBuilder = { keys: [], branches: new Map() };
-    const endMs = performance.now() + pageMsMax;
+    const deadlineMs = performance.now() + pageMsMax;
     let next: ScanPosition | undefined = from;
     for (
       let scanned = 0;
@@ -96,11 +96,11 @@ export function keyTreeRoute(node: NodeApi): Route {
       if (outcome.kind !== 'page') throw new StoreError(outcome.code, outcome.message);
       await addKeys(readTypes, page, outcome.entries.filter(isVisible), treeQuery);
       next = outcome.next;
-      if (performance.now() > endMs) break;
+      if (performance.now() > deadlineMs) break;
       // A scan of local keys does no asynchronous I/O, so yield to other requests here.
-      await nextTick();
+      await yieldToEventLoop();
     }
-    const share = ((next?.high ?? tokenSpace) - from.high) / tokenSpace;
+    const share = ((next?.high ?? tokenHighCount) - from.high) / tokenHighCount;
     const isTopLevel =
       treeQuery.isFirstPage && prefix.length === 0 && pattern === undefined && type === undefined;
     const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;

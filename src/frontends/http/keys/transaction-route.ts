@@ -23,11 +23,11 @@ import { parseEntityTags, formatEntityTag } from '../kv/entity-tag.ts';
 import { toErrorReply } from '../connection/error-reply.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { forwardToHome } from '../kv/home-exchange.ts';
-import type { KeyExchange } from '../kv/key-exchange.ts';
+import type { KeyRequestContext } from '../kv/key-request-context.ts';
 import { decodeBase64, parseKeyFields } from '../../values/json-key.ts';
 import { checkWriteHeaders, versionHeaders } from '../kv/key-headers.ts';
 import { validateExpiry } from '../kv/request-options.ts';
-import { findWorkerForKeys, sendToWorker } from '../kv/worker-exchange.ts';
+import { findWorkerForKeys, tryForwardToWorker } from '../kv/worker-exchange.ts';
 import { routeWithBody, type Route } from '../route.ts';
 
 const keysMax = 1_000;
@@ -47,13 +47,13 @@ const change = z.strictObject({
 const body = z.strictObject({ changes: z.array(change).min(1).max(keysMax) });
 type ChangeFields = z.infer<typeof change>;
 
-type Exchange = UpdateClient & Pick<KeyExchange, 'requestHeaders' | 'send'>;
+type TransactionClient = UpdateClient & Pick<KeyRequestContext, 'requestHeaders' | 'send'>;
 
 const target = { path: '/keys', query: '' };
-const noKey = new Uint8Array(0);
+const noBytes = new Uint8Array(0);
 
 interface KeyUpdate extends KeyMutation {
-  readonly isMet: (current: CurrentValue | undefined) => boolean;
+  readonly meetsCondition: (current: CurrentValue | undefined) => boolean;
   readonly hasCondition: boolean;
   /** The TTL in milliseconds. It starts when the update is applied, not when the request arrives. */
   readonly ttlMs: number | undefined;
@@ -96,7 +96,7 @@ export function transactionRoute(store: NodeAccess, valueBytesMax: number): Rout
 /** Resolves to false if the transaction has not been forwarded, and must run here. */
 async function tryOtherWorker(
   store: NodeAccess,
-  reply: Parameters<typeof sendToWorker>[1],
+  reply: Parameters<typeof tryForwardToWorker>[1],
   updates: readonly KeyUpdate[],
   changes: readonly ChangeFields[],
 ): Promise<boolean> {
@@ -107,15 +107,18 @@ async function tryOtherWorker(
     updates.map(({ key }) => key),
     json.length,
   );
-  return worker !== undefined && (await sendToWorker(store, reply, { worker, target, body: json }));
+  return worker !== undefined && (await tryForwardToWorker(store, reply, { worker, target, body: json }));
 }
 
 /** Serves a `POST /keys` that another region or worker has forwarded. Never rejects. */
-export async function serveForwardedTransaction(store: NodeAccess, exchange: KeyExchange): Promise<void> {
+export async function serveForwardedTransaction(
+  store: NodeAccess,
+  exchange: KeyRequestContext,
+): Promise<void> {
   try {
     const { changes } = validateInput(
       body,
-      JSON.parse(Buffer.from(exchange.bufferedBody ?? noKey).toString()),
+      JSON.parse(Buffer.from(exchange.bufferedBody ?? noBytes).toString()),
     );
     await runTransaction(store, exchange, parseUpdates(store.node, exchange, changes));
   } catch (error) {
@@ -126,27 +129,27 @@ export async function serveForwardedTransaction(store: NodeAccess, exchange: Key
 /** Validates the request and converts its changes to updates. Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
 function parseUpdates(
   node: NodeApi,
-  reply: Exchange,
+  reply: TransactionClient,
   changes: readonly ChangeFields[],
 ): readonly KeyUpdate[] {
   checkWriteHeaders(reply.requestHeaders);
   const updates = changes.map((fields, index) => parseUpdate(fields, `changes.${index}.`, node.wallNow()));
-  const names = new Set(updates.map(({ key }) => keyToString(keyBytes(key))));
-  if (names.size < updates.length) throw badRequest('a key appears twice in the transaction');
+  const distinctKeys = new Set(updates.map(({ key }) => keyToString(keyBytes(key))));
+  if (distinctKeys.size < updates.length) throw badRequest('a key appears twice in the transaction');
   return updates;
 }
 
 async function runTransaction(
   store: NodeAccess,
-  reply: Exchange,
+  reply: TransactionClient,
   updates: readonly KeyUpdate[],
 ): Promise<void> {
   const outcome = await runAtomicUpdate(store, reply, {
-    key: updates[0]?.key ?? noKey,
+    key: updates[0]?.key ?? noBytes,
     keys: updates.map(({ key }) => key),
     retryOf: parseRetryOf(reply.requestHeaders),
     decide: (current, time) => {
-      const failed = updates.find(({ key, isMet }) => !isMet(current(key)));
+      const failed = updates.find(({ key, meetsCondition }) => !meetsCondition(current(key)));
       return {
         mutations: failed === undefined ? updates.map((update) => withExpiry(update, time)) : [],
         result: failed?.key,
@@ -156,8 +159,8 @@ async function runTransaction(
   if (outcome === undefined) return;
   if (outcome.kind === 'repeated') return reply.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
   if (outcome.result === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
-  const name = JSON.stringify(Buffer.from(outcome.result).toString());
-  const message = `the condition on key ${name} does not hold, so nothing was changed`;
+  const quotedKey = JSON.stringify(Buffer.from(outcome.result).toString());
+  const message = `the condition on key ${quotedKey} does not hold, so nothing was changed`;
   reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
 }
 
@@ -185,16 +188,16 @@ function parseUpdate(fields: ChangeFields, fieldPrefix: string, nowMs: number): 
     throw badRequest(`${fieldPrefix}if_match must be an ETag returned for this key`);
   return {
     key: parseKeyFields(fields, fieldPrefix),
-    mutation: parseChange(fields, fieldPrefix, nowMs),
+    mutation: parseMutation(fields, fieldPrefix, nowMs),
     ttlMs: fields.ttl,
     hasCondition: mustBeAbsent || dots !== undefined,
-    isMet: (current) =>
+    meetsCondition: (current) =>
       (!mustBeAbsent || current === undefined) &&
       (dots === undefined || (current !== undefined && dots.some(current.isVersion))),
   };
 }
 
-function parseChange(fields: ChangeFields, fieldPrefix: string, nowMs: number): Mutation {
+function parseMutation(fields: ChangeFields, fieldPrefix: string, nowMs: number): Mutation {
   const { value, value_base64: encoded, delete: isDelete, content_type: contentType, ttl } = fields;
   const { expires_at: expiresAt } = fields;
   if ([value, encoded, isDelete].filter((field) => field !== undefined).length > 1)

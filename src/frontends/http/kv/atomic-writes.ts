@@ -15,7 +15,7 @@ import type { UpdateOutcome, Decision, CurrentValue } from '../../../replica/req
 import { executeOperation, type NodeAccess, type Operation } from '../../operations/execute-operation.ts';
 import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
 import { quorumFailureDetails } from '../connection/error-reply.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { versionHeaders, type ReplicaCounts } from './key-headers.ts';
 import type { KeyRequestOptions } from './request-options.ts';
 import { fits64Bits, tryParseInt64, type Int64 } from '../../values/int64.ts';
@@ -37,7 +37,7 @@ export type AtomicWrite = Partial<Precondition> & {
   );
 
 interface WriteResult {
-  readonly isMet: boolean;
+  readonly isConditionMet: boolean;
   readonly exists: boolean;
   /** The result of an addition, as text. */
   readonly sum?: string;
@@ -77,17 +77,17 @@ export function checkAtomicOptions({
   context,
   writtenAs: originalVersion,
 }: PutRequest): void {
-  const isQuorum = r !== undefined || w !== undefined || quorumMode === 'sloppy';
-  if (!isQuorum && context === undefined && originalVersion === undefined) return;
+  const hasQuorumOption = r !== undefined || w !== undefined || quorumMode === 'sloppy';
+  if (!hasQuorumOption && context === undefined && originalVersion === undefined) return;
   const header = context === undefined ? 'X-Unless-Newer-Than' : 'X-Causal-Context';
-  const subject = isQuorum ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
+  const subject = hasQuorumOption ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
   throw badRequest(
     `${subject} not allowed in an atomic update, which always uses a majority quorum and the key's latest version`,
   );
 }
 
 /** The client of an atomic update. */
-export type UpdateClient = Pick<KeyExchange, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
+export type UpdateClient = Pick<KeyRequestContext, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
 
 /** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
 export async function runAtomicUpdate<Result>(
@@ -125,14 +125,15 @@ export function singleKeyOperation<Result>(
 /** Runs an atomic update and sends the reply. */
 export async function writeAtomically(
   store: NodeAccess,
-  reply: KeyExchange,
+  reply: KeyRequestContext,
   write: AtomicWrite,
 ): Promise<void> {
   const operation = singleKeyOperation(write.request, (current, time) => decideWrite(write, current, time));
   const outcome = await runAtomicUpdate(store, reply, { ...operation, retryOf: write.retryOf });
   if (outcome?.kind === 'done') {
     const { result, dot } = outcome;
-    if (!result.isMet) return sendConflict(reply, result.exists ? dot : undefined, outcome, result.reason);
+    if (!result.isConditionMet)
+      return sendConditionFailed(reply, result.exists ? dot : undefined, outcome, result.reason);
     const headers = versionHeaders(dot, outcome);
     return result.sum === undefined ? reply.send(204, headers) : sendNumber(reply, result.sum, headers);
   }
@@ -140,8 +141,8 @@ export async function writeAtomically(
   const { attempt, stored } = outcome;
   if (write.kind !== 'add')
     return reply.send(204, ['ETag', formatEntityTag(reportedVersion(attempt, stored, write))]);
-  const version = stored === undefined ? [] : ['ETag', formatEntityTag(stored.dot)];
-  sendNumber(reply, String((stored && tryParseInt64(stored.value)) ?? 0), version);
+  const etagHeaders = stored === undefined ? [] : ['ETag', formatEntityTag(stored.dot)];
+  sendNumber(reply, String((stored && tryParseInt64(stored.value)) ?? 0), etagHeaders);
 }
 
 function decideWrite(
@@ -149,8 +150,8 @@ function decideWrite(
   current: CurrentValue | undefined,
   time: TimeBounds,
 ): Decision<WriteResult> {
-  const result = { isMet: write.isMet?.(current) ?? true, exists: current !== undefined };
-  if (!result.isMet) return { mutation: { kind: 'keep' }, result };
+  const result = { isConditionMet: write.isMet?.(current) ?? true, exists: current !== undefined };
+  if (!result.isConditionMet) return { mutation: { kind: 'keep' }, result };
   if (write.kind === 'delete') return { mutation: { kind: 'delete' }, result };
   const { value, contentType, ttlMs } = write.request;
   const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
@@ -158,7 +159,7 @@ function decideWrite(
   const sum = computeSum(current, write.amount);
   if (write.minimum !== undefined && BigInt(sum) < BigInt(write.minimum)) {
     const reason = `adding ${write.amount} would leave ${sum}, which is below the minimum ${write.minimum}`;
-    return { mutation: { kind: 'keep' }, result: { ...result, isMet: false, reason } };
+    return { mutation: { kind: 'keep' }, result: { ...result, isConditionMet: false, reason } };
   }
   const metadata = current ?? { contentType: numberContentType, expiresAtMs };
   return {
@@ -198,7 +199,7 @@ function reportedVersion(
   return isStoredValue ? attempt : { ...attempt, counter: attempt.counter - 1 };
 }
 
-function sendNumber(reply: KeyExchange, text: string, headers: readonly OutgoingHttpHeader[]): void {
+function sendNumber(reply: KeyRequestContext, text: string, headers: readonly OutgoingHttpHeader[]): void {
   const bodyHeaders = [
     'Content-Type',
     numberContentType,
@@ -210,8 +211,8 @@ function sendNumber(reply: KeyExchange, text: string, headers: readonly Outgoing
   reply.send(200, [...headers, ...bodyHeaders], text);
 }
 
-export function sendConflict(
-  reply: KeyExchange,
+export function sendConditionFailed(
+  reply: KeyRequestContext,
   dot: Dot | undefined,
   replicas: ReplicaCounts,
   reason = `the key has ${dot === undefined ? 'no value' : `version ${formatDot(dot)}`}`,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import type { Refusal } from '../../../replica/requests/api/write-validation.ts';
 import type { ErrorReply } from '../connection/error-reply.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { withCrossRegionAck } from './cross-region-exchange.ts';
 
 /** The reply to a locally stored write, depending on whether it reaches the other region. */
@@ -15,7 +15,7 @@ async function replyAfter(problem: Refusal | undefined, query = 'regions=2'): Pr
     send: (status, headers) => tell([status, headers]),
     sendError: ({ code, details }: ErrorReply, headers) => tell([code, details, headers]),
     refuse: tell,
-  } as Partial<KeyExchange> as KeyExchange;
+  } as Partial<KeyRequestContext> as KeyRequestContext;
   const regions = { here: 'eu', home: 'eu', others: [] };
   const node = { waitForRemoteRegion: () => Promise.resolve(problem), members: { regions: { regions } } };
   const reply = withCrossRegionAck(exchange, { path: '/kv/cart', query }, node as never);

@@ -4,16 +4,16 @@ import type { OutgoingHttpHeader } from 'node:http';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { toRefusal } from '../../../replica/requests/api/write-validation.ts';
 import { refuseNotApplied } from '../connection/error-reply.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
 import { DelegatingExchange } from './delegating-exchange.ts';
 
 /** Wraps the exchange if the write has `?regions=2`. If there is no other region, refuses the write and returns undefined. */
 export function withCrossRegionAck(
-  exchange: KeyExchange,
+  exchange: KeyRequestContext,
   { path, query }: RequestTarget,
   node: Pick<NodeApi, 'waitForRemoteRegion' | 'members'>,
-): KeyExchange | undefined {
+): KeyRequestContext | undefined {
   const { method } = exchange;
   const key =
     method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && tryParseKeyPath(path);
@@ -26,13 +26,13 @@ export function withCrossRegionAck(
     return undefined;
   }
   const sendWhenReplicated = async (
-    ...[status, headers, body]: Parameters<KeyExchange['send']>
+    ...[status, headers, body]: Parameters<KeyRequestContext['send']>
   ): Promise<void> => {
-    const problem = await node.waitForRemoteRegion({ key }).catch(toRefusal);
-    if (problem === undefined) return exchange.send(status, headers, body);
-    const message = `the write is stored in this region, but may not have reached the other region: ${problem.message}`;
+    const refusal = await node.waitForRemoteRegion({ key }).catch(toRefusal);
+    if (refusal === undefined) return exchange.send(status, headers, body);
+    const message = `the write is stored in this region, but may not have reached the other region: ${refusal.message}`;
     exchange.sendError(
-      { code: problem.code, message, details: { outcome: 'unknown' } },
+      { code: refusal.code, message, details: { outcome: 'unknown' } },
       pickVersionHeaders(headers),
     );
   };

@@ -1,21 +1,21 @@
-/** A wrapper for a `KeyExchange` that overrides some members and delegates the rest. */
+/** A wrapper for a `KeyRequestContext` that overrides some members and delegates the rest. */
 
-import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
+import type { BodyLimits, FrontendLoad, IncomingBody, KeyRequestContext } from './key-request-context.ts';
 
-type Overrides = Partial<Pick<KeyExchange, 'span' | 'bufferedBody' | 'send' | 'sendError' | 'refuse'>>;
+type Overrides = Partial<Pick<KeyRequestContext, 'span' | 'bufferedBody' | 'send' | 'sendError' | 'refuse'>>;
 
-export class DelegatingExchange implements KeyExchange {
-  readonly span: KeyExchange['span'];
-  readonly method: KeyExchange['method'];
-  readonly requestHeaders: KeyExchange['requestHeaders'];
-  readonly bufferedBody: KeyExchange['bufferedBody'];
+export class DelegatingExchange implements KeyRequestContext {
+  readonly span: KeyRequestContext['span'];
+  readonly method: KeyRequestContext['method'];
+  readonly requestHeaders: KeyRequestContext['requestHeaders'];
+  readonly bufferedBody: KeyRequestContext['bufferedBody'];
   readonly remoteAddress: string;
-  readonly send: KeyExchange['send'];
-  readonly sendError: KeyExchange['sendError'];
-  readonly refuse: KeyExchange['refuse'];
-  readonly #exchange: KeyExchange;
+  readonly send: KeyRequestContext['send'];
+  readonly sendError: KeyRequestContext['sendError'];
+  readonly refuse: KeyRequestContext['refuse'];
+  readonly #exchange: KeyRequestContext;
 
-  constructor(exchange: KeyExchange, overrides: Overrides) {
+  constructor(exchange: KeyRequestContext, overrides: Overrides) {
     this.#exchange = exchange;
     this.span = overrides.span ?? exchange.span;
     this.method = exchange.method;
@@ -39,7 +39,7 @@ export class DelegatingExchange implements KeyExchange {
     return this.#exchange.receiveBody(load, limits);
   }
 
-  get reservation(): KeyExchange['reservation'] {
+  get reservation(): KeyRequestContext['reservation'] {
     return this.#exchange.reservation;
   }
 }

@@ -11,7 +11,7 @@
 import { compareDots, formatDot, parseDot, type Dot } from '../../../core/record/dot.ts';
 
 /** Matches one tag in a comma-separated list. The tag may be weak or strong, and the quotes are optional because people omit them. */
-const listMember = /[ \t]*(?:W\/)?(?:"([^"]*)"[ \t]*|([^ \t",][^",]*)?)(?:,|$)/iy;
+const tagPattern = /[ \t]*(?:W\/)?(?:"([^"]*)"[ \t]*|([^ \t",][^",]*)?)(?:,|$)/iy;
 const codingSuffix = /--?(?:gzip|x-gzip|br|zstd|deflate|compress|bzip2)$/;
 
 /** Formats a version id as a quoted entity tag, e.g. `"1764000000000-0-n1.k3f9xa"`. */
@@ -49,9 +49,9 @@ export function matchesVersion(header: string, dot: Dot): boolean {
 /** The text between the quotes of each tag in a list; undefined when the header is not a list of tags. */
 function splitEntityTags(header: string): readonly string[] | undefined {
   const tags: string[] = [];
-  listMember.lastIndex = 0;
-  while (listMember.lastIndex < header.length) {
-    const match = listMember.exec(header);
+  tagPattern.lastIndex = 0;
+  while (tagPattern.lastIndex < header.length) {
+    const match = tagPattern.exec(header);
     if (match === null) return undefined;
     const text = match[1] ?? match[2]?.trimEnd();
     // Empty list members are ignored (RFC 9110, §5.6.1.2).

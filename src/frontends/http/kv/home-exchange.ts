@@ -18,9 +18,9 @@ import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.
 import { waitUntilVisible, type WrittenKey } from '../../forwarding/read-your-writes.ts';
 import { parseLatestEntityTag } from './entity-tag.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from '../connection/error-reply.ts';
-import type { BodyBudget, IncomingBody, KeyExchange } from './key-exchange.ts';
+import type { BodyBudget, IncomingBody, KeyRequestContext } from './key-request-context.ts';
 import { hasBody, parseDeadlineMs } from './key-headers.ts';
-import { handleWrite } from './key-replies.ts';
+import { receiveAndWrite } from './key-replies.ts';
 import { tryParseKeyPath, parseKeyPath, type RequestTarget } from './key-path.ts';
 
 export const httpService = 'http';
@@ -49,12 +49,12 @@ interface Failure {
   readonly further: readonly OutgoingHttpHeader[];
 }
 
-export type RelayedExchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
+export type ForwardableRequest = Pick<KeyRequestContext, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
 
 /** The region to forward a request to; undefined if the request is served locally. */
 export function findForwardRegion(
   node: NodeApi,
-  { method }: Pick<KeyExchange, 'method'>,
+  { method }: Pick<KeyRequestContext, 'method'>,
   { path, query }: RequestTarget,
 ): string | undefined {
   if (!node.members.regions.home.isRemote) return undefined;
@@ -67,10 +67,10 @@ export function findForwardRegion(
 /** Forwards a `/kv` request to the home region. Never rejects. */
 export function forwardKeyRequest(
   store: NodeAccess & BodyBudget,
-  reply: KeyExchange,
+  reply: KeyRequestContext,
   home: HomeTarget,
 ): Promise<void> {
-  return handleWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
+  return receiveAndWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
     const change = { key: parseKeyPath(home.target.path), isDeleted: reply.method === 'DELETE' };
     return forwardToHome(store, reply, { ...home, changes: [change], body });
   });
@@ -89,7 +89,7 @@ interface HomeRequest extends HomeTarget {
 /** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
 export async function forwardToHome(
   { node, after }: NodeAccess,
-  reply: RelayedExchange,
+  reply: ForwardableRequest,
   { region, target, changes, body }: HomeRequest,
 ): Promise<void> {
   const { key } = changes[0] ?? { key: noBody };
@@ -104,11 +104,11 @@ export async function forwardToHome(
     const changedKeys = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
     await waitUntilVisible({ node, after }, changedKeys);
   }
-  relayAnswer(reply, result);
+  relayReply(reply, result);
 }
 
 export function encodeRequest(
-  { method = '', requestHeaders }: RelayedExchange,
+  { method = '', requestHeaders }: ForwardableRequest,
   target: RequestTarget,
   body: Uint8Array,
 ): Uint8Array {
@@ -120,7 +120,7 @@ export function encodeRequest(
 }
 
 /** Sends the client the reply to its forwarded request. Throws if the reply is malformed. */
-export function relayAnswer(reply: RelayedExchange, result: ForwardAnswer): void {
+export function relayReply(reply: ForwardableRequest, result: ForwardAnswer): void {
   switch (result.kind) {
     case 'answered': {
       const { header: replyHead, parts } = decodeForwarded<ReplyHead>(result.content);
@@ -147,7 +147,7 @@ export function relayAnswer(reply: RelayedExchange, result: ForwardAnswer): void
 export function serveForwardedRequests(
   node: NodeApi,
   budget: ReplyBudget,
-  handle: (exchange: KeyExchange, target: RequestTarget) => void,
+  handle: (exchange: KeyRequestContext, target: RequestTarget) => void,
 ): void {
   const serve: ForwardService = (content, client) => {
     const { header, parts } = decodeForwarded<RequestHead>(content);
@@ -163,7 +163,7 @@ export function serveForwardedRequests(
 }
 
 /** A request forwarded from another region or worker. Neither its body nor its reply is streamed. */
-class ForwardedExchange implements KeyExchange {
+class ForwardedExchange implements KeyRequestContext {
   readonly method: string;
   readonly requestHeaders: IncomingHttpHeaders;
   readonly bufferedBody: Uint8Array;

@@ -32,13 +32,18 @@ import type {
   ReadOutcome,
   WriteOutcome,
 } from '../../../replica/requests/api/request-outcomes.ts';
-import { parsePrecondition, checkAtomicOptions, sendConflict, writeAtomically } from './atomic-writes.ts';
+import {
+  parsePrecondition,
+  checkAtomicOptions,
+  sendConditionFailed,
+  writeAtomically,
+} from './atomic-writes.ts';
 import { parseEntityTags, matchesVersion } from './entity-tag.ts';
 import { DelegatingExchange } from './delegating-exchange.ts';
 import { toErrorReply } from '../connection/error-reply.ts';
 import { findForwardRegion, forwardKeyRequest } from './home-exchange.ts';
 import { parseOriginalVersion, writeUnlessNewer } from './write-unless-newer.ts';
-import type { BodyBudget, KeyExchange } from './key-exchange.ts';
+import type { BodyBudget, KeyRequestContext } from './key-request-context.ts';
 import { parseKeyPath, type RequestTarget } from './key-path.ts';
 import {
   parseCausalContext,
@@ -48,9 +53,9 @@ import {
   replicaHeaders,
   versionHeaders,
 } from './key-headers.ts';
-import { handleWrite, refuseWrite, sendNoValue, sendValue, sendWriteOutcome } from './key-replies.ts';
+import { receiveAndWrite, refuseWrite, sendNoValue, sendValue, sendWriteOutcome } from './key-replies.ts';
 import { parseRangeStart, RangeHandler } from './range-handler.ts';
-import { retainIfUnreserved, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
+import { keepIfSmall, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
 import { withCrossRegionAck } from './cross-region-exchange.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import type { BatchedRead, BatchedWrite } from '../../operations/request-batcher.ts';
@@ -58,7 +63,7 @@ import { parseRequestOptions, type KeyRequestOptions } from './request-options.t
 import { SiblingHandler } from './sibling-handler.ts';
 import { isRawValueRequest, createRestoreWriter } from './stored-siblings.ts';
 import { withTracing } from './traced-exchange.ts';
-import { findWorkerForRequest, sendToWorker } from './worker-exchange.ts';
+import { findWorkerForRequest, tryForwardToWorker } from './worker-exchange.ts';
 
 export interface KeyHandlerOptions extends NodeAccess, BodyBudget {
   /** Collects trace spans of requests. Tracing is off by default. */
@@ -85,27 +90,33 @@ export class KeyHandler {
     this.#node = options.node;
     this.#replicationFactor = options.node.ring().quorum.n;
     this.#ranges = new RangeHandler(options);
-    const readSingleValue = (reply: KeyExchange, target: RequestTarget): void => this.#get(reply, target);
+    const readSingleValue = (reply: KeyRequestContext, target: RequestTarget): void =>
+      this.#get(reply, target);
     this.#siblings = new SiblingHandler({ ...options, readSingleValue, replicas: this.#replicationFactor });
   }
 
   /** Serves a `/kv` request, or forwards it to the key's home region or to another worker. Never throws or rejects. */
-  handle(exchange: KeyExchange, target: RequestTarget): void {
+  handle(exchange: KeyRequestContext, target: RequestTarget): void {
     const region = findForwardRegion(this.#node, exchange, target);
     if (region !== undefined) return void forwardKeyRequest(this.#options, exchange, { region, target });
     const worker = findWorkerForRequest(this.#node, exchange, target);
     if (worker === undefined) return this.handleLocally(exchange, target);
-    void handleWrite(exchange, hasBody(exchange.requestHeaders) ? this.#options : undefined, async (body) => {
-      if (!(await sendToWorker(this.#options, exchange, { worker, target, body })))
-        this.handleLocally(new DelegatingExchange(exchange, { bufferedBody: body }), target);
-    });
+    void receiveAndWrite(
+      exchange,
+      hasBody(exchange.requestHeaders) ? this.#options : undefined,
+      async (body) => {
+        if (!(await tryForwardToWorker(this.#options, exchange, { worker, target, body })))
+          this.handleLocally(new DelegatingExchange(exchange, { bufferedBody: body }), target);
+      },
+    );
   }
 
   /** Serves a request on this worker. A forwarded request is never forwarded again. */
-  handleLocally(exchange: KeyExchange, target: RequestTarget): void {
+  handleLocally(exchange: KeyRequestContext, target: RequestTarget): void {
     const { tracing } = this.#options;
-    const traced = tracing === undefined ? exchange : withTracing(exchange, tracing);
-    const reply = target.query === '' ? traced : withCrossRegionAck(traced, target, this.#node);
+    const tracedExchange = tracing === undefined ? exchange : withTracing(exchange, tracing);
+    const reply =
+      target.query === '' ? tracedExchange : withCrossRegionAck(tracedExchange, target, this.#node);
     if (reply === undefined || this.#siblings.tryHandle(reply, target)) return;
     switch (reply.method) {
       case 'GET':
@@ -125,7 +136,7 @@ export class KeyHandler {
     }
   }
 
-  #get(reply: KeyExchange, target: RequestTarget): void {
+  #get(reply: KeyRequestContext, target: RequestTarget): void {
     try {
       const request = this.#parseRequest(reply, target);
       const waitMs = parseWaitMs(reply.requestHeaders);
@@ -138,12 +149,12 @@ export class KeyHandler {
     }
   }
 
-  async #longPoll(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
+  async #longPoll(reply: KeyRequestContext, request: PutRequest, waitMs: number): Promise<void> {
     const { 'if-none-match': ifNoneMatch } = reply.requestHeaders;
     const poll = async (): Promise<PollResult<ReadOutcome | undefined>> => {
       const outcome = await runMeteredRead(
         reply.reservation,
-        (memory) => read(this.#options, request, memory),
+        (memory) => readKey(this.#options, request, memory),
         request.timeoutMs,
       );
       switch (outcome.kind) {
@@ -151,11 +162,11 @@ export class KeyHandler {
           const { version } = outcome;
           const hasChanged = ifNoneMatch === undefined || !matchesEntityTags(outcome, ifNoneMatch);
           const { dot, tombstone, expiresAtMs, checksum } = version;
-          const retained = hasChanged ? outcome : retainIfUnreserved(reply, outcome);
+          const retainedOutcome = hasChanged ? outcome : keepIfSmall(reply, outcome);
           return {
-            outcome: retained,
+            outcome: retainedOutcome,
             hasChanged,
-            version: retained ? version : { dot, tombstone, expiresAtMs, checksum },
+            version: retainedOutcome ? version : { dot, tombstone, expiresAtMs, checksum },
             expiresAtMs,
           };
         }
@@ -174,12 +185,12 @@ export class KeyHandler {
   }
 
   /** Replies with a range of a large collection, or with the whole value of any other key. */
-  async #getRange(reply: KeyExchange, request: PutRequest, firstItem: number): Promise<void> {
+  async #getRange(reply: KeyRequestContext, request: PutRequest, firstItem: number): Promise<void> {
     const { key } = request;
     const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
     try {
       const sendRange = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
-        const outcome = this.#ranges.findCached(reply, key) ?? (await read(this.#options, request, meter));
+        const outcome = this.#ranges.findCached(reply, key) ?? (await readKey(this.#options, request, meter));
         const isRanged = outcome.kind === 'found' && outcome.version.isTree === true;
         if (!isRanged || (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch))) return outcome;
         if (ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch)) return outcome;
@@ -193,11 +204,11 @@ export class KeyHandler {
     }
   }
 
-  #write(reply: KeyExchange, target: RequestTarget): void {
+  #write(reply: KeyRequestContext, target: RequestTarget): void {
     try {
       const request = this.#parseRequest(reply, target);
       const { method, requestHeaders: headers } = reply;
-      if (method === 'POST') return this.#add(reply, request);
+      if (method === 'POST') return this.#post(reply, request);
       const kind = method === 'DELETE' ? 'delete' : 'put';
       checkWriteHeaders(headers);
       const contentType = kind === 'put' ? parseContentType(headers) : undefined;
@@ -209,7 +220,7 @@ export class KeyHandler {
         request.value = this.#validateValue(body, contentType);
         return this.#options.batcher.write(new BatchedKeyRequest(this.#options, reply, request));
       }
-      void handleWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
+      void receiveAndWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
         if (kind === 'put') request.value = this.#validateValue(value, contentType);
         if (precondition !== undefined)
           return await writeAtomically(this.#options, reply, { kind, request, ...precondition });
@@ -221,7 +232,7 @@ export class KeyHandler {
           isDelete: kind === 'delete',
         });
         if (outcome.kind === 'same') reply.send(204, versionHeaders(outcome.dot, outcome));
-        else if (outcome.kind === 'newer') sendConflict(reply, outcome.dot, outcome);
+        else if (outcome.kind === 'newer') sendConditionFailed(reply, outcome.dot, outcome);
         else sendWriteOutcome(reply, outcome);
       });
     } catch (error) {
@@ -239,14 +250,14 @@ export class KeyHandler {
   }
 
   /** Increments a number, or appends items to a collection. Throws for an invalid request. */
-  #add(
-    reply: KeyExchange,
+  #post(
+    reply: KeyRequestContext,
     { add, least: minimum, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
   ): void {
     const { requestHeaders: headers } = reply;
     if (headers['content-range'] !== undefined) {
       const contentType = parseContentType(headers);
-      return void handleWrite(reply, this.#options, (value) =>
+      return void receiveAndWrite(reply, this.#options, (value) =>
         this.#ranges.append(reply, {
           ...request,
           value: this.#validateValue(value, contentType),
@@ -259,12 +270,12 @@ export class KeyHandler {
       throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
     checkAtomicOptions(request);
     const write = { kind: 'add', request, amount: add, minimum, ...parsePrecondition(headers) } as const;
-    void handleWrite(reply, undefined, () => writeAtomically(this.#options, reply, write));
+    void receiveAndWrite(reply, undefined, () => writeAtomically(this.#options, reply, write));
   }
 
   /** Parses the key and options of a request. `value` is left empty; only a PUT needs it, and sets it later. */
   #parseRequest(
-    reply: KeyExchange,
+    reply: KeyRequestContext,
     target: RequestTarget,
   ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
     const request: Mutable<PutRequest> = { key: parseKeyPath(target.path), value: noValue, client: reply };
@@ -290,7 +301,7 @@ class BatchedKeyRequest implements BatchedRead, BatchedWrite {
   readonly keyStart = 0;
   readonly keyLength: number;
   readonly token: Token;
-  readonly client: KeyExchange;
+  readonly client: KeyRequestContext;
   readonly span: Span | undefined;
   readonly options: PutRequest;
   readonly value: Uint8Array;
@@ -301,7 +312,7 @@ class BatchedKeyRequest implements BatchedRead, BatchedWrite {
   #hasOutcome = false;
   #meter: ReadMeter | undefined;
 
-  constructor(store: NodeAccess, reply: KeyExchange, request: PutRequest) {
+  constructor(store: NodeAccess, reply: KeyRequestContext, request: PutRequest) {
     this.#store = store;
     this.options = request;
     this.source = request.key;
@@ -350,7 +361,11 @@ class BatchedKeyRequest implements BatchedRead, BatchedWrite {
 }
 
 /** Reads a key, and reserves memory for its value. One write may wake thousands of long polls, so the reads are batched. */
-async function read({ batcher }: NodeAccess, request: PutRequest, memory: ReadMeter): Promise<ReadOutcome> {
+async function readKey(
+  { batcher }: NodeAccess,
+  request: PutRequest,
+  memory: ReadMeter,
+): Promise<ReadOutcome> {
   const outcome = await batcher.get({ ...request, memory });
   if (outcome.kind === 'found' && outcome.version.isTree !== true)
     memory.reserveOrThrow(outcome.version.value.length);
@@ -363,13 +378,13 @@ async function read({ batcher }: NodeAccess, request: PutRequest, memory: ReadMe
  */
 async function sendFullValue(
   store: NodeAccess,
-  reply: KeyExchange,
+  reply: KeyRequestContext,
   request: PutRequest,
   firstOutcome: ReadOutcome | undefined,
 ): Promise<void> {
   const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
   const attempt = async (meter: ReadMeter): Promise<FullRead> => {
-    const outcome = firstOutcome ?? (await read(store, request, meter));
+    const outcome = firstOutcome ?? (await readKey(store, request, meter));
     firstOutcome = undefined;
     if (outcome.kind === 'found' && ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch))
       return outcome;
@@ -383,7 +398,7 @@ function isSmallRawValue(version: Version): boolean {
   return version.value.length <= unreservedBytesMax && version.isTree !== true && !isExpiringHash(version);
 }
 
-function sendRead(reply: KeyExchange, outcome: FullRead): void {
+function sendRead(reply: KeyRequestContext, outcome: FullRead): void {
   if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
   if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.fingerprint?.dot);
   const { record } = outcome;

@@ -19,7 +19,7 @@ export interface RequestTarget {
 const slash = 0x2f;
 const dotSegment = /\/\.\.?(?:\/|$)/;
 const absoluteForm = /^https?:\/\/[^/?#]+/i;
-const prefix = '/kv/';
+const kvPrefix = '/kv/';
 
 /**
  * Splits a request target into path and query. Accepts the absolute form that proxies send (RFC 9112,
@@ -42,13 +42,13 @@ export function parseTarget(url: string): RequestTarget {
 
 /** Whether a path is `/kv` or starts with `/kv/`. */
 export function isKeyPath(path: string): boolean {
-  return path.startsWith(prefix) || path === '/kv';
+  return path.startsWith(kvPrefix) || path === '/kv';
 }
 
 /** The key of a `/kv/` path. Throws `MISSING_KEY`, `KEY_TOO_LARGE` or `BAD_REQUEST`. */
 export function parseKeyPath(path: string): Uint8Array {
-  if (path.length <= prefix.length) throw new StoreError('MISSING_KEY', 'missing key');
-  return checkKeyLength(percentDecode(path.slice(prefix.length)));
+  if (path.length <= kvPrefix.length) throw new StoreError('MISSING_KEY', 'missing key');
+  return checkKeyLength(percentDecode(path.slice(kvPrefix.length)));
 }
 
 /** The key of a path; undefined if the path has no valid key. */

@@ -7,7 +7,7 @@ import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/api/re
 import { chooseRepresentation, toResponseValue, type ReadValue } from '../../values/json-value.ts';
 import { formatEntityTag, matchesVersion } from './entity-tag.ts';
 import { toErrorReply, refuseNotApplied, quorumFailureDetails } from '../connection/error-reply.ts';
-import type { BodyBudget, IncomingBody, KeyExchange } from './key-exchange.ts';
+import type { BodyBudget, IncomingBody, KeyRequestContext } from './key-request-context.ts';
 import { versionHeaders } from './key-headers.ts';
 
 /** A cache may keep the value, but must revalidate it by `ETag` before each use. */
@@ -33,7 +33,7 @@ function securityHeaders(contentType: string): readonly string[] {
 
 /** Replies to a read with the value, or with 304 if the client already has this version. Appends to `headers`. */
 export function sendValue(
-  reply: KeyExchange,
+  reply: KeyRequestContext,
   version: Pick<Version, 'dot' | 'expiresAtMs'> & ReadValue,
   headers: OutgoingHttpHeader[],
   matchesTags: (tags: string) => boolean = (tags) => matchesVersion(tags, version.dot),
@@ -67,7 +67,7 @@ export function storedTypeHeader(contentType: string, isJson: boolean): string |
 
 /** Replies to a read that found no value or did not reach its quorum. */
 export function sendNoValue(
-  reply: KeyExchange,
+  reply: KeyRequestContext,
   outcome: Omit<MissingOutcome, 'fingerprint'> | UnavailableOutcome,
   tombstoneDot?: Dot,
 ): void {
@@ -81,7 +81,7 @@ type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>
 const notFound = { code: 'NOT_FOUND', message: 'not found' } as const;
 
 export function sendWriteOutcome(
-  reply: KeyExchange,
+  reply: KeyRequestContext,
   outcome: WriteOutcome,
   extraHeaders?: readonly OutgoingHttpHeader[],
 ): void {
@@ -103,7 +103,7 @@ export function sendWriteOutcome(
 }
 
 /** Replies to a write that threw `error`. `isSubmitted` means that the write was already passed to the node, so its outcome is unknown. */
-export function refuseWrite(reply: KeyExchange, error: unknown, isSubmitted: boolean): void {
+export function refuseWrite(reply: KeyRequestContext, error: unknown, isSubmitted: boolean): void {
   const errorReply = toErrorReply(error);
   if (isSubmitted && errorReply.code !== 'BAD_REQUEST')
     reply.refuse({ ...errorReply, details: { outcome: 'unknown' } });
@@ -116,17 +116,17 @@ const noBody = new Uint8Array(0);
  * Receives the request body, then calls `write`, which applies the write and replies. Never rejects. `budget` is the memory budget for
  * bodies, or undefined if no body is expected.
  */
-export async function handleWrite(
-  reply: KeyExchange,
+export async function receiveAndWrite(
+  reply: KeyRequestContext,
   budget: BodyBudget | undefined,
   write: (body: Uint8Array) => Promise<void>,
 ): Promise<void> {
-  let incoming: IncomingBody | undefined;
+  let incomingBody: IncomingBody | undefined;
   let isSubmitted = false;
   try {
     if (budget !== undefined && reply.bufferedBody === undefined)
-      incoming = reply.receiveBody(budget.load, budget.bodyLimits);
-    const body = incoming === undefined ? (reply.bufferedBody ?? noBody) : await incoming.read();
+      incomingBody = reply.receiveBody(budget.load, budget.bodyLimits);
+    const body = incomingBody === undefined ? (reply.bufferedBody ?? noBody) : await incomingBody.read();
     // The client disconnected before sending the whole body, so nothing is written.
     if (body === undefined) return;
     isSubmitted = true;
@@ -134,6 +134,6 @@ export async function handleWrite(
   } catch (error) {
     refuseWrite(reply, error, isSubmitted);
   } finally {
-    incoming?.release();
+    incomingBody?.release();
   }
 }

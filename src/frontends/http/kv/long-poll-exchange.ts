@@ -4,21 +4,21 @@
  */
 
 import type { Access } from '../../access/access.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
 import { parseWaitMs } from './long-poll.ts';
 import { DelegatingExchange } from './delegating-exchange.ts';
 
 /** Wraps the exchange to add the check. Returns it unchanged if the request is not a long poll or has no user. */
 export function withPermissionRecheck(
-  exchange: KeyExchange,
+  exchange: KeyRequestContext,
   { path }: RequestTarget,
   access: Pick<Access, 'users'>,
-): KeyExchange {
+): KeyRequestContext {
   const { user } = exchange;
   if (user === undefined || parseWaitMs(exchange.requestHeaders) === 0) return exchange;
   const key = tryParseKeyPath(path);
-  const send: KeyExchange['send'] = (...args) => {
+  const send: KeyRequestContext['send'] = (...args) => {
     if (key !== undefined && access.users?.findCurrent(user)?.mayRead(key) === true) exchange.send(...args);
     else
       exchange.refuse({

@@ -9,7 +9,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { KeyRequest } from '../../../replica/requests/api/client-request.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { createHeapBudgets } from '../connection/heap-budget.ts';
-import type { FrontendLoad, KeyExchange } from './key-exchange.ts';
+import type { FrontendLoad, KeyRequestContext } from './key-request-context.ts';
 
 const { watchedKeysMax } = createHeapBudgets();
 
@@ -34,8 +34,8 @@ export interface PollResult<Outcome> {
 }
 
 /** A waiting request holds no reply memory, so it keeps a read only if that needed none. Otherwise it reads again after the wait. */
-export function retainIfUnreserved<Outcome>(
-  { reservation }: KeyExchange,
+export function keepIfSmall<Outcome>(
+  { reservation }: KeyRequestContext,
   outcome: Outcome,
 ): Outcome | undefined {
   if (reservation.bytes === 0) return outcome;

@@ -29,9 +29,9 @@ import {
   type CollectionChunk,
 } from '../../values/collection-chunks.ts';
 import { openLargeValue, toStored, openValue } from '../../values/redis-value.ts';
-import { runAtomicUpdate, sendConflict, singleKeyOperation } from './atomic-writes.ts';
+import { runAtomicUpdate, sendConditionFailed, singleKeyOperation } from './atomic-writes.ts';
 import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
 import { pagesUnavailableError } from '../../values/load-full-value.ts';
 
@@ -44,7 +44,7 @@ type AppendResult = 'added' | 'duplicate' | 'mismatch';
 
 /** A chunk of a collection that a client sends to be appended. */
 interface AppendRequest {
-  readonly part: Collection;
+  readonly chunk: Collection;
   readonly itemRange: { readonly start: number; readonly end: number };
   readonly originalVersion: Dot | undefined;
 }
@@ -77,7 +77,7 @@ export class RangeHandler {
   }
 
   /** The cached version that matches `If-Match`, if any. */
-  findCached({ requestHeaders }: KeyExchange, key: Uint8Array): FoundRead | undefined {
+  findCached({ requestHeaders }: KeyRequestContext, key: Uint8Array): FoundRead | undefined {
     const { 'if-match': tag } = requestHeaders;
     const dots = (tag === undefined ? undefined : parseEntityTags(tag)) ?? [];
     return dots
@@ -87,7 +87,7 @@ export class RangeHandler {
 
   /** Sends the part that starts at item `first`. Rejects with `QUORUM_NOT_MET` if its items cannot be fetched. */
   async send(
-    reply: KeyExchange,
+    reply: KeyRequestContext,
     key: Uint8Array,
     { found, first, meter }: { found: FoundRead; first: number; meter: ReadMeter },
   ): Promise<void> {
@@ -128,17 +128,17 @@ export class RangeHandler {
   }
 
   /** Appends the items in the body to the collection. */
-  async append(reply: KeyExchange, request: PutRequest): Promise<void> {
+  async append(reply: KeyRequestContext, request: PutRequest): Promise<void> {
     const { value, contentType = '', writtenAs: originalVersion } = request;
     const itemRange = parseContentRange(reply.requestHeaders);
-    const part = decodeCollection({ value, contentType });
-    if (part === undefined || part.size !== itemRange.end - itemRange.start) {
+    const chunk = decodeCollection({ value, contentType });
+    if (chunk === undefined || chunk.size !== itemRange.end - itemRange.start) {
       throw badRequest(
         'the body must contain exactly the items given in Content-Range, in the format that a range GET returns',
       );
     }
     const operation = singleKeyOperation(request, (current) =>
-      this.#decideAppend(current, { part, itemRange, originalVersion }),
+      this.#decideAppend(current, { chunk, itemRange, originalVersion }),
     );
     const outcome = await runAtomicUpdate(this.#store, reply, operation);
     if (outcome?.kind !== 'done') return;
@@ -146,7 +146,7 @@ export class RangeHandler {
     // A client that retries after a lost reply gets 204 without an `ETag`.
     if (result !== 'mismatch')
       return reply.send(204, versionHeaders(result === 'added' ? dot : undefined, outcome));
-    sendConflict(
+    sendConditionFailed(
       reply,
       dot,
       outcome,
@@ -156,21 +156,21 @@ export class RangeHandler {
 
   #decideAppend(
     current: CurrentValue | undefined,
-    { part, itemRange, originalVersion }: AppendRequest,
+    { chunk, itemRange, originalVersion }: AppendRequest,
   ): Decision<AppendResult> {
     const mismatch = { mutation: { kind: 'keep' }, result: 'mismatch' } as const;
     if (current === undefined) return mismatch;
-    const [{ dot }, expiresAtMs] = [current, expiryAfterChunk(current.expiresAtMs, part)];
+    const [{ dot }, expiresAtMs] = [current, expiryAfterChunk(current.expiresAtMs, chunk)];
     const value = openValue(current);
-    if (value.kind !== part.kind) return mismatch;
-    const isSameOrigin =
+    if (value.kind !== chunk.kind) return mismatch;
+    const isSameSource =
       originalVersion === undefined ||
       (current.isImportedFrom?.(originalVersion) ?? compareWriteTimes(dot, originalVersion) === 0);
     const { size } = value;
-    if (!isSameOrigin || size < itemRange.start) return mismatch;
+    if (!isSameSource || size < itemRange.start) return mismatch;
     if (size >= itemRange.end) return { ...mismatch, result: 'duplicate' };
     if (size > itemRange.start) return mismatch;
-    const stored = toStored(appendChunk(value, part), this.#store.node.treeThresholdBytes);
+    const stored = toStored(appendChunk(value, chunk), this.#store.node.treeThresholdBytes);
     const writeTime = originalVersion && originalWriteTime(originalVersion);
     const mutation: Mutation =
       'value' in stored

@@ -53,11 +53,11 @@ export class ReplyRecorder {
         this.#describe(request, durationMs),
       );
     } else if (durationMs > this.#recentRequests.slowerThanMs && !isLongPoll(request)) {
-      const finished = this.#describe(request, durationMs);
+      const slowRequest = this.#describe(request, durationMs);
       // `NOT_FOUND` is a normal read result, so it is not recorded as a failure.
-      const isDone = failure === undefined || failure.code === 'NOT_FOUND';
-      if (finished.keys.length > 0)
-        this.#recentRequests.recordSlow(finished, isDone ? undefined : toFailure(request, failure));
+      const isSuccess = failure === undefined || failure.code === 'NOT_FOUND';
+      if (slowRequest.keys.length > 0)
+        this.#recentRequests.recordSlow(slowRequest, isSuccess ? undefined : toFailure(request, failure));
     }
   }
 
@@ -133,7 +133,7 @@ function isLongPoll({ requestHeaders }: RecordableRequest): boolean {
 }
 
 function parseKeyFromUrl(url: string): Uint8Array | undefined {
-  const query = url.indexOf('?');
-  const path = query < 0 ? url : url.slice(0, query);
+  const queryStart = url.indexOf('?');
+  const path = queryStart < 0 ? url : url.slice(0, queryStart);
   return isKeyPath(path) ? tryParseKeyPath(path) : undefined;
 }

@@ -34,7 +34,7 @@ export interface KeyRequestOptions {
 }
 
 /** A parameter whose value is a number. */
-interface Parameter {
+interface NumericParameter {
   readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'ttlMs' | 'add' | 'least'>;
   readonly max: number;
   readonly unit: string;
@@ -74,7 +74,7 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
     }
     if (name === 'add' || name === 'least') {
       if (options[name] !== undefined) throw duplicateParameter(name);
-      options[name] = parseWholeNumber(name, value);
+      options[name] = parseInt64Option(name, value);
       continue;
     }
     if (name === 'read') {
@@ -92,9 +92,9 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
       options.quorumMode = parseMode(value);
       continue;
     }
-    const parameter = describeParameter(name, replicas);
+    const parameter = numericParameter(name, replicas);
     if (options[parameter.field] !== undefined) throw duplicateParameter(parameter.exclusiveNames ?? name);
-    const number = parseInteger(name, value, parameter);
+    const number = parseInRange(name, value, parameter);
     if (parameter.field !== 'expiresAtMs') options[parameter.field] = number;
     else options.expiresAtMs = name === 'ttl' ? wallNow() + number : validateExpiry(number, wallNow());
     if (name === 'ttl') options.ttlMs = number;
@@ -117,7 +117,7 @@ function allowedParameters(method: string | undefined): readonly string[] {
 
 const exclusiveNames = 'ttl" or "expires_at';
 
-function describeParameter(name: string, replicas: number): Parameter {
+function numericParameter(name: string, replicas: number): NumericParameter {
   switch (name) {
     case 'r':
       return { field: 'r', max: replicas, unit: 'replicas' };
@@ -148,7 +148,7 @@ function parseMode(text: string): NodeConfig['quorumMode'] {
   );
 }
 
-function parseWholeNumber(name: string, text: string): Int64 {
+function parseInt64Option(name: string, text: string): Int64 {
   const value = tryParseInt64(Buffer.from(text));
   if (value !== undefined) return value;
   throw badRequest(
@@ -161,7 +161,7 @@ function duplicateParameter(name: string): StoreError {
   return badRequest(`query parameter "${name}" is given twice`);
 }
 
-function parseInteger(name: string, text: string, parameter: Parameter): number {
+function parseInRange(name: string, text: string, parameter: NumericParameter): number {
   const value = /^\d{1,15}$/.test(text) ? Number(text) : 0;
   if (value < 1 || value > parameter.max) {
     throw badRequest(

@@ -22,11 +22,11 @@ import { toResponseValue } from '../../values/json-value.ts';
 import { formatEntityTag, matchesVersion } from './entity-tag.ts';
 import { toErrorReply, acceptQuality } from '../connection/error-reply.ts';
 import { encodeBase64, tryDecodeUtf8 } from '../../values/json-key.ts';
-import type { BodyBudget, KeyExchange } from './key-exchange.ts';
+import type { BodyBudget, KeyRequestContext } from './key-request-context.ts';
 import { checkWriteHeaders, parseContentType, replicaHeaders } from './key-headers.ts';
 import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
 import {
-  handleWrite,
+  receiveAndWrite,
   noCacheHeaders,
   defaultContentType,
   refuseWrite,
@@ -35,13 +35,13 @@ import {
   sendWriteOutcome,
   storedTypeHeader,
 } from './key-replies.ts';
-import { retainIfUnreserved, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
+import { keepIfSmall, longPoll, parseWaitMs, type PollResult } from './long-poll.ts';
 import { isRawValueRequest } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
 export interface SiblingHandlerOptions extends NodeAccess, BodyBudget {
   /** Serves a read through the normal path for keys without siblings. */
-  readonly readSingleValue: (reply: KeyExchange, target: RequestTarget) => void;
+  readonly readSingleValue: (reply: KeyRequestContext, target: RequestTarget) => void;
   /** The replication factor N. */
   readonly replicas: number;
 }
@@ -63,7 +63,7 @@ export class SiblingHandler {
   }
 
   /** Handles the request and returns true if siblings are enabled for its key. Otherwise returns false. */
-  tryHandle(reply: KeyExchange, target: RequestTarget): boolean {
+  tryHandle(reply: KeyRequestContext, target: RequestTarget): boolean {
     const { path, query } = target;
     if (this.#options.node.siblings.keys.prefixes.length === 0) return false;
     const key = tryParseKeyPath(path);
@@ -84,7 +84,7 @@ export class SiblingHandler {
     }
   }
 
-  async #get(reply: KeyExchange, key: Uint8Array, target: RequestTarget): Promise<void> {
+  async #get(reply: KeyRequestContext, key: Uint8Array, target: RequestTarget): Promise<void> {
     try {
       const options = this.#parseOptions(reply, target.query);
       const request = { ...options, key, client: reply };
@@ -97,7 +97,7 @@ export class SiblingHandler {
   }
 
   /** Reads the siblings, with memory for their reply. Several siblings are copied into it, as text or base64. */
-  #read({ reservation }: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome> {
+  #read({ reservation }: KeyRequestContext, request: KeyRequest): Promise<SiblingsOutcome> {
     const read = async (memory: ReadMeter): Promise<SiblingsOutcome> => {
       const outcome = await this.#options.node.siblings.read({ ...request, memory });
       const siblings = outcome.kind === 'found' ? outcome.siblings : [];
@@ -110,7 +110,7 @@ export class SiblingHandler {
   }
 
   /** For a long poll, waits for a change. Resolves to the last read, or to undefined if the key must be read now. */
-  async #waitForChange(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome | undefined> {
+  async #waitForChange(reply: KeyRequestContext, request: KeyRequest): Promise<SiblingsOutcome | undefined> {
     const { node, load } = this.#options;
     const waitMs = parseWaitMs(reply.requestHeaders);
     if (waitMs === 0) return undefined;
@@ -125,7 +125,7 @@ export class SiblingHandler {
       // Return a large collection immediately: `#get` passes it to `readSingleValue`, which runs its own long poll.
       const hasChanged = !isNotModified || others.length > 0 || outcome.isLarge;
       return {
-        outcome: hasChanged ? outcome : retainIfUnreserved(reply, outcome),
+        outcome: hasChanged ? outcome : keepIfSmall(reply, outcome),
         hasChanged,
         expiresAtMs: first?.expiresAtMs,
       };
@@ -133,7 +133,7 @@ export class SiblingHandler {
     return await longPoll(node, request, { waitMs, load, poll });
   }
 
-  #write(reply: KeyExchange, key: Uint8Array, query: string): void {
+  #write(reply: KeyRequestContext, key: Uint8Array, query: string): void {
     const { siblings } = this.#options.node;
     const { method, requestHeaders: headers } = reply;
     try {
@@ -146,7 +146,7 @@ export class SiblingHandler {
       };
       const isPut = method === 'PUT';
       const contentType = (isPut ? parseContentType(headers) : undefined) ?? '';
-      void handleWrite(reply, isPut ? this.#options : undefined, async (value) => {
+      void receiveAndWrite(reply, isPut ? this.#options : undefined, async (value) => {
         const outcome = await (isPut
           ? siblings.write({ ...request, value, contentType })
           : siblings.delete(request));
@@ -157,7 +157,7 @@ export class SiblingHandler {
     }
   }
 
-  #parseOptions({ method }: KeyExchange, query: string): Omit<KeyRequestOptions, 'add'> {
+  #parseOptions({ method }: KeyRequestContext, query: string): Omit<KeyRequestOptions, 'add'> {
     const { replicas, wallNow } = this.#options;
     return parseRequestOptions(query, { replicas, method, wallNow });
   }
@@ -184,7 +184,7 @@ function contextHeader(context: string | undefined): readonly OutgoingHttpHeader
   return context === undefined ? [] : ['X-Causal-Context', context];
 }
 
-function sendRead(reply: KeyExchange, outcome: SiblingsOutcome): void {
+function sendRead(reply: KeyRequestContext, outcome: SiblingsOutcome): void {
   if (outcome.kind !== 'found') return sendNoValue(reply, outcome);
   const headers = replicaHeaders(outcome);
   const { siblings } = outcome;
@@ -202,7 +202,11 @@ function sendRead(reply: KeyExchange, outcome: SiblingsOutcome): void {
 }
 
 /** Replies with all siblings (status 300), in the format that the client prefers. */
-function sendSiblings(reply: KeyExchange, { siblings }: FoundSiblings, headers: OutgoingHttpHeader[]): void {
+function sendSiblings(
+  reply: KeyRequestContext,
+  { siblings }: FoundSiblings,
+  headers: OutgoingHttpHeader[],
+): void {
   const { accept = '' } = reply.requestHeaders;
   const multipartQuality = acceptQuality(accept, ['multipart/mixed', 'multipart/*']);
   const isMultipart = multipartQuality > acceptQuality(accept, ['application/json', 'application/*']);

@@ -15,10 +15,10 @@ import { joinStates } from '../../../core/siblings/sibling-state.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { RestoreWriter } from './write-unless-newer.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 
 /** Whether a request reads or restores the raw stored value. This applies to any key, with or without siblings. */
-export function isRawValueRequest({ method, requestHeaders }: KeyExchange): boolean {
+export function isRawValueRequest({ method, requestHeaders }: KeyRequestContext): boolean {
   const { accept, 'x-unless-newer-than': unlessNewerThan } = requestHeaders;
   return method === 'GET' || method === 'HEAD'
     ? accept?.includes(siblingsContentType) === true
@@ -40,7 +40,7 @@ export function createRestoreWriter(node: NodeApi, { key, value, contentType }: 
       ? { isAlreadyMerged: (stored) => isAlreadyMerged(stored, value) }
       : {}),
     put: (request) => {
-      if (contentType === siblingsContentType) return node.put(withContext(request));
+      if (contentType === siblingsContentType) return node.put(withSiblingContext(request));
       // Store a single value as a sibling. Otherwise the next write through this node would overwrite it, even if that write's client had
       // never read it.
       const { context: _context, writtenAs: _originalVersion, ...write } = request;
@@ -83,7 +83,7 @@ function createSingleValueWriter(node: NodeApi): RestoreWriter {
  * Sets the request's context to the latest timestamp in the siblings' causal context. The node then refuses the write if that timestamp is
  * in the future, where it would hide later writes.
  */
-function withContext(request: PutRequest): PutRequest {
+function withSiblingContext(request: PutRequest): PutRequest {
   const latest = latestTimestamp(decodeSiblings(request.value)?.causalContext ?? new Map());
   if (latest === undefined) throw badRequest(`the body is not a valid ${siblingsContentType} value`);
   return { ...request, context: { ...latest, actor: '' } };

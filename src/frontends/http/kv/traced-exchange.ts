@@ -2,11 +2,11 @@
 
 import type { Tracing } from '../../../ports/tracing.ts';
 import { httpStatusOf } from '../connection/error-reply.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { DelegatingExchange } from './delegating-exchange.ts';
 
 /** Starts a span, and wraps the exchange so that the span ends when the reply is sent. */
-export function withTracing(exchange: KeyExchange, tracing: Tracing): KeyExchange {
+export function withTracing(exchange: KeyRequestContext, tracing: Tracing): KeyRequestContext {
   const { method = '', requestHeaders } = exchange;
   const { traceparent } = requestHeaders;
   // Keys may be sensitive, so the span never includes the key.
@@ -17,7 +17,7 @@ export function withTracing(exchange: KeyExchange, tracing: Tracing): KeyExchang
   });
   if (span === undefined) return exchange;
   const traceError =
-    (send: 'sendError' | 'refuse'): KeyExchange['refuse'] =>
+    (send: 'sendError' | 'refuse'): KeyRequestContext['refuse'] =>
     (error, extraHeaders) => {
       exchange[send](error, extraHeaders);
       const { code, message } = error;
@@ -26,7 +26,7 @@ export function withTracing(exchange: KeyExchange, tracing: Tracing): KeyExchang
       const problem = status < 500 ? undefined : `${code}: ${message}`;
       span.end({ fields: { 'http.response.status_code': status, 'error.type': code }, problem });
     };
-  const send: KeyExchange['send'] = (status, headers, body) => {
+  const send: KeyRequestContext['send'] = (status, headers, body) => {
     exchange.send(status, headers, body);
     span.end({ fields: { 'http.response.status_code': status } });
   };

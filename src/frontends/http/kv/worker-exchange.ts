@@ -5,14 +5,14 @@ import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
-import { encodeRequest, httpService, relayAnswer, type RelayedExchange } from './home-exchange.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import { encodeRequest, httpService, relayReply, type ForwardableRequest } from './home-exchange.ts';
+import type { KeyRequestContext } from './key-request-context.ts';
 import { tryParseKeyPath, type RequestTarget } from './key-path.ts';
 
 /** The worker to forward a `/kv` request to; undefined unless the request is an atomic update that another worker should run. */
 export function findWorkerForRequest(
   node: NodeApi,
-  { method, requestHeaders: headers }: KeyExchange,
+  { method, requestHeaders: headers }: KeyRequestContext,
   { path }: RequestTarget,
 ): NodeId | undefined {
   if (node.workers === undefined || (method !== 'POST' && method !== 'PUT' && method !== 'DELETE'))
@@ -32,17 +32,17 @@ export function findWorkerForKeys(
   keys: readonly Uint8Array[],
   requestBytes: number,
 ): NodeId | undefined {
-  const [record, ...others] = keys.map((key) => node.groupOf(key) ?? key);
-  if (record === undefined || !(requestBytes <= clientLimits.forwardedBytesMax)) return undefined;
-  return others.every((other) => Buffer.compare(record, other) === 0)
-    ? node.workers?.workerFor(record)
+  const [recordKey, ...others] = keys.map((key) => node.groupOf(key) ?? key);
+  if (recordKey === undefined || !(requestBytes <= clientLimits.forwardedBytesMax)) return undefined;
+  return others.every((other) => Buffer.compare(recordKey, other) === 0)
+    ? node.workers?.workerFor(recordKey)
     : undefined;
 }
 
 /** Forwards a request and relays the reply. Resolves to false if the worker has declined the request, which must then run here. */
-export async function sendToWorker(
+export async function tryForwardToWorker(
   { node }: NodeAccess,
-  reply: RelayedExchange & Pick<KeyExchange, 'isDisconnected'>,
+  reply: ForwardableRequest & Pick<KeyRequestContext, 'isDisconnected'>,
   {
     worker,
     target,
@@ -57,6 +57,6 @@ export async function sendToWorker(
     updates: 1,
     client: reply,
   });
-  if (answer.kind !== 'declined') relayAnswer(reply, answer);
+  if (answer.kind !== 'declined') relayReply(reply, answer);
   return answer.kind !== 'declined';
 }

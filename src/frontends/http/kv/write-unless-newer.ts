@@ -48,18 +48,18 @@ export function parseOriginalVersion(headers: IncomingHttpHeaders): Dot | undefi
 
 /** Restores a value whose original version was `originalVersion`. */
 export async function writeUnlessNewer(
-  node: RestoreWriter,
+  writer: RestoreWriter,
   request: PutRequest,
   { originalVersion, isDelete }: { readonly originalVersion: Dot; readonly isDelete: boolean },
 ): Promise<RestoreOutcome> {
   const { key, client, timeoutMs } = request;
-  const read = await node.get({ key, client, timeoutMs });
+  const read = await writer.get({ key, client, timeoutMs });
   const { answered, required } = read;
   if (read.kind === 'unavailable') return { kind: 'refused', code: read.code, message: read.message };
   const dot = newestVersionOf(read)?.dot;
   if (dot !== undefined) {
     if (compareDots(dot, originalVersion) === 0) return { kind: 'same', dot, answered, required };
-    const isMerged = read.record && node.isAlreadyMerged?.(read.record);
+    const isMerged = read.record && writer.isAlreadyMerged?.(read.record);
     const order =
       isMerged === undefined
         ? compareWriteTimes(originalDotOf(read) ?? dot, originalVersion)
@@ -72,7 +72,7 @@ export async function writeUnlessNewer(
   }
   if (isDelete && read.kind === 'missing') return { kind: 'same', dot: undefined, answered, required };
   const write = { ...request, writtenAs: originalVersion, context: dot ?? request.context };
-  return isDelete ? node.delete(write) : node.put(write);
+  return isDelete ? writer.delete(write) : writer.put(write);
 }
 
 /**

@@ -11,7 +11,7 @@ import { limits } from '../../../core/limits.ts';
 import type { FloorStatus, NodeApi } from '../../../replica/node-api.ts';
 import type { StoreStatus } from '../../../storage/store.ts';
 import { cachesJson } from '../admin/cache-settings.ts';
-import { scrubJson } from '../admin/maintenance-routes.ts';
+import { scrubStatusJson } from '../admin/maintenance-routes.ts';
 import type { User } from '../../access/users.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { prefersJson } from '../connection/error-reply.ts';
@@ -90,7 +90,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     route('GET /debug/persist', 'monitor', () =>
       json({
         ...persistenceJson(node.storage(), paths),
-        scrub: scrubJson(node.operator.scrubStatus()),
+        scrub: scrubStatusJson(node.operator.scrubStatus()),
         ...cachesJson(node),
       }),
     ),

@@ -23,11 +23,11 @@ export function openApiRoutes(
   routes: () => readonly Route[],
   processStats: (() => Promise<ProcessStats>) | undefined,
 ): readonly Route[] {
-  let cached: Promise<OpenApi> | undefined;
+  let cachedDocument: Promise<OpenApi> | undefined;
   const build = async (): Promise<OpenApi> =>
     buildOpenApi(routes(), (await processStats?.())?.version ?? 'unknown');
   // Cache the document, because it takes tens of milliseconds to build and unauthenticated clients can request it.
-  const getDocument = (): Promise<OpenApi> => (cached ??= build());
+  const getDocument = (): Promise<OpenApi> => (cachedDocument ??= build());
   return [
     route('GET /openapi.json', 'none', async () => json(await getDocument())),
     route('GET /openapi', 'none', async () => renderHtml(await getDocument())),
@@ -104,7 +104,7 @@ function buildOperation(
   { permission, body }: Pick<Route, 'permission'> & { readonly body?: Route['body'] },
 ): Operation {
   const path = name.slice(name.indexOf(' ') + 1);
-  const names = [...path.matchAll(/\{(\w+)\}|\*$/g)].map(([, name = 'words']) => name);
+  const pathParameters = [...path.matchAll(/\{(\w+)\}|\*$/g)].map(([, name = 'words']) => name);
   const { summary, query, headers } = description;
   const content = buildContent(body === undefined || body === 'bytes' ? description.body : body);
   const isOptional =
@@ -119,7 +119,12 @@ function buildOperation(
       ? {}
       : { description: `Requires a user with the --${permission} permission.` }),
     parameters: [
-      ...names.map((item) => ({ name: item, in: 'path', required: true, schema: { type: 'string' } })),
+      ...pathParameters.map((item) => ({
+        name: item,
+        in: 'path',
+        required: true,
+        schema: { type: 'string' },
+      })),
       ...buildParameters('query', query),
       ...buildParameters('header', headers),
     ],
@@ -146,7 +151,8 @@ function buildResponses(
     { ...jsonMediaType, ...textMediaType },
     { ...textMediaType, ...jsonMediaType },
   ];
-  const unavailable = isProbe === true ? withError(buildMediaTypes(response), schema) : jsonFirst;
+  const unavailableContent =
+    isProbe === true ? withErrorSchema(buildMediaTypes(response), schema) : jsonFirst;
   return {
     [status]: { description: 'Success.', ...buildContent(response) },
     ...Object.fromEntries(
@@ -155,7 +161,7 @@ function buildResponses(
         { description, ...buildContent(content) },
       ]),
     ),
-    503: { description: 'The node or its quorum is unavailable.', content: unavailable },
+    503: { description: 'The node or its quorum is unavailable.', content: unavailableContent },
     507: { description: 'A disk is full.', content: jsonFirst },
     default: {
       description: isForRedis
@@ -170,7 +176,7 @@ function buildResponses(
  * Adds the error schema to a health probe's 503 response. A 503 has either the probe's usual body or, if the request was refused, an error
  * body.
  */
-function withError(types: MediaTypes, error: object): MediaTypes {
+function withErrorSchema(types: MediaTypes, error: object): MediaTypes {
   const { 'application/json': jsonMedia } = types;
   const schema = jsonMedia === undefined ? error : { anyOf: [jsonMedia.schema, error] };
   return { ...types, 'application/json': { schema }, 'text/plain': { schema: { type: 'string' } } };

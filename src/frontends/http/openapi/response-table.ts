@@ -62,7 +62,7 @@ const regionsSchema = z.object({
   offer: z.object(offerFields),
 });
 
-const runningJob = z.looseObject(jobSchema.shape);
+const jobProgressSchema = z.looseObject(jobSchema.shape);
 
 export const responseTable = {
   'GET /ready': z.object({ ready: z.boolean(), read: z.boolean(), write: z.boolean(), message: z.string() }),
@@ -103,19 +103,19 @@ export const responseTable = {
       antiEntropySchema.shape.owners.element.extend({ sent_bytes: z.number(), received_bytes: z.number() }),
     ),
   }),
-  'GET /debug/backup': runningJob,
+  'GET /debug/backup': jobProgressSchema,
   'POST /debug/backup': jobSchema,
   'POST /debug/backup/moment': z.object({ is: z.boolean() }),
   'GET /debug/cluster': clusterStatsSchema,
   'GET /debug/figures': statsSchema,
-  'GET /debug/compact': runningJob,
+  'GET /debug/compact': jobProgressSchema,
   'POST /debug/compact': jobSchema,
   'GET /debug/floor': floorSchema,
   'GET /debug/hints': hintsSchema,
   'GET /debug/load': loadSchema,
   'GET /debug/peers': peersSchema,
   'GET /debug/persist': cachesSchema.extend({ keys: z.number(), wal_bytes: z.number() }),
-  'GET /debug/repair': runningJob,
+  'GET /debug/repair': jobProgressSchema,
   'POST /debug/repair': jobSchema,
   'GET /debug/requests': requestsSchema,
   'GET /debug/ring': z.object({
@@ -128,7 +128,7 @@ export const responseTable = {
     /** The replicas and fallback nodes of the key given in the query. */
     key: z.object({ owners: z.array(z.string()), fallbacks: z.array(z.string()) }).optional(),
   }),
-  'GET /debug/scrub': runningJob,
+  'GET /debug/scrub': jobProgressSchema,
   'POST /debug/scrub': jobSchema,
   'GET /debug/why': whySchema,
   'POST /internal/get': z.discriminatedUnion('found', [

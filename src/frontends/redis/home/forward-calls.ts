@@ -232,7 +232,7 @@ async function sendBlocking(
   const { access } = session.server;
   // The home region uses the permissions that were sent with the call. So this node must recheck the call if the permissions change while
   // it is blocked.
-  const unsubscribe = access.onChange(() => {
+  const unsubscribe = access.onUsersChange(() => {
     const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && authorizeCall(session, call);
     if (refusal !== undefined) cancel(() => refusal);

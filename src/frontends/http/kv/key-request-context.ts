@@ -41,7 +41,7 @@ export interface IncomingBody {
   release(): void;
 }
 
-export interface KeyExchange {
+export interface KeyRequestContext {
   /** The authenticated user; undefined if authentication is disabled. */
   user?: User | undefined;
   /** The key's ring token, cached so that it is computed only once. */
