@@ -66,7 +66,7 @@ async function fill(dataDirectory: string): Promise<void> {
     durability: { mode: 'never' },
     checkpointAfterBytes: Infinity,
   });
-  store.setLevel(latestLevel);
+  store.setClusterLevel(latestLevel);
   const [wallMs, bytes] = [Date.now(), Buffer.from(value)];
   for (let from = 0; from < keys; from += 2_000) {
     const records = times(Math.min(2_000, keys - from), (at) => {

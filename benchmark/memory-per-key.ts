@@ -75,7 +75,7 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
     // Skip fsync to save time, since only memory is measured.
     durability: { mode: 'never' },
   });
-  store.setLevel(latestLevel);
+  store.setClusterLevel(latestLevel);
   const encoder = new TextEncoder();
   const value = new Uint8Array(valueBytes).fill(0x61);
   const wallMs = Date.now();

@@ -53,12 +53,12 @@ export class ArrivalLog {
   /** The origin to pass to `record`; 0 if `from` is not a member. The path `change` is recorded as `write`, and `replay` as `handoff`. */
   encodeOrigin(source: ArrivalPath | 'change' | 'replay', from: NodeId): ArrivalOrigin {
     const path = source === 'change' ? 'write' : source === 'replay' ? 'handoff' : source;
-    const member = this.#members.indexOf(from);
-    return member < 0 ? 0 : 1 + arrivalPaths.indexOf(path) * limits.membersMax + member;
+    const memberIndex = this.#members.indexOf(from);
+    return memberIndex < 0 ? 0 : 1 + arrivalPaths.indexOf(path) * limits.membersMax + memberIndex;
   }
 
   /** True if this node fetched the version through anti-entropy, in which case no other node is waiting for an acknowledgement. */
-  isFetched(origin: ArrivalOrigin): boolean {
+  isFromAntiEntropy(origin: ArrivalOrigin): boolean {
     return origin !== 0 && decodePath(origin) === 'anti-entropy';
   }
 

@@ -157,7 +157,7 @@ export class EpochState {
     this.config = config;
     this.placement = placement;
     this.removed = removed;
-    store.setLevel(placement.level);
+    store.setClusterLevel(placement.level);
     store.setExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
     const authority = (this.authority = new PartitionAuthority({
       ...services,

@@ -25,7 +25,7 @@ const noIndexes: ReadonlySet<number> = new Set();
 const largeRecordBytes = 64 * 1024;
 
 export interface ReplicaReadsOptions {
-  readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'cutoffFor'>;
+  readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'evictionCutoffFor'>;
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
@@ -147,7 +147,7 @@ export class ReplicaReads {
     const { store } = this.#options;
     const hint = await store.findHint(keyView(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
-    if (hint !== undefined && hint.wallMs > store.cutoffFor(hint)) return hint;
+    if (hint !== undefined && hint.wallMs > store.evictionCutoffFor(hint)) return hint;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
     markNonAuthoritative(result, position);
     return undefined;

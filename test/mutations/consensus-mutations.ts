@@ -201,7 +201,7 @@ export const consensusMutations: readonly Mutation[] = [
     name: 'quick-changes-of-rows',
     guarantee: 'the shortcut into the index also checks the base of an update',
     file: 'src/storage/index/index-row.ts',
-    find: 'if (isFastAccept && !isBase(index, record, words, slotStart)) return false;',
+    find: 'if (isFastAccept && !holdsBaseVersion(index, record, words, slotStart)) return false;',
     replace: '',
     tests: [contract],
   },

@@ -84,7 +84,7 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'evicted-trees-are-not-fetched',
     guarantee: 'the hint of an evicted collection does not wait for pages that are gone',
     file: 'src/replica/replica.ts',
-    find: 'if (record.wallMs <= this.#store.cutoffFor(record)) return true;',
+    find: 'if (record.wallMs <= this.#store.evictionCutoffFor(record)) return true;',
     replace: '',
     tests: blocking,
   },

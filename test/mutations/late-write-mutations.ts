@@ -113,7 +113,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     guarantee: 'a plain write below the hint of a consensus version is refused',
     file: appender,
     find: "throw new NackError('AGREED', storedHint.dot);",
-    replace: 'this.#operations++;',
+    replace: 'this.#operationCount++;',
     tests: ofReplay,
   },
   {

@@ -39,7 +39,7 @@ export const logTailMutations: readonly Mutation[] = [
     name: 'tail-begins-with-the-header',
     guarantee: 'the in-memory log tail has each entry at its file offset',
     file: 'src/storage/log/log-writer.ts',
-    find: 'append(segment, isFirst ? 0 : offset, chunks)',
+    find: 'append(segment, isFirstBatch ? 0 : offset, chunks)',
     replace: 'append(segment, offset, chunks)',
     tests: ['src/storage/log/log-tail.test.ts'],
   },

@@ -196,7 +196,7 @@ export const repairMutations: readonly Mutation[] = [
     name: 'lost-against-damage-not-acknowledged',
     guarantee: 'a write that loses against an unreadable version is not acknowledged',
     file: 'src/replica/replica.ts',
-    find: 'if (result.isCorrupt === true && !this.arrivals.isFetched(origin)) throw this.#lostToCorruptError();',
+    find: 'if (result.isCorrupt === true && !this.arrivals.isFromAntiEntropy(origin))\n      throw this.#lostToCorruptError();',
     replace: '',
     tests: ['src/replica/replica-corruption.test.ts'],
   },

@@ -28,7 +28,7 @@ export interface BackupSnapshot {
 }
 
 interface RetainedSnapshot extends BackupSnapshot {
-  readonly expiry: NodeJS.Timeout;
+  readonly idleTimer: NodeJS.Timeout;
 }
 
 export class BackupSnapshots {
@@ -69,11 +69,11 @@ export class BackupSnapshots {
     try {
       await copyTo(`${snapshotsFolder}/${name}`);
       const snapshot = { name, folder, files: await listFiles(folder) };
-      const expiry = setTimeout(
+      const idleTimer = setTimeout(
         () => void this.remove(name).catch(() => undefined),
         networkLimits.snapshotIdleMs,
       );
-      this.#snapshots.set(name, { ...snapshot, expiry: expiry.unref() });
+      this.#snapshots.set(name, { ...snapshot, idleTimer: idleTimer.unref() });
       return snapshot;
     } catch (error) {
       await rm(folder, { recursive: true, force: true });
@@ -93,7 +93,7 @@ export class BackupSnapshots {
         'no such file in the backup copy, or the copy expired because it was not being read',
       );
     }
-    snapshot.expiry.refresh();
+    snapshot.idleTimer.refresh();
     const fullPath = join(snapshot.folder, path);
     try {
       await using file = await open(fullPath, 'r');
@@ -108,7 +108,7 @@ export class BackupSnapshots {
   async remove(name: string): Promise<void> {
     const snapshot = this.#snapshots.get(name);
     if (snapshot === undefined) return;
-    clearTimeout(snapshot.expiry);
+    clearTimeout(snapshot.idleTimer);
     this.#snapshots.delete(name);
     await rm(snapshot.folder, { recursive: true, force: true });
   }

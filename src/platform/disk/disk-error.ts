@@ -16,7 +16,7 @@ const codeByOperation: Readonly<Record<DiskOperation, ErrorCode>> = {
   sync: 'DISK_SYNC_FAILED',
 };
 
-const advice: Readonly<Record<string, string>> = {
+const adviceByErrno: Readonly<Record<string, string>> = {
   ENOSPC:
     'free some space on this file system, or delete keys; writes resume automatically once there is space',
   EDQUOT: 'raise the disk quota of this user, or delete keys; writes then resume automatically',
@@ -30,7 +30,7 @@ const advice: Readonly<Record<string, string>> = {
 };
 
 /** Readable descriptions of system errors that need no further advice. */
-const simpleReasons: Readonly<Record<string, string>> = {
+const reasonByErrno: Readonly<Record<string, string>> = {
   ENOENT: 'it does not exist',
   ENOTDIR: 'there is a file where a folder should be',
 };
@@ -53,9 +53,9 @@ export function diskError(operation: DiskOperation, action: string, cause: unkno
 
 function describeCause(errno: string | undefined, cause: unknown): string {
   if (errno === undefined) return `${errorMessageOf(cause)}; check the kernel log for the cause`;
-  const reason = simpleReasons[errno];
+  const reason = reasonByErrno[errno];
   if (reason !== undefined) return `${reason} (${errno})`;
-  return `${errno}; ${advice[errno] ?? 'check the kernel log for the cause'}`;
+  return `${errno}; ${adviceByErrno[errno] ?? 'check the kernel log for the cause'}`;
 }
 
 /** Creates the error for an operation on a closed file. */

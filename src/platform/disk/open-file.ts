@@ -36,7 +36,7 @@ export class OpenFile implements DiskFile {
   readonly #onClose: () => void;
   readonly #writeSome: WriteSome;
   #operationsInFlight = 0;
-  #closing: Promise<void> | undefined;
+  #closePromise: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
   readonly #fsyncTracker = new FsyncTracker();
 
@@ -57,11 +57,11 @@ export class OpenFile implements DiskFile {
   }
 
   async size(): Promise<number> {
-    return (await this.#stats()).size;
+    return (await this.#fstat()).size;
   }
 
   async isShared(): Promise<boolean> {
-    return (await this.#stats()).nlink > 1;
+    return (await this.#fstat()).nlink > 1;
   }
 
   read(target: Uint8Array, position: number): Promise<number> {
@@ -81,7 +81,7 @@ export class OpenFile implements DiskFile {
   }
 
   readSync(target: Uint8Array, position: number): number {
-    if (this.#closing !== undefined) throw closedFileError('read', this.#fullPath);
+    if (this.#closePromise !== undefined) throw closedFileError('read', this.#fullPath);
     let total = 0;
     try {
       while (total < target.length) {
@@ -102,7 +102,7 @@ export class OpenFile implements DiskFile {
     if (!isSmall)
       return this.#runOperation('write', () => writeFully(this.#writeSome, chunks, position), describe);
     // A small write into the page cache takes a few microseconds. Handing it to another thread would take longer.
-    if (this.#closing !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
+    if (this.#closePromise !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
     try {
       const bytesWritten = writeSync(this.#descriptor, singleChunk, 0, singleChunk.length, position);
       if (bytesWritten === singleChunk.length) return done;
@@ -118,7 +118,7 @@ export class OpenFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    if (this.#closing !== undefined) return Promise.reject(closedFileError('sync', this.#fullPath));
+    if (this.#closePromise !== undefined) return Promise.reject(closedFileError('sync', this.#fullPath));
     return this.#fsyncTracker.run((done) => {
       this.#operationsInFlight++;
       fdatasync(this.#descriptor, (cause) => {
@@ -137,8 +137,8 @@ export class OpenFile implements DiskFile {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#closeWhenIdle();
-    return this.#closing;
+    this.#closePromise ??= this.#closeWhenIdle();
+    return this.#closePromise;
   }
 
   async #closeWhenIdle(): Promise<void> {
@@ -155,7 +155,7 @@ export class OpenFile implements DiskFile {
     }
   }
 
-  #stats(): Promise<Stats> {
+  #fstat(): Promise<Stats> {
     const body = (): Promise<Stats> => fromCallback((done) => fstat(this.#descriptor, done));
     return this.#runOperation('read', body, () => `stat ${this.#fullPath}`);
   }
@@ -166,7 +166,7 @@ export class OpenFile implements DiskFile {
     body: () => Promise<Result>,
     describe: () => string,
   ): Promise<Result> {
-    if (this.#closing !== undefined) throw closedFileError(operation, this.#fullPath);
+    if (this.#closePromise !== undefined) throw closedFileError(operation, this.#fullPath);
     this.#operationsInFlight++;
     try {
       return await body();

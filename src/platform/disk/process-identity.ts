@@ -125,10 +125,10 @@ export function parseProcessStat(text: string): ProcessStat | undefined {
   // The command name in the second field may contain spaces and parentheses, so count fields from the last closing parenthesis.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state] = fields;
-  const threads = Number(fields[17]);
+  const threadCount = Number(fields[17]);
   const startTime = fields[19];
   if (state === undefined || startTime === undefined) return undefined;
-  return { startTime, hasExited: (state === 'Z' || state === 'X') && !(threads > 1) };
+  return { startTime, hasExited: (state === 'Z' || state === 'X') && !(threadCount > 1) };
 }
 
 function readText(path: string): string {

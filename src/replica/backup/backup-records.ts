@@ -87,7 +87,10 @@ export class BackupRecords implements AsyncDisposable {
       const batch = await this.#readBatch({ first: startToken, last: range.last });
       const resolved = await Promise.all(
         batch.records.map(async (record) => {
-          const [base, write] = [await this.#resolveIntent(record), batch.writes.get(keyToString(record))];
+          const [base, write] = [
+            await this.#resolveIntent(record),
+            batch.blindWrites.get(keyToString(record)),
+          ];
           return base === undefined && write !== undefined && this.#isEvicted(write)
             ? undefined
             : applyLateWrite(base, write);
@@ -98,7 +101,7 @@ export class BackupRecords implements AsyncDisposable {
       yield resolved
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
-          const write = isGroupRecord(record) ? batch.writes.get(keyToString(record)) : undefined;
+          const write = isGroupRecord(record) ? batch.blindWrites.get(keyToString(record)) : undefined;
           return write === undefined || this.#isEvicted(write) ? [record] : [record, write];
         });
       startToken = batch.next;
@@ -133,7 +136,7 @@ export class BackupRecords implements AsyncDisposable {
      * The latest blind (non-Paxos) write of each key. These writes are tracked separately because they can be hidden: while a write exists
      * only as a hint, Paxos may rewrite an older value under a higher ballot. The older value then looks newer than the write.
      */
-    readonly writes: ReadonlyMap<string, StoredRecord>;
+    readonly blindWrites: ReadonlyMap<string, StoredRecord>;
     readonly next: Token | undefined;
   }> {
     const reads = [
@@ -145,15 +148,15 @@ export class BackupRecords implements AsyncDisposable {
     const batches = await Promise.all(reads);
     const [next] = batches.flatMap((batch) => batch.next ?? []).toSorted(compareTokens);
     const newest = new Map<string, StoredRecord>();
-    const writes = new Map<string, StoredRecord>();
+    const blindWrites = new Map<string, StoredRecord>();
     for (const record of batches.flatMap(({ records }) => records)) {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
       const keyId = keyToString(record);
       const stored = newest.get(keyId);
       newest.set(keyId, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
-      if (!record.isConsensus) writes.set(keyId, mergeRecords(writes.get(keyId) ?? record, record));
+      if (!record.isConsensus) blindWrites.set(keyId, mergeRecords(blindWrites.get(keyId) ?? record, record));
     }
-    return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), writes, next };
+    return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), blindWrites, next };
   }
 
   #isEvicted(record: StoredRecord): boolean {
@@ -192,7 +195,7 @@ export class BackupRecords implements AsyncDisposable {
    */
   async hasPendingDelete(record: StoredRecord, key: Uint8Array): Promise<boolean> {
     const token = this.#partitioner.tokenOf(key);
-    const write = (await this.#readBatch({ first: token, last: token })).writes.get(
+    const write = (await this.#readBatch({ first: token, last: token })).blindWrites.get(
       keyToString(keyBytes(key)),
     );
     const pages = this.#pages.pagesOf(record);

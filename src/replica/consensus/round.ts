@@ -229,7 +229,7 @@ export class Round {
       if (copy?.isConsensus === false && groupKeys.has(key)) return undefined;
       this.#hasIntentCopy ||= copy !== newest;
       if (!this.#blocksPlainWrites(stored.records[index])) (this.#keysNeedingDurablePromise ??= []).push(key);
-      const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
+      const cutoffMs = newest === undefined ? replica.promises.evictionCutoffFor(key) : 0;
       roundRecords = append(roundRecords, this.#toRoundRecord(key, { newest, floorMs: 0, cutoffMs }));
     }
     return roundRecords;

@@ -11,7 +11,7 @@
 import { errorMessageOf } from '../../core/errors.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PartitionFloor } from '../../protocol/anti-entropy-messages.ts';
-import type { FloorResult, Store } from '../../storage/store.ts';
+import type { PurgeResult, Store } from '../../storage/store.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { limits } from '../../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
@@ -22,7 +22,7 @@ import type { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 export async function adoptFloors(
   dependencies: { readonly store: Store; readonly observer: Observer },
   floors: readonly PartitionFloor[],
-): Promise<FloorResult> {
+): Promise<PurgeResult> {
   const { store, observer } = dependencies;
   const raisedFloors = floors.filter(({ partition, floorMs }) => floorMs > store.partitionFloor(partition));
   if (raisedFloors.length === 0) return { dropped: 0, droppedBytes: 0 };

@@ -254,7 +254,8 @@ export class StoreCaches {
     if (key === undefined) return false;
     const label = this.cuts.cacheLabel(keyBytes(key));
     const ordinal = table.actorAt(slot);
-    if (label !== actors.cacheAt(ordinal)) table.setActor(slot, actors.intern(actors.at(ordinal), label));
+    if (label !== actors.cacheLabelAt(ordinal))
+      table.setActor(slot, actors.intern(actors.at(ordinal), label));
     return true;
   }
 
@@ -399,7 +400,7 @@ export class StoreCaches {
     for (const [partition, table] of replicaSpace.tables.entries()) {
       if (!partitions.has(partition)) continue;
       await this.#slotIterator.visit(table, this.#stop.signal, (slot) => {
-        const cache = actors.cacheAt(table.actorAt(slot));
+        const cache = actors.cacheLabelAt(table.actorAt(slot));
         if (cache !== '' && !table.isTombstoneAt(slot))
           visit(cache, table.wallMsAt(slot), this.#contentBytesAt(table, slot));
         return false;
@@ -410,7 +411,7 @@ export class StoreCaches {
       const table = replicaSpace.table(token);
       const slot = table.find(token);
       if (slot < 0 || !partitions.has(partitionOf(token, replicaSpace.tables.length))) continue;
-      visit(actors.cacheAt(table.actorAt(slot)), table.wallMsAt(slot), bytes);
+      visit(actors.cacheLabelAt(table.actorAt(slot)), table.wallMsAt(slot), bytes);
     }
   }
 

@@ -33,9 +33,9 @@ export class BlockTimes {
     const times = this.#times;
     const index = 2 * Math.floor(slot / blockSlots);
     const wallMs = readWallMs(words, slot * slotWords);
-    const collectableMs = minPurgeFloorMs(words, slot * slotWords);
+    const purgeFloorMs = minPurgeFloorMs(words, slot * slotWords);
     if (wallMs > (times[index] ?? outOfRange())) times[index] = wallMs;
-    if (collectableMs < (times[index + 1] ?? outOfRange())) times[index + 1] = collectableMs;
+    if (purgeFloorMs < (times[index + 1] ?? outOfRange())) times[index + 1] = purgeFloorMs;
   }
 
   /** Widens the bounds after the slots from `first` to `last` have each moved by one place, in either direction. */
@@ -71,12 +71,12 @@ export class BlockTimes {
 
   #recompute(words: Uint32Array, block: number): void {
     const end = Math.min(words.length, (block + 1) * blockSlots * slotWords);
-    let [latestMs, collectableMs] = [0, Infinity];
+    let [latestMs, purgeFloorMs] = [0, Infinity];
     for (let slotStart = block * blockSlots * slotWords; slotStart < end; slotStart += slotWords) {
       latestMs = Math.max(latestMs, readWallMs(words, slotStart));
-      collectableMs = Math.min(collectableMs, minPurgeFloorMs(words, slotStart));
+      purgeFloorMs = Math.min(purgeFloorMs, minPurgeFloorMs(words, slotStart));
     }
     this.#times[2 * block] = latestMs;
-    this.#times[2 * block + 1] = collectableMs;
+    this.#times[2 * block + 1] = purgeFloorMs;
   }
 }

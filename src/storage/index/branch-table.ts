@@ -39,7 +39,7 @@ const noName: Uint8Array = new Uint8Array(0);
 class Branch {
   readonly ordinal: number;
   name = noName;
-  slots = 0;
+  slotCount = 0;
   /** `values` is the number of slots that are not tombstones. `persistentValues` is how many of those have no expiry. */
   values = 0;
   persistentValues = 0;
@@ -50,7 +50,7 @@ class Branch {
     this.ordinal = ordinal;
   }
 
-  hasKeys(nowMs: number): boolean {
+  hasLiveKeys(nowMs: number): boolean {
     return this.persistentValues > 0 || (this.values > 0 && this.latestExpiryMs > nowMs);
   }
 }
@@ -69,7 +69,7 @@ export class BranchTable implements SlotListener {
 
   /** Number of slots whose branch is unknown. */
   get unknownSlots(): number {
-    return this.#getOrCreate(unknownBranch).slots;
+    return this.#getOrCreate(unknownBranch).slotCount;
   }
 
   /** The names in the dictionary, in the order of their ordinals. */
@@ -109,7 +109,7 @@ export class BranchTable implements SlotListener {
 
   add(words: Uint32Array, slotStart: number): void {
     const branch = this.#getOrCreate(readBranch(words, slotStart));
-    if (branch.slots++ === 0) this.#unused.delete(branch);
+    if (branch.slotCount++ === 0) this.#unused.delete(branch);
     if (isTombstoneSlot(words[slotStart + 7] ?? outOfRange())) return;
     const expiresAtMs = readExpiry(words, slotStart);
     branch.values++;
@@ -119,7 +119,7 @@ export class BranchTable implements SlotListener {
 
   remove(words: Uint32Array, slotStart: number): void {
     const branch = this.#getOrCreate(readBranch(words, slotStart));
-    if (--branch.slots === 0 && branch.name !== noName) this.#unused.add(branch);
+    if (--branch.slotCount === 0 && branch.name !== noName) this.#unused.add(branch);
     if (isTombstoneSlot(words[slotStart + 7] ?? outOfRange())) return;
     if (readExpiry(words, slotStart) === 0) branch.persistentValues--;
     if (--branch.values === branch.persistentValues) branch.latestExpiryMs = 0;
@@ -127,10 +127,13 @@ export class BranchTable implements SlotListener {
 
   /** The branches that have unexpired keys at `nowMs`. */
   list(nowMs: number): BranchList {
-    const namedBranches = this.#byOrdinal.slice(firstNamedOrdinal).filter((branch) => branch.hasKeys(nowMs));
+    const namedBranches = this.#byOrdinal
+      .slice(firstNamedOrdinal)
+      .filter((branch) => branch.hasLiveKeys(nowMs));
     return {
       branches: namedBranches.map(({ name, values }) => ({ name, keys: values })),
-      isComplete: !this.#overflowBranch.hasKeys(nowMs) && !this.#getOrCreate(unknownBranch).hasKeys(nowMs),
+      isComplete:
+        !this.#overflowBranch.hasLiveKeys(nowMs) && !this.#getOrCreate(unknownBranch).hasLiveKeys(nowMs),
     };
   }
 
@@ -185,7 +188,7 @@ export class BranchTable implements SlotListener {
     const hash = hashPrefix(keyBytes(name), name.length);
     branch.name = name;
     this.#byHash.set(hash, [...(this.#byHash.get(hash) ?? []), branch]);
-    if (branch.slots === 0) this.#unused.add(branch);
+    if (branch.slotCount === 0) this.#unused.add(branch);
   }
 }
 

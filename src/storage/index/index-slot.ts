@@ -213,7 +213,7 @@ function precedes(words: Uint32Array, slotStart: number, high: number, low: numb
 }
 
 /** Whether the version in `stored` at `storedStart` is intact, and older than the version in `other` at `slotStart`. */
-export function isEarlierSlot(
+export function isIntactAndOlder(
   stored: Uint32Array,
   storedStart: number,
   other: Uint32Array,
@@ -310,13 +310,13 @@ export function findMatchingSlot(
   { branches, expiringFromMs }: SlotFilter,
 ): number {
   const end = Math.min(to * slotWords, words.length);
-  const selectedFlags = expiringFromMs === undefined ? 0 : tombstoneFlag | expiresFlag;
+  const expiringFlags = expiringFromMs === undefined ? 0 : tombstoneFlag | expiresFlag;
   const fromMs = expiringFromMs ?? 0;
   for (let slotStart = from * slotWords; slotStart < end; slotStart += slotWords) {
     const flags = words[slotStart + 7] ?? outOfRange();
     // Avoids a conditional jump on whether the slot is occupied, which no CPU can predict.
     const isSelected =
-      ((branches[readBranch(words, slotStart)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
+      ((branches[readBranch(words, slotStart)] ?? 0) & (flags >>> 31)) | (flags & expiringFlags);
     if (isSelected !== 0 && readWallMs(words, slotStart) >= fromMs) return slotStart / slotWords;
   }
   return -1;
@@ -365,7 +365,7 @@ export interface SlotRange {
  * Adds intact versions to the Merkle hash `hash`, from position `slotStart` to the token `range.last`. Versions later than `range.upToMs` are
  * skipped. If the budget runs out, stops at the next token boundary and returns that position. Otherwise returns -1.
  */
-export function addSlotRange(
+export function hashSlotRange(
   words: Uint32Array,
   slotStart: number,
   hash: RunningHash,

@@ -158,6 +158,6 @@ export class KeyCache {
 }
 
 /** Packs the actor (from word 5 of an index slot) and the key length into one word. The result is never 0, since no key is empty. */
-function packActorAndLength(locationWord: number, keyLength: number): number {
-  return ((locationWord << 16) | keyLength) >>> 0;
+function packActorAndLength(ordinals: number, keyLength: number): number {
+  return ((ordinals << 16) | keyLength) >>> 0;
 }

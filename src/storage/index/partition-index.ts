@@ -25,7 +25,7 @@ import type { Token } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash, subtractHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
 import { blockSlots, BlockTimes } from './block-times.ts';
 import {
-  addSlotRange,
+  hashSlotRange,
   consensusFlag,
   areSlotsSorted,
   readBranch,
@@ -72,7 +72,7 @@ const capacityMin = 4;
 
 const noWords = new Uint32Array(0);
 /** A scratch buffer for encoding an entry before it is copied into a table. */
-const newSlot = new Uint32Array(slotWords);
+const scratchSlot = new Uint32Array(slotWords);
 
 /**
  * One index table. Slot numbers stay valid until the next `insert`, `removeAt` or `loadSorted`. Calls of `replace`, `relocate` and
@@ -81,7 +81,7 @@ const newSlot = new Uint32Array(slotWords);
 export class PartitionIndex {
   readonly #partitionBits: number;
   readonly #listener: SlotListener | undefined;
-  readonly #phase: number;
+  readonly #growthPhase: number;
   #words: Uint32Array = noWords;
   /** The number of home slots, which excludes the overflow slots at the end of the array. */
   #capacity = 0;
@@ -104,7 +104,7 @@ export class PartitionIndex {
   }) {
     assert(options.partitionBits >= 0 && options.partitionBits <= 16, 'partitionBits must be 0 to 16');
     this.#partitionBits = options.partitionBits;
-    this.#phase = options.phase ?? 0;
+    this.#growthPhase = options.phase ?? 0;
     this.#listener = options.listener;
   }
 
@@ -169,8 +169,8 @@ export class PartitionIndex {
 
   /** Inserts an entry after any existing entries with the same token, and returns its slot. */
   insert(entry: SlotEntry): number {
-    writeSlot(newSlot, 0, entry);
-    return this.insertWords(newSlot, 0);
+    writeSlot(scratchSlot, 0, entry);
+    return this.insertWords(scratchSlot, 0);
   }
 
   /** Like `insert`, but takes the encoded slot at `slots[sourceStart]`. */
@@ -202,8 +202,8 @@ export class PartitionIndex {
 
   /** Overwrites a slot. The new entry must have the same token. */
   replace(slot: number, entry: SlotEntry): void {
-    writeSlot(newSlot, 0, entry);
-    this.replaceWords(slot, newSlot, 0);
+    writeSlot(scratchSlot, 0, entry);
+    this.replaceWords(slot, scratchSlot, 0);
   }
 
   /** Like `replace`, but takes the encoded slot at `slots[sourceStart]`. */
@@ -336,9 +336,9 @@ export class PartitionIndex {
     return this.#blocks?.findCollectable(this.#words, from, to, floorMs) ?? from;
   }
 
-  /** Like `addSlotRange`, but with slot numbers instead of word offsets. */
+  /** Like `hashSlotRange`, but with slot numbers instead of word offsets. */
   addRangeTo(hash: RunningHash, slot: number, range: SlotRange): number {
-    const slotStart = addSlotRange(this.#words, slot * slotWords, hash, range);
+    const slotStart = hashSlotRange(this.#words, slot * slotWords, hash, range);
     return slotStart < 0 ? -1 : slotStart / slotWords;
   }
 
@@ -471,7 +471,7 @@ export class PartitionIndex {
 
   /** The smallest capacity in this table's geometric growth sequence that exceeds `homeSlots`. */
   #capacityAbove(homeSlots: number): number {
-    let capacity = capacityMin * (1 + this.#phase * (growthFactor - 1));
+    let capacity = capacityMin * (1 + this.#growthPhase * (growthFactor - 1));
     while (capacity <= homeSlots) capacity *= growthFactor;
     return Math.ceil(capacity);
   }

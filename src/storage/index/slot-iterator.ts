@@ -21,7 +21,7 @@ export class SlotIterator {
   }
 
   /**
-   * Visits the slots of a table, and stops early if `signal` is aborted. `visit` must return whether it removed the slot. `skip` must
+   * Visits the slots of a table, and stops early if `signal` is aborted. `visit` must return whether it removed the slot. `findNext` must
    * return the first slot in [`from`, `to`) that may need a visit, or `to` if there is none. Skipping is much cheaper than visiting each
    * slot.
    */
@@ -29,7 +29,7 @@ export class SlotIterator {
     table: PartitionIndex,
     signal: AbortSignal,
     visit: (slot: number) => boolean,
-    skip?: (from: number, to: number) => number,
+    findNext?: (from: number, to: number) => number,
   ): Promise<void> {
     let slot = table.firstSlot();
     while (slot >= 0 && !signal.aborted) {
@@ -40,7 +40,8 @@ export class SlotIterator {
         slot = table.seek(token);
         continue;
       }
-      const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweepSlotsPerTick)) ?? slot;
+      const next =
+        findNext?.(slot, Math.min(table.slotCount, slot + storageLimits.sweepSlotsPerTick)) ?? slot;
       this.#slotsThisTick += next - slot;
       // Removing a slot shifts the following entries back by one, so the same slot is examined again.
       slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);

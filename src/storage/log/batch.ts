@@ -56,7 +56,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   readonly #checksummedRanges: ChecksummedRange[] = [];
   #externalBytes = 0;
   #count = 0;
-  #arrivals = 0;
+  #arrivalCount = 0;
   #lastArrival: number | undefined;
   /** How many batches of small entries have been queued ahead of this batch since it was created. */
   overtakenCount = 0;
@@ -81,8 +81,8 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /** The number of arrivals in the batch. An arrival is a group of entries that a client or peer sent together. */
-  get arrivals(): number {
-    return this.#arrivals;
+  get arrivalCount(): number {
+    return this.#arrivalCount;
   }
 
   /** Whether the batch is so large that small entries should be written ahead of it. */
@@ -150,7 +150,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   recordArrival(arrival: number): void {
     if (arrival === this.#lastArrival) return;
     this.#lastArrival = arrival;
-    this.#arrivals++;
+    this.#arrivalCount++;
   }
 
   /** Returns the bytes to write, followed by `padding` zeros. The result is valid until another batch reuses the buffer. */
@@ -158,7 +158,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     this.#reserve(padding);
     const buffer = this.#buffer;
     const payloadBytes = this.bytes - batchHeaderBytes;
-    writeBatchHeader(buffer, 0, { batchMark, payloadBytes, entries: this.#count, sequence });
+    writeBatchHeader(buffer, 0, { batchMark, payloadBytes, entryCount: this.#count, sequence });
     const chunks: Uint8Array[] = [];
     let checksum = this.#checksum(buffer, 0, 0, 20);
     let chunkStart = 0;

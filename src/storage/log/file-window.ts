@@ -10,7 +10,7 @@ export class FileWindow {
   readonly file: DiskFile;
   /** Length of the file when reading began. */
   readonly size: number;
-  readonly #readBytes: number;
+  readonly #readBytesMin: number;
   #bytes = new Uint8Array(0);
   #start = 0;
   #filledBytes = 0;
@@ -22,7 +22,7 @@ export class FileWindow {
   constructor(file: DiskFile, size: number, readBytes: number = storageLimits.segmentReadBytes) {
     this.file = file;
     this.size = size;
-    this.#readBytes = readBytes;
+    this.#readBytesMin = readBytes;
   }
 
   /** The buffered bytes: file offset `x` is at index `x - start`. Valid until the next `load`. */
@@ -46,7 +46,7 @@ export class FileWindow {
   /** Loads a range into memory; the caller has checked that it is within the file. */
   async load(offset: number, length: number): Promise<void> {
     if (this.has(offset, length)) return;
-    const targetBytes = Math.min(Math.max(length, this.#readBytes), this.size - offset);
+    const targetBytes = Math.min(Math.max(length, this.#readBytesMin), this.size - offset);
     // Move the bytes that are already buffered to the front, and read only the rest.
     const reusedBytes = offset >= this.#start && offset < this.end ? this.end - offset : 0;
     const reusedStart = offset - this.#start;

@@ -58,10 +58,10 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   readonly #queue: (Batch<Entry, Rows> | (() => Promise<void>))[] = [];
   #queueBytes = 0;
   #isRunning = false;
-  #arrival = 0;
+  #arrivalNumber = 0;
   readonly #slowDisk = new SlowDiskDetector();
   /** The moving average of the duration of a batch write. */
-  #writeMs = 0;
+  #meanWriteMs = 0;
   readonly #drainWaiters: (() => void)[] = [];
 
   constructor(options: GroupCommitOptions<Entry, Rows>) {
@@ -71,7 +71,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   /** Starts a new arrival. All entries that are appended until the next call belong to it. */
   beginArrival(): void {
-    this.#arrival++;
+    this.#arrivalNumber++;
   }
 
   /**
@@ -139,14 +139,14 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #onAppended(batch: Batch<Entry, Rows>, batchOffset: number): void {
-    batch.recordArrival(this.#arrival);
+    batch.recordArrival(this.#arrivalNumber);
     this.#queueBytes += batch.bytes - batchOffset;
     this.#schedule();
   }
 
   /** The current write latency if the disk is slow; otherwise undefined. */
   get slowMs(): number | undefined {
-    return this.#slowDisk.slowMs(this.#options.clock.monotonicNow());
+    return this.#slowDisk.slowWriteMs(this.#options.clock.monotonicNow());
   }
 
   /** The total size of the entries that are not durable yet. */
@@ -242,7 +242,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   #onWritten(batch: Batch<Entry, Rows>, location: BatchLocation): void {
     const durationMs = this.#slowDisk.end(this.#options.clock.monotonicNow());
-    this.#writeMs += (durationMs - this.#writeMs) * latestWriteWeight;
+    this.#meanWriteMs += (durationMs - this.#meanWriteMs) * latestWriteWeight;
     this.durations.add(durationMs);
     try {
       this.#options.onDurable(batch, location);
@@ -266,7 +266,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     this.#queueBytes -= batch.bytes - batchHeaderBytes;
     this.#buffers.release(batch.buffer);
     // Clients that just received a reply may write again in this tick. Waiting lets those writes share the next fsync.
-    const isSlow = this.#options.syncsEachBatch && this.#writeMs >= storageLimits.commitDelayWriteMsMin;
+    const isSlow = this.#options.syncsEachBatch && this.#meanWriteMs >= storageLimits.commitDelayWriteMsMin;
     if (isSlow && this.#hasConcurrentWriters(batch)) {
       this.#options.clock.startTimer(storageLimits.commitDelayMs, () => this.#run());
     } else {
@@ -277,7 +277,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   /** Whether enough clients are writing that more writes are likely to arrive soon. False if two or more batches are already queued. */
   #hasConcurrentWriters(last: Batch<Entry, Rows>): boolean {
     const nextItem = this.#queue[0];
-    const arrivals = last.arrivals + (nextItem instanceof Batch ? nextItem.arrivals : 0);
+    const arrivals = last.arrivalCount + (nextItem instanceof Batch ? nextItem.arrivalCount : 0);
     return this.#queue.length < 2 && arrivals >= storageLimits.commitDelayArrivalsMin;
   }
 }

@@ -14,7 +14,7 @@ async function onFullDisk(): Promise<{ reserve: LogReserve; deleteUntilRefused: 
   const reserve = new LogReserve({ disk, segmentBytesMax });
   await reserve.replenish(logBytes);
   async function deleteUntilRefused(): Promise<void> {
-    while (await reserve.release(100)) {
+    while (await reserve.releaseForDelete(100)) {
       // The delete uses the space that it was lent, and a refused write then tries to restore the reserve.
       disk.capacityBytes = disk.usedBytes;
       assert.equal(await reserve.replenish(logBytes), false);

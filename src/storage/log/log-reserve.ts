@@ -99,7 +99,7 @@ export class LogReserve {
   }
 
   /** Releases at least `bytes` for a delete. Returns false if that would cut into the part that is set aside for compaction. */
-  release(bytes: number): Promise<boolean> {
+  releaseForDelete(bytes: number): Promise<boolean> {
     return this.#withFile(async (file) => {
       const availableBytes = this.#bytes - this.#compactionBytes;
       if (availableBytes < bytes) return false;

@@ -79,7 +79,7 @@ export class LogWriter {
   /** The size of the largest batch that was refused since the disk was last writable. Each failed disk probe halves this number. */
   #refusedBytes = 0;
   #lastSyncWallMs: number | undefined;
-  #cancelSync: CancelTimer | undefined;
+  #cancelSyncTimer: CancelTimer | undefined;
 
   constructor(options: LogWriterOptions) {
     this.#options = options;
@@ -123,12 +123,12 @@ export class LogWriter {
     const batchMark = segment.batchMark;
     assert(batchMark !== undefined, 'the active segment must have a batch mark');
     assert(this.#sequence + batch.count <= logEntriesMax, 'the sequence numbers of this log are used up');
-    const isFirst = segment.end === 0;
-    const offset = isFirst ? segmentHeaderBytes : segment.end;
+    const isFirstBatch = segment.end === 0;
+    const offset = isFirstBatch ? segmentHeaderBytes : segment.end;
     const padding =
       segment.isReused === true ? -(offset + batch.bytes) & (storageLimits.diskPageBytes - 1) : 0;
     const chunks = batch.seal(batchMark, this.#sequence, padding);
-    if (isFirst)
+    if (isFirstBatch)
       chunks.unshift(encodeSegmentHeader(toSegmentHeader(segment, batchMark), this.#options.checksum));
     const pendingZeros = this.#preallocator?.beforeWrite(segment.end, offset + batch.bytes);
     if (pendingZeros !== undefined) await pendingZeros;
@@ -143,14 +143,14 @@ export class LogWriter {
     this.#sequence += batch.count;
     const last = chunks.pop();
     if (last !== undefined) chunks.push(last.subarray(0, last.length - padding));
-    this.#options.tail.append(segment, isFirst ? 0 : offset, chunks);
+    this.#options.tail.append(segment, isFirstBatch ? 0 : offset, chunks);
     return { segment, offset };
   }
 
   /** Retries a refused batch with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
   async #writeWithReserve(batch: Batch, freesSpace: () => boolean, refusal: unknown): Promise<BatchLocation> {
     const canUseReserve = errorCodeOf(refusal) === 'DISK_FULL' && freesSpace();
-    if (canUseReserve && (await this.#options.reserve.release(batch.bytes)))
+    if (canUseReserve && (await this.#options.reserve.releaseForDelete(batch.bytes)))
       return await this.write(batch, freesSpace);
     this.#refusedBytes = Math.max(this.#refusedBytes, batch.bytes);
     throw refusal;
@@ -175,8 +175,8 @@ export class LogWriter {
       return;
     const path = `${logDirectory}/trial.tmp`;
     try {
-      const isReserveFull = !reserve.isInUse || (await reserve.replenish(segments.bytes));
-      if (!isReserveFull) throw new StoreError('DISK_FULL', this.#reason);
+      const isReserveRestored = !reserve.isInUse || (await reserve.replenish(segments.bytes));
+      if (!isReserveRestored) throw new StoreError('DISK_FULL', this.#reason);
       const file = await disk.open(path, 'create');
       try {
         const margin = Math.max(storageLimits.diskMarginFraction * segmentBytesMax, 2 * this.#refusedBytes);
@@ -211,8 +211,8 @@ export class LogWriter {
   }
 
   stop(): void {
-    this.#cancelSync?.();
-    this.#cancelSync = undefined;
+    this.#cancelSyncTimer?.();
+    this.#cancelSyncTimer = undefined;
   }
 
   /**
@@ -327,9 +327,9 @@ export class LogWriter {
    */
   #syncLater(): void {
     const { durability, clock } = this.#options;
-    if (durability.mode !== 'interval' || this.#cancelSync !== undefined) return;
-    this.#cancelSync = clock.startTimer(durability.intervalMs, () => {
-      this.#cancelSync = undefined;
+    if (durability.mode !== 'interval' || this.#cancelSyncTimer !== undefined) return;
+    this.#cancelSyncTimer = clock.startTimer(durability.intervalMs, () => {
+      this.#cancelSyncTimer = undefined;
       // A failed fsync has already changed the state and notified the node.
       this.sync().catch(() => undefined);
     });

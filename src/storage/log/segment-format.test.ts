@@ -58,7 +58,7 @@ describe('segment format', () => {
 
   test('the checksum of a batch covers its header and its payload', () => {
     const bytes = new Uint8Array(batchHeaderBytes + 8).fill(9);
-    const header = { batchMark: 7, payloadBytes: 8, entries: 1, sequence: 2 ** 40 + 5 };
+    const header = { batchMark: 7, payloadBytes: 8, entryCount: 1, sequence: 2 ** 40 + 5 };
     writeBatchHeader(bytes, 0, header);
     const { checksum: _checksum, ...read } = readBatchHeader(bytes, 0);
     assert.deepEqual(read, header);

@@ -70,7 +70,7 @@ export interface SegmentHeader {
 export interface BatchHeader {
   readonly batchMark: number;
   readonly payloadBytes: number;
-  readonly entries: number;
+  readonly entryCount: number;
   readonly sequence: number;
   readonly checksum: number;
 }
@@ -128,7 +128,7 @@ export function writeBatchHeader(
 ): void {
   writeUint32(bytes, offset, header.batchMark);
   writeUint32(bytes, offset + 4, header.payloadBytes);
-  writeUint32(bytes, offset + 8, header.entries);
+  writeUint32(bytes, offset + 8, header.entryCount);
   writeUint48(bytes, offset + 12, header.sequence);
   writeUint16(bytes, offset + 18, 0);
 }
@@ -138,7 +138,7 @@ export function readBatchHeader(bytes: Uint8Array, offset: number): BatchHeader 
   return {
     batchMark: readUint32(bytes, offset),
     payloadBytes: readUint32(bytes, offset + 4),
-    entries: readUint32(bytes, offset + 8),
+    entryCount: readUint32(bytes, offset + 8),
     sequence: readUint48(bytes, offset + 12),
     checksum: readUint32(bytes, offset + 20),
   };

@@ -102,7 +102,7 @@ class SegmentScanner {
         await this.#consumeBatch({ offset: this.#offset, header });
         continue;
       }
-      const next = await this.#find(this.#offset + 1);
+      const next = await this.#findNextBatch(this.#offset + 1);
       if (next === undefined) {
         await this.#handleTail();
         break;
@@ -124,7 +124,7 @@ class SegmentScanner {
   async #consumeBatch(batch: FoundBatch): Promise<void> {
     const { header, offset } = batch;
     if (header.sequence > this.#sequence && !this.#options.hasGaps) {
-      await this.#report(
+      await this.#reportCorruption(
         offset,
         0,
         `${header.sequence - this.#sequence} entries are missing before this offset`,
@@ -141,8 +141,8 @@ class SegmentScanner {
       entryOffset += entry.length;
     }
     this.#offset = offset + batchHeaderBytes + header.payloadBytes;
-    this.#sequence = header.sequence + header.entries;
-    this.#endsWithEmptyBatch = header.entries === 0;
+    this.#sequence = header.sequence + header.entryCount;
+    this.#endsWithEmptyBatch = header.entryCount === 0;
   }
 
   /** Loads the batch at `offset` into the window and returns its header; undefined if no valid batch starts there. */
@@ -169,12 +169,12 @@ class SegmentScanner {
       header.sequence >= this.#sequence &&
       offset + batchHeaderBytes + header.payloadBytes <= this.#window.size &&
       // An entry has at least ten bytes, so the payload size bounds the entry count.
-      header.entries * 10 <= header.payloadBytes
+      header.entryCount * 10 <= header.payloadBytes
     );
   }
 
   /** Finds the first valid batch at or after offset `from`. */
-  async #find(from: number): Promise<FoundBatch | undefined> {
+  async #findNextBatch(from: number): Promise<FoundBatch | undefined> {
     const window = this.#window;
     let offset = from;
     while (offset + batchHeaderBytes <= window.size) {
@@ -244,7 +244,7 @@ class SegmentScanner {
     let isComplete = true;
     while (batchOffset < end) {
       const payloadEnd = this.#corruptBatchEnd(batchOffset, end);
-      await this.#report(
+      await this.#reportCorruption(
         batchOffset,
         Math.min(batchHeaderBytes, end - batchOffset),
         'a batch does not match its checksum',
@@ -257,13 +257,13 @@ class SegmentScanner {
           salvagedCount++;
         } else {
           isComplete = false;
-          await this.#report(entryOffset, entry.length, 'an entry does not match its checksum');
+          await this.#reportCorruption(entryOffset, entry.length, 'an entry does not match its checksum');
         }
         entryOffset += entry.length;
       }
       if (entryOffset < payloadEnd) {
         isComplete = false;
-        await this.#report(
+        await this.#reportCorruption(
           entryOffset,
           payloadEnd - entryOffset,
           'the boundaries of these entries cannot be determined',
@@ -290,7 +290,7 @@ class SegmentScanner {
     return readUint32(bytes, declaredEnd - start) === this.#batchMark ? declaredEnd : end;
   }
 
-  async #report(offset: number, bytes: number, reason: string): Promise<void> {
+  async #reportCorruption(offset: number, bytes: number, reason: string): Promise<void> {
     this.#isCorrupt = true;
     await this.#options.onCorruption({ offset, bytes, reason, isTornTail: false });
   }

@@ -122,12 +122,12 @@ export class Segment implements SegmentName {
     return this.#readers > 0;
   }
 
-  /** Keeps the file open until the matching `release`. */
+  /** Keeps the file open until the matching `unpin`. */
   pin(): void {
     this.#readers++;
   }
 
-  release(): void {
+  unpin(): void {
     this.#readers--;
     this.#closeWhenUnused();
   }
@@ -151,13 +151,13 @@ export function segmentBytesForDisk(diskBytes = Infinity): number {
 }
 
 /** A position in the log. */
-export interface LogPoint {
+export interface SegmentPosition {
   readonly segment: SegmentName;
   readonly offset: number;
 }
 
 /** Whether `point` comes after `other` in the log. */
-export function isLater(point: LogPoint, other: LogPoint): boolean {
+export function isLater(point: SegmentPosition, other: SegmentPosition): boolean {
   const segmentOrder = point.segment.firstId - other.segment.firstId;
   return segmentOrder === 0 ? point.offset > other.offset : segmentOrder > 0;
 }

@@ -16,15 +16,15 @@ function commit(commits: SlowDiskDetector, durationsMs: readonly number[], fromM
 test('a disk is slow after several slow writes in a row, until a write is fast', () => {
   const commits = new SlowDiskDetector();
   let nowMs = commit(commits, [3_000, 20, 900, 900, 900, 900]);
-  assert.equal(commits.slowMs(nowMs), undefined);
+  assert.equal(commits.slowWriteMs(nowMs), undefined);
   nowMs = commit(commits, [1_500], nowMs);
-  assert.equal(commits.slowMs(nowMs), 1_500);
-  assert.equal(commits.slowMs(nowMs + 60_000), undefined, 'nobody has written lately');
-  assert.equal(commits.slowMs(commit(commits, [10], nowMs)), undefined);
+  assert.equal(commits.slowWriteMs(nowMs), 1_500);
+  assert.equal(commits.slowWriteMs(nowMs + 60_000), undefined, 'nobody has written lately');
+  assert.equal(commits.slowWriteMs(commit(commits, [10], nowMs)), undefined);
 });
 
 test('a stuck write marks the disk as slow at once', () => {
   const commits = new SlowDiskDetector();
   commits.begin(0);
-  assert.deepEqual([commits.slowMs(4_999), commits.slowMs(7_000)], [undefined, 7_000]);
+  assert.deepEqual([commits.slowWriteMs(4_999), commits.slowWriteMs(7_000)], [undefined, 7_000]);
 });

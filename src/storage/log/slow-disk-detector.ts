@@ -12,7 +12,7 @@ const resetAfterMs = 60_000;
 
 export class SlowDiskDetector {
   #slowStreak = 0;
-  #latest = { durationMs: 0, endedAtMs: 0 };
+  #lastSlowWrite = { durationMs: 0, endedAtMs: 0 };
   #startedAtMs: number | undefined;
 
   begin(nowMs: number): void {
@@ -24,15 +24,15 @@ export class SlowDiskDetector {
     const durationMs = nowMs - (this.#startedAtMs ?? nowMs);
     this.#startedAtMs = undefined;
     this.#slowStreak = durationMs < slowThresholdMs ? 0 : this.#slowStreak + 1;
-    if (this.#slowStreak > 0) this.#latest = { durationMs, endedAtMs: nowMs };
+    if (this.#slowStreak > 0) this.#lastSlowWrite = { durationMs, endedAtMs: nowMs };
     return durationMs;
   }
 
   /** If the disk is slow, the duration of the stalled write or of the latest slow write; otherwise undefined. */
-  slowMs(nowMs: number): number | undefined {
+  slowWriteMs(nowMs: number): number | undefined {
     const inFlightMs = nowMs - (this.#startedAtMs ?? nowMs);
     if (inFlightMs >= stallThresholdMs) return inFlightMs;
-    const isSlow = this.#slowStreak >= slowStreakMin && nowMs - this.#latest.endedAtMs < resetAfterMs;
-    return isSlow ? this.#latest.durationMs : undefined;
+    const isSlow = this.#slowStreak >= slowStreakMin && nowMs - this.#lastSlowWrite.endedAtMs < resetAfterMs;
+    return isSlow ? this.#lastSlowWrite.durationMs : undefined;
   }
 }

@@ -65,7 +65,7 @@ export class SpareFiles {
       const hasCapacity = this.#paths.length + recycled.length < countMax && !this.#isDisabled;
       const shouldRecycle = hasCapacity && segment.end >= bytesMin && !segment.isBeingRead;
       segment.retire();
-      if (shouldRecycle && (await this.#rename(segment.path))) recycled.push(segment.path + suffix);
+      if (shouldRecycle && (await this.#renameToSpare(segment.path))) recycled.push(segment.path + suffix);
       else await disk.remove(segment.path);
     }
     // The rename must be durable before the file is overwritten. Otherwise, after a power loss, the file could have its old name but the
@@ -82,7 +82,7 @@ export class SpareFiles {
     const { disk, observer } = this.#options;
     for (let spare = this.#paths.shift(); spare !== undefined; spare = this.#paths.shift()) {
       try {
-        if (await this.#prepare(spare, header)) {
+        if (await this.#tryWriteHeader(spare, header)) {
           await disk.rename(spare, path);
           const file = await disk.open(path, 'readwrite');
           observer.count('log.file-reused');
@@ -125,7 +125,7 @@ export class SpareFiles {
    * Renames a segment file to a spare file. Returns false if the rename fails. If it fails because an earlier attempt already renamed the
    * file, the spare file is found at the next startup.
    */
-  async #rename(path: string): Promise<boolean> {
+  async #renameToSpare(path: string): Promise<boolean> {
     try {
       await this.#options.disk.rename(path, path + suffix);
       return true;
@@ -135,7 +135,7 @@ export class SpareFiles {
   }
 
   /** Writes and fsyncs the header. Returns false, without writing, if the file has another hard link, for example from a backup. */
-  async #prepare(path: string, header: Uint8Array): Promise<boolean> {
+  async #tryWriteHeader(path: string, header: Uint8Array): Promise<boolean> {
     const file = await this.#options.disk.open(path, 'readwrite');
     try {
       if (await file.isShared()) return false;

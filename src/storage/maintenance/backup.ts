@@ -9,7 +9,7 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
-import { partitionerMarkerPath, writeMarker } from '../node-files/partitioner-marker.ts';
+import { partitionerMarkerPath, writeSlotsMarker } from '../node-files/partitioner-marker.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -46,9 +46,9 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   const cuts = options.cutoffs.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);
-  if (options.partitioner === 'redis-slots') await writeMarker(disk, `${path}/${partitionerMarkerPath}`);
+  if (options.partitioner === 'redis-slots') await writeSlotsMarker(disk, `${path}/${partitionerMarkerPath}`);
   const linkedSegments = new Set<Segment>();
-  const link = async (sealedSegments: readonly Segment[]): Promise<void> => {
+  const linkSegments = async (sealedSegments: readonly Segment[]): Promise<void> => {
     for (const segment of sealedSegments) {
       if (linkedSegments.has(segment)) continue;
       linkedSegments.add(segment);
@@ -57,14 +57,14 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   };
   let capturedSegments = segments();
   let end = capturedSegments.at(-1)?.end ?? 0;
-  await link(capturedSegments.slice(0, -1));
+  await linkSegments(capturedSegments.slice(0, -1));
   await beforeFinish?.(() => {
     capturedSegments = segments();
     end = capturedSegments.at(-1)?.end ?? 0;
   });
-  await link(capturedSegments.slice(0, -1));
+  await linkSegments(capturedSegments.slice(0, -1));
   const last = capturedSegments.at(-1);
-  if (last !== undefined) await copyFile(disk, last, { to: `${path}/${last.path}`, end });
+  if (last !== undefined) await copySegment(disk, last, { to: `${path}/${last.path}`, end });
   const checkpoint = checkpointPath(checkpointNumber);
   await disk.link(checkpoint, `${path}/${checkpoint}`);
   if (floors !== undefined)
@@ -96,7 +96,7 @@ async function checkTarget(disk: Disk, path: string): Promise<void> {
 }
 
 /** Copies a segment up to `end`. */
-async function copyFile(
+async function copySegment(
   disk: Disk,
   segment: Segment,
   { to, end }: { readonly to: string; readonly end: number },

@@ -14,9 +14,9 @@ export interface CheckpointSizes {
   readonly indexBytes: number;
   /** Growth of the log since the last checkpoint. */
   readonly appendedBytes: number;
-  /** Size of the files that compaction has replaced since the last checkpoint. `writtenBytes` is the size of its output files. */
+  /** Size of the files that compaction has replaced since the last checkpoint. `outputBytes` is the size of its output files. */
   readonly replacedBytes: number;
-  readonly writtenBytes: number;
+  readonly outputBytes: number;
 }
 
 /**
@@ -43,11 +43,11 @@ export function checkpointIntervalBytes(indexBytes: number, intervalBytesMin: nu
 }
 
 export function isCheckpointDue(sizes: CheckpointSizes, intervalBytesMin: number): boolean {
-  const { indexBytes, appendedBytes, replacedBytes, writtenBytes } = sizes;
+  const { indexBytes, appendedBytes, replacedBytes, outputBytes } = sizes;
   if (replacedBytes === 0) return appendedBytes >= checkpointIntervalBytes(indexBytes, intervalBytesMin);
   return (
     appendedBytes >= checkpointIntervalBytes(indexBytes, 0) ||
-    replacedBytes - writtenBytes >= freedFactor * indexBytes ||
+    replacedBytes - outputBytes >= freedFactor * indexBytes ||
     replacedBytes >= replacedFactor * indexBytes
   );
 }

@@ -36,9 +36,9 @@ export interface CheckpointerOptions {
   readonly index: LogIndex;
   readonly quarantine: Quarantine;
   /** Highest checkpoint number so far. */
-  readonly number: number;
+  readonly lastNumber: number;
   /** Size of the checkpoint that was loaded at startup; 0 if there was none. */
-  readonly bytes: number;
+  readonly loadedBytes: number;
   /** The initial value of `Checkpointer.format`. */
   readonly format: number;
   /** Returns the position up to which the log has been applied to the index. */
@@ -61,8 +61,8 @@ export class Checkpointer {
   constructor(options: CheckpointerOptions) {
     this.#options = options;
     this.format = options.format;
-    this.#number = options.number;
-    this.#bytes = options.bytes;
+    this.#number = options.lastNumber;
+    this.#bytes = options.loadedBytes;
   }
 
   /** Number of the newest checkpoint. */
@@ -114,7 +114,7 @@ export class Checkpointer {
         position: { segmentId, offset },
         sequence,
       },
-      tables: this.#tables(),
+      tables: this.#copyTables(),
       finish: async () => {
         await syncLog();
         return {
@@ -132,13 +132,13 @@ export class Checkpointer {
   }
 
   /** Generates a copy of each non-empty table, and yields to the event loop periodically. */
-  async *#tables(): AsyncGenerator<CheckpointTable> {
+  async *#copyTables(): AsyncGenerator<CheckpointTable> {
     let copiedBytes = 0;
     for (const space of [...this.#options.index.spaces()]) {
       for (const [number, table] of space.tables.entries()) {
         if (table.count === 0) continue;
         const words = table.dump();
-        yield { spaceName: space.name, table: number, words };
+        yield { spaceName: space.name, tableIndex: number, words };
         copiedBytes += words.byteLength;
         // The consumer has written the copy, so its memory can be freed.
         freeBytes(words);

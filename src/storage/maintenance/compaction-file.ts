@@ -25,7 +25,7 @@ export class CompactionFile {
   readonly #checksum: Checksum;
   #buffer = new Uint8Array(16 * 1024);
   #usedBytes = batchHeaderBytes;
-  #entries = 0;
+  #entryCount = 0;
   #sequence = 0;
   /** File offset up to which the content has been fsynced. */
   #syncedEnd = 0;
@@ -57,7 +57,7 @@ export class CompactionFile {
 
   /** Copies an entry; returns its position in the file. */
   add(entry: Uint8Array, sequence: number): number {
-    if (this.#entries === 0) this.#sequence = sequence;
+    if (this.#entryCount === 0) this.#sequence = sequence;
     const requiredBytes = this.#usedBytes + entry.length;
     if (requiredBytes > this.#buffer.length) {
       const newBuffer = new Uint8Array(Math.max(requiredBytes, this.#buffer.length * 2));
@@ -68,7 +68,7 @@ export class CompactionFile {
     this.#buffer.set(entry, this.#usedBytes);
     const offset = this.#position + this.#usedBytes;
     this.#usedBytes = requiredBytes;
-    this.#entries++;
+    this.#entryCount++;
     return offset;
   }
 
@@ -76,7 +76,7 @@ export class CompactionFile {
    * Writes the added entries as one batch, and fsyncs every few batches. Each fsync must be short, because it delays the fsyncs of the log.
    */
   async flush(): Promise<void> {
-    if (this.#entries > 0) await this.#writeBatch();
+    if (this.#entryCount > 0) await this.#writeBatch();
     if (this.#position - this.#syncedEnd < storageLimits.maintenanceSyncBytes) return;
     this.#syncedEnd = this.#position;
     await this.#file.sync();
@@ -97,13 +97,13 @@ export class CompactionFile {
     writeBatchHeader(buffer, 0, {
       batchMark: this.#header.batchMark,
       payloadBytes,
-      entries: this.#entries,
+      entryCount: this.#entryCount,
       sequence: this.#sequence,
     });
     writeUint32(buffer, 20, batchChecksum(buffer, 0, payloadBytes, this.#checksum));
     await this.#file.write([buffer.subarray(0, this.#usedBytes)], this.#position);
     this.#position += this.#usedBytes;
     this.#usedBytes = batchHeaderBytes;
-    this.#entries = 0;
+    this.#entryCount = 0;
   }
 }

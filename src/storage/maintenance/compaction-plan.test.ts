@@ -20,7 +20,7 @@ function segment(live: number, more: Partial<CompactionCandidate> = {}): Compact
     cleanSequence: 0,
     endSequence: 0,
     mayHoldHints: false,
-    isPending: false,
+    awaitsCheckpoint: false,
     isEligible: true,
     ...more,
   };

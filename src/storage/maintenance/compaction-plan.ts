@@ -32,7 +32,7 @@ export interface CompactionCandidate {
   /** Whether the segment may hold hints. */
   readonly mayHoldHints: boolean;
   /** Whether the segment is a compaction output whose input files are still on disk, awaiting the next checkpoint. */
-  readonly isPending: boolean;
+  readonly awaitsCheckpoint: boolean;
   /** Whether the segment can be compacted: it is sealed and readable, and its start and end sequences are known. */
   readonly isEligible: boolean;
 }
@@ -204,7 +204,7 @@ function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun |
   // Collected entries after this sequence can't be removed until the next checkpoint.
   let cleanSequence = Number.MAX_SAFE_INTEGER;
   for (const [position, segment] of eligibleSegments.slice(0, last + 1).entries()) {
-    if (segment.isPending) {
+    if (segment.awaitsCheckpoint) {
       cleanSequence = Math.min(cleanSequence, segment.cleanSequence);
       continue;
     }

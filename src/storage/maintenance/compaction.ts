@@ -75,7 +75,7 @@ interface InputChunk {
   readonly chunk: EntryChunk;
   readonly segment: Segment;
   /** Position of the segment in the run. */
-  readonly position: number;
+  readonly runIndex: number;
   readonly isNeededForReplay: boolean;
 }
 
@@ -89,7 +89,7 @@ class Compaction {
   readonly #throttle: CpuThrottle;
   readonly #moves = new MoveList();
   readonly #spaces: KeySpace[] = [];
-  readonly #spaceNumbers = new Map<KeySpace, number>();
+  readonly #spaceIndexes = new Map<KeySpace, number>();
   readonly #startedMs: number;
   #bytesRead = 0;
   #dropBytes = 0;
@@ -127,7 +127,7 @@ class Compaction {
       file = await disk.open(path, 'read');
       const segment = new Segment({ ...header, file, end: output.end });
       index.segments.add(segment);
-      await this.#replace(segment);
+      await this.#replaceRun(segment);
       // Some entries were collected after they had been copied, so the output contains them too.
       const purgedBytes = sumCollectedBytes(run) - initialCollectedBytes;
       const deadCopiedBytes = this.#movedBytes - segment.liveBytes;
@@ -147,21 +147,21 @@ class Compaction {
     const { run, endSequence } = this.#options;
     await output.start();
     const liveOffsets = await this.#findLiveOffsets();
-    for (const [position, segment] of run.entries()) {
-      const isNeededForReplay = this.#isNeededForReplay(position);
+    for (const [runIndex, segment] of run.entries()) {
+      const isNeededForReplay = this.#isNeededForReplay(runIndex);
       // Check again that the segment is sparse. An entry that was collected during the index scan is missing from `liveOffsets`, but may have to
       // be kept.
-      const offsets = this.#isSparse(position) ? liveOffsets.get(segment) : undefined;
+      const offsets = this.#isSparse(runIndex) ? liveOffsets.get(segment) : undefined;
       const chunks =
         offsets === undefined
           ? readEntryChunks(segment, this.#options)
           : readEntryChunksAt(segment, offsets, this.#options);
       for await (const chunk of chunks) {
         await this.#throttle.runSlice(() =>
-          this.#copyChunk({ chunk, segment, position, isNeededForReplay }, output),
+          this.#copyChunk({ chunk, segment, runIndex, isNeededForReplay }, output),
         );
         if (output.isFull) await output.flush();
-        await this.#pause();
+        await this.#limitRate();
       }
     }
     await output.finish(endSequence);
@@ -171,12 +171,12 @@ class Compaction {
    * Whether the segment has few live entries and no dead entries that must be kept. For a corrupt segment, the number of live entries is
    * ignored.
    */
-  #isSparse(position: number): boolean {
-    const segment = this.#options.run[position];
+  #isSparse(runIndex: number): boolean {
+    const segment = this.#options.run[runIndex];
     if (segment === undefined) return false;
     if (!segment.isCorrupt && segment.liveBytes > segment.end * sparseRatioMax) return false;
     if (this.#options.keepsDrops && segment.dropBytes > 0) return false;
-    return !(this.#isNeededForReplay(position) && segment.collectedBytes > 0);
+    return !(this.#isNeededForReplay(runIndex) && segment.collectedBytes > 0);
   }
 
   /**
@@ -187,7 +187,7 @@ class Compaction {
     const { run, index, clock } = this.#options;
     let entryCount = 0;
     let slotCount = 0;
-    const sparseSegments = run.filter((_, position) => this.#isSparse(position));
+    const sparseSegments = run.filter((_, runIndex) => this.#isSparse(runIndex));
     for (const segment of sparseSegments)
       entryCount += this.#endSequenceAt(run.indexOf(segment)) - segment.sequence;
     for (const space of index.spaces()) slotCount += space.keyCount;
@@ -196,22 +196,22 @@ class Compaction {
     return await findLiveOffsets(index, sparseSegments, { throttle: this.#throttle, clock });
   }
 
-  #endSequenceAt(position: number): number {
-    return this.#options.run[position + 1]?.sequence ?? this.#options.endSequence;
+  #endSequenceAt(runIndex: number): number {
+    return this.#options.run[runIndex + 1]?.sequence ?? this.#options.endSequence;
   }
 
   /** Whether an older segment may hold versions that entries of this segment superseded. */
-  #isNeededForReplay(position: number): boolean {
-    return this.#endSequenceAt(position) > this.#options.cleanSequence;
+  #isNeededForReplay(runIndex: number): boolean {
+    return this.#endSequenceAt(runIndex) > this.#options.cleanSequence;
   }
 
   #copyChunk(input: InputChunk, output: CompactionFile): void {
-    const { chunk, segment, position } = input;
+    const { chunk, segment, runIndex } = input;
     for (const [index, entry] of chunk.entries.entries()) {
       this.#bytesRead += entry.length;
       const location = { segment, offset: chunk.fileOffset + entry.start, length: entry.length };
-      const token = this.#tokenIfNeeded(entry, chunk.bytes, location);
-      if (token === undefined && !(input.isNeededForReplay && this.#isCollected(entry, chunk.bytes)))
+      const token = this.#tokenIfRetained(entry, chunk.bytes, location);
+      if (token === undefined && !(input.isNeededForReplay && this.#preventsResurrection(entry, chunk.bytes)))
         continue;
       const stub = token === undefined ? undefined : this.#stubEntry(entry, chunk.bytes);
       const bytes = stub ?? chunk.bytes.subarray(entry.start, entry.start + entry.length);
@@ -222,11 +222,11 @@ class Compaction {
       }
       if (entry.kind !== recordKind) continue;
       this.#movedBytes += bytes.length;
-      const space = this.#spaceNumber(entry.spaceName);
+      const spaceIndex = this.#spaceIndex(entry.spaceName);
       this.#moves.add({
         token,
-        segment: position,
-        space,
+        runIndex,
+        spaceIndex,
         length: bytes.length,
         sourceOffset: location.offset,
         outputOffset,
@@ -245,7 +245,7 @@ class Compaction {
   }
 
   /** Returns the entry's token if the entry is a live record or a drop that must be kept; otherwise undefined. */
-  #tokenIfNeeded(entry: EntryView, bytes: Uint8Array, location: EntryLocation): Token | undefined {
+  #tokenIfRetained(entry: EntryView, bytes: Uint8Array, location: EntryLocation): Token | undefined {
     const { index, keepsDrops } = this.#options;
     if (entry.kind === recordKind) {
       // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
@@ -268,7 +268,7 @@ class Compaction {
    * Whether a dead entry must be kept, because otherwise a replay could resurrect the version that the entry superseded. This applies only
    * to collected entries, and to drops of records that this node holds as a replica.
    */
-  #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
+  #preventsResurrection(entry: EntryView, bytes: Uint8Array): boolean {
     if (entry.spaceName !== '') return false;
     if (entry.kind !== recordKind) return true;
     if (!isEncodedDeleteOrExpiry(bytes, entry.payloadStart)) return false;
@@ -283,18 +283,18 @@ class Compaction {
     return slot < 0 || index.replicaSpace.table(token).isCorruptAt(slot);
   }
 
-  #spaceNumber(name: string): number {
+  #spaceIndex(name: string): number {
     const space = this.#options.index.space(name);
-    let number = this.#spaceNumbers.get(space);
+    let number = this.#spaceIndexes.get(space);
     if (number === undefined) {
       number = this.#spaces.push(space) - 1;
-      this.#spaceNumbers.set(space, number);
+      this.#spaceIndexes.set(space, number);
     }
     return number;
   }
 
   /** Sleeps as needed to stay within the rate limit. Throws if the store is closing. */
-  async #pause(): Promise<void> {
+  async #limitRate(): Promise<void> {
     const { clock, bytesPerSecond, signal } = this.#options;
     throwIfStopped(signal);
     const dueMs = this.#startedMs + (this.#bytesRead / bytesPerSecond) * 1_000;
@@ -306,7 +306,7 @@ class Compaction {
   }
 
   /** Points the index to the copies, and removes the run from the segment table. */
-  async #replace(segment: Segment): Promise<void> {
+  async #replaceRun(segment: Segment): Promise<void> {
     const { index, run, clock } = this.#options;
     segment.sealed = true;
     segment.dropBytes = this.#dropBytes;
@@ -330,8 +330,8 @@ class Compaction {
     const end = Math.min(firstMove + storageLimits.compactionSlotsPerTick, this.#moves.count);
     for (let moveIndex = firstMove; moveIndex < end; moveIndex++) {
       const move = this.#moves.at(moveIndex);
-      const source = run[move.segment];
-      const space = this.#spaces[move.space];
+      const source = run[move.runIndex];
+      const space = this.#spaces[move.spaceIndex];
       assert(
         source !== undefined && space !== undefined,
         'expected a move to name an input segment and a key space',
@@ -364,9 +364,9 @@ function sumCollectedBytes(run: readonly Segment[]): number {
 /** An entry that was copied from `sourceOffset` of an input segment to `outputOffset` of the output. */
 interface Move {
   readonly token: Token;
-  /** Position of the input segment in the run. The next field, `space`, is the position of the key space in `Compaction.#spaces`. */
-  readonly segment: number;
-  readonly space: number;
+  /** Position of the input segment in the run. The next field, `spaceIndex`, is the position of the key space in `Compaction.#spaces`. */
+  readonly runIndex: number;
+  readonly spaceIndex: number;
   /** The entry's length in the output. A stub is shorter than its original. */
   readonly length: number;
   readonly sourceOffset: number;
@@ -402,8 +402,8 @@ class MoveList {
     words[start + 2] = move.sourceOffset;
     words[start + 3] = move.outputOffset;
     words[start + 4] = move.length;
-    words[start + 5] = move.segment;
-    words[start + 6] = move.space;
+    words[start + 5] = move.runIndex;
+    words[start + 6] = move.spaceIndex;
     this.#count++;
   }
 
@@ -421,8 +421,8 @@ class MoveList {
       sourceOffset: words[at + 2] ?? outOfRange(),
       outputOffset: words[at + 3] ?? outOfRange(),
       length: words[at + 4] ?? outOfRange(),
-      segment: words[at + 5] ?? outOfRange(),
-      space: words[at + 6] ?? outOfRange(),
+      runIndex: words[at + 5] ?? outOfRange(),
+      spaceIndex: words[at + 6] ?? outOfRange(),
     };
   }
 }

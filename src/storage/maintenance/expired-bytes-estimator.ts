@@ -18,7 +18,7 @@ export class ExpiredBytesEstimator {
   horizonMs: () => number = () => 0;
   readonly #index: LogIndex;
   readonly #clock: Clock;
-  #bytes = new WeakMap<Segment, number>();
+  #bytesBySegment = new WeakMap<Segment, number>();
   /** The horizon with which compaction wrote a segment. A slot doesn't show whether it is a stub, so this prevents counting stubs again. */
   readonly #stubbedUpToMs = new WeakMap<Segment, number>();
   #scannedAtMs: number;
@@ -31,7 +31,7 @@ export class ExpiredBytesEstimator {
 
   /** The part of the segment's live bytes that compaction is expected to free, as of the last scan. */
   expiredBytes(segment: Segment): number {
-    return Math.min(segment.liveBytes, this.#bytes.get(segment) ?? 0);
+    return Math.min(segment.liveBytes, this.#bytesBySegment.get(segment) ?? 0);
   }
 
   /** Notes that compaction has written `segment`, with stubs for the versions that expired up to `horizonMs`. */
@@ -40,7 +40,7 @@ export class ExpiredBytesEstimator {
   }
 
   /** Whether it is time for another scan. Returns true only once per interval. */
-  shouldScanNow(): boolean {
+  tryStartScan(): boolean {
     const nowMs = this.#clock.monotonicNow();
     if (nowMs - this.#scannedAtMs < storageLimits.expiryScanIntervalMs) return false;
     this.#scannedAtMs = nowMs;
@@ -68,6 +68,6 @@ export class ExpiredBytesEstimator {
       const skip = (from: number, to: number): number => table.findCollectable(from, to, horizonMs);
       await slotIterator.visit(table, signal, (slot) => countSlot(table, slot), skip);
     }
-    this.#bytes = bytes;
+    this.#bytesBySegment = bytes;
   }
 }

@@ -20,7 +20,7 @@ import { CpuThrottle } from './cpu-throttle.ts';
 
 export interface IndexUpgradeOptions {
   readonly index: LogIndex;
-  readonly entries: Pick<EntryReader, 'readKeySync'>;
+  readonly entryReader: Pick<EntryReader, 'readKeySync'>;
   readonly clock: Clock;
   readonly observer: Observer;
   readonly checkpoint: () => Promise<void>;
@@ -90,8 +90,8 @@ export class IndexUpgrade {
 
   /** Upgrades one slot. If its entry is unreadable, the slot is marked as corrupt instead; a later repair then writes a complete slot. */
   #upgradeSlot(table: PartitionIndex, slot: number): void {
-    const { index, entries } = this.#options;
-    const key = entries.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
+    const { index, entryReader } = this.#options;
+    const key = entryReader.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
     if (key === undefined) return table.markCorrupt(slot);
     index.loadExpiry(index.replicaSpace, table, slot);
     table.replace(slot, { ...table.read(slot), branchOrdinal: index.branches.intern(keyBytes(key)) });

@@ -40,7 +40,7 @@ async function fixture(): Promise<Fixture> {
 /** Gives a key an entry of ten bytes at a place. */
 function location(index: LogIndex, space: string, key: string, segment: Segment, offset: number): void {
   const record = createRecord({ key });
-  index.cacheKey(index.replicaSpace, record);
+  index.addToKeyCache(index.replicaSpace, record);
   index.applyRecord(index.space(space), record, { segment, offset, length: 10 });
 }
 

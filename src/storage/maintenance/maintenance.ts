@@ -67,7 +67,7 @@ export interface MaintenanceOptions {
 }
 
 /** The result of a compaction whose replaced files are still on the disk. */
-interface PendingResult {
+interface PendingOutput {
   /** The value that the output segment's `cleanSequence` gets once the replaced files are deleted. */
   readonly cleanSequence: number;
   /** Whether the replaced files may hold hints. */
@@ -82,18 +82,18 @@ export class Maintenance {
   #queue: Promise<unknown> = Promise.resolve();
   /** Segments that compaction has replaced. They are deleted after the next checkpoint. */
   #replacedSegments: Segment[] = [];
-  readonly #pendingOutputs = new Map<Segment, PendingResult>();
+  readonly #pendingOutputs = new Map<Segment, PendingOutput>();
   #bytesSinceCheckpoint: number;
   /** When `#bytesSinceCheckpoint` reaches this value, a maintenance pass checks whether a checkpoint is due. */
   #checkpointIntervalBytes: number;
-  #bytesSinceReserve = 0;
+  #bytesSinceReplenish = 0;
   /** The earliest monotonic time at which compaction may be retried after it has failed on a full disk. */
   #reclaimRetryAtMs = 0;
   /** The number of dead bytes that remained after the last maintenance pass. */
   #deadBytesLeft = 0;
   #isPassQueued = false;
   /** Whether a segment has been sealed since the last batch was appended. */
-  #hasSealed = false;
+  #hasNewlySealed = false;
   #compactions = 0;
   #compactedBytes = 0;
 
@@ -123,13 +123,13 @@ export class Maintenance {
   /** Counts bytes appended to the log. Starts a maintenance pass if a checkpoint may be due or a segment has been sealed. */
   onAppended(bytes: number): void {
     this.#bytesSinceCheckpoint += bytes;
-    this.#bytesSinceReserve += bytes;
-    if (this.#bytesSinceReserve >= storageLimits.reserveStepFraction * this.#options.segmentBytesMax) {
-      this.#bytesSinceReserve = 0;
+    this.#bytesSinceReplenish += bytes;
+    if (this.#bytesSinceReplenish >= storageLimits.reserveStepFraction * this.#options.segmentBytesMax) {
+      this.#bytesSinceReplenish = 0;
       this.#enqueue(async () => void (await this.#replenishReserve())).catch(() => undefined);
     }
-    if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#checkpointIntervalBytes) return;
-    this.#hasSealed = false;
+    if (!this.#hasNewlySealed && this.#bytesSinceCheckpoint < this.#checkpointIntervalBytes) return;
+    this.#hasNewlySealed = false;
     this.#queuePass();
   }
 
@@ -139,7 +139,7 @@ export class Maintenance {
    */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
-    if (this.expiryEstimator.shouldScanNow()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
+    if (this.expiryEstimator.tryStartScan()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
     if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
@@ -159,7 +159,7 @@ export class Maintenance {
 
   /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
   onSealed(): void {
-    this.#hasSealed = true;
+    this.#hasNewlySealed = true;
   }
 
   /** Writes a checkpoint once the queued tasks have finished. Rejects on an I/O error. */
@@ -223,7 +223,7 @@ export class Maintenance {
   async #reclaimAll(seal: () => Promise<void>): Promise<void> {
     const { index, reserve, segmentBytesMax } = this.#options;
     await this.#deleteReplaced();
-    if (this.expiryEstimator.shouldScanNow()) await this.#scanExpired();
+    if (this.expiryEstimator.tryStartScan()) await this.#scanExpired();
     const last = index.segments.inOrder().at(-1);
     if (last?.sealed === false && last.liveBytes - this.expiryEstimator.expiredBytes(last) < last.end / 2)
       await seal();
@@ -289,7 +289,7 @@ export class Maintenance {
   }
 
   /** Writes a final checkpoint, so that the next start has nothing to replay. Call it after `stop`. */
-  async finish(): Promise<void> {
+  async writeFinalCheckpoint(): Promise<void> {
     if (this.#bytesSinceCheckpoint > 0 || this.#replacedSegments.length > 0) await this.#checkpoint();
   }
 
@@ -314,10 +314,10 @@ export class Maintenance {
     await this.#tryTask('checkpoint', async () => {
       if (this.#isCheckpointDue()) await this.#checkpoint();
     });
-    for (let isWorking = true; isWorking;) {
-      isWorking = false;
+    for (let didCompact = true; didCompact;) {
+      didCompact = false;
       await this.#tryTask('compaction', async () => {
-        isWorking = await this.#compactOnce();
+        didCompact = await this.#compactOnce();
       });
     }
     this.#deadBytesLeft = this.#deadBytes;
@@ -341,7 +341,7 @@ export class Maintenance {
       indexBytes: this.#options.checkpointer.estimateBytes(),
       appendedBytes: this.#bytesSinceCheckpoint,
       replacedBytes: totalBytes(this.#replacedSegments),
-      writtenBytes: totalBytes([...this.#pendingOutputs.keys()]),
+      outputBytes: totalBytes([...this.#pendingOutputs.keys()]),
     };
   }
 
@@ -445,7 +445,7 @@ export class Maintenance {
       cleanSequence: segment.cleanSequence,
       endSequence: segments[segmentIndex + 1]?.sequence ?? this.#options.position().sequence,
       mayHoldHints: this.#mayHoldHints(segment),
-      isPending: this.#pendingOutputs.has(segment),
+      awaitsCheckpoint: this.#pendingOutputs.has(segment),
       // A segment with a corrupt header has sequence 0, meaning unknown. Compaction needs the sequences of both this segment and the next.
       isEligible:
         segment.sealed &&
@@ -483,7 +483,8 @@ export class Maintenance {
         // Log the corruption instead of throwing. The next compaction copies just the live entries of the corrupt segment, or skips that
         // segment.
         const code = errorCodeOf(error);
-        if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
+        if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED')
+          return this.#logFailure('compaction', error);
         throw error;
       },
     );
@@ -514,11 +515,11 @@ export class Maintenance {
     try {
       await work();
     } catch (error) {
-      if (errorCodeOf(error) !== 'STORE_CLOSED') this.#report(taskName, error);
+      if (errorCodeOf(error) !== 'STORE_CLOSED') this.#logFailure(taskName, error);
     }
   }
 
-  #report(taskName: string, error: unknown): void {
+  #logFailure(taskName: string, error: unknown): void {
     this.#options.observer.log('warn', 'maintenance.failed', `${taskName} failed and will be retried later`, {
       error: errorMessageOf(error),
     });

@@ -122,7 +122,7 @@ export class Scrubber {
         await quarantine.preserve({ file: segment.path, offset, bytes: length, reason }, segment.file);
       }
     } finally {
-      for (const { location } of page) location.segment.release();
+      for (const { location } of page) location.segment.unpin();
     }
   }
 }

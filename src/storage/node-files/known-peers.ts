@@ -97,7 +97,7 @@ export class KnownPeers {
         incarnations.set(id, { incarnation, life: nonce, log: { generation, since, entries } });
     }
     const peers = new KnownPeers(disk, observer, incarnations);
-    onRemoved?.(peers.#findUnmarked(members).map(([id]) => id));
+    onRemoved?.(peers.#findNewlyRemoved(members).map(([id]) => id));
     if (peers.setMembers(members)) await peers.#scheduleSave();
     return peers;
   }
@@ -108,16 +108,16 @@ export class KnownPeers {
    */
   setMembers(members: readonly NodeId[]): boolean {
     const formerMembers = [...this.#latestIncarnations].filter(([id]) => !members.includes(id));
-    const unmarkedMembers = this.#findUnmarked(members);
-    for (const [id, { incarnation, life: nonce, log }] of unmarkedMembers) {
+    const newlyRemoved = this.#findNewlyRemoved(members);
+    for (const [id, { incarnation, life: nonce, log }] of newlyRemoved) {
       this.#latestIncarnations.set(id, { incarnation, life: nonce, log: { ...log, entries: logEntriesMax } });
     }
     for (const [id] of formerMembers.slice(0, -limits.membersMax)) this.#latestIncarnations.delete(id);
-    return unmarkedMembers.length > 0;
+    return newlyRemoved.length > 0;
   }
 
   /** Former members that are not yet marked as removed. */
-  #findUnmarked(members: readonly NodeId[]): [NodeId, IncarnationWithLog][] {
+  #findNewlyRemoved(members: readonly NodeId[]): [NodeId, IncarnationWithLog][] {
     return [...this.#latestIncarnations].filter(
       ([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax,
     );

@@ -44,11 +44,11 @@ export async function markPartitioner(disk: Disk, configured: PartitionerName | 
   await checkPartitioner(disk, configured);
   if (configured === 'redis-slots' && (await readPartitioner(disk)) === undefined) {
     await disk.makeDirectory(logDirectory);
-    await writeMarker(disk, partitionerMarkerPath);
+    await writeSlotsMarker(disk, partitionerMarkerPath);
   }
 }
 
 /** Writes the marker of `redis-slots`, and resolves once it is durable. */
-export function writeMarker(disk: Disk, path: string): Promise<void> {
+export function writeSlotsMarker(disk: Disk, path: string): Promise<void> {
   return writeAtomically(disk, path, () => Promise.resolve());
 }

@@ -64,7 +64,7 @@ export class BatchReader {
         await this.#readRun(space, run, records);
       }
     } finally {
-      for (const { location } of locations) location.segment.release();
+      for (const { location } of locations) location.segment.unpin();
     }
     return records;
   }
@@ -74,7 +74,7 @@ export class BatchReader {
     run: readonly RequestedEntry[],
     records: (StoredRecord | undefined)[],
   ): Promise<void> {
-    const bytes = run.length > 1 ? readSpan(run) : undefined;
+    const bytes = run.length > 1 ? readRunBytes(run) : undefined;
     const start = run[0]?.location.offset ?? 0;
     for (const { index, token, location } of run) {
       const entryStart = location.offset - start;
@@ -97,7 +97,7 @@ export class BatchReader {
 }
 
 /** Reads the whole byte range that a run of entries spans; undefined on an I/O error or a short read. */
-function readSpan(run: readonly RequestedEntry[]): Uint8Array | undefined {
+function readRunBytes(run: readonly RequestedEntry[]): Uint8Array | undefined {
   const first = run[0];
   const last = run.at(-1);
   if (first === undefined || last === undefined) return undefined;

@@ -28,7 +28,7 @@ export async function listFiltered(
     expiringFromMs,
   });
   const versions: ListedVersion[] = [];
-  let selection = buildSelection();
+  let slotFilter = buildSelection();
   let [slotsVisited, visitedBeforeYield] = [0, 0];
   for (const { first, last } of ranges) {
     const table = index.replicaSpace.table(first);
@@ -37,12 +37,12 @@ export async function listFiltered(
       if (slotsVisited - visitedBeforeYield >= filteredSlotsPerTick) {
         await yieldToEventLoop(clock);
         visitedBeforeYield = slotsVisited;
-        selection = buildSelection();
+        slotFilter = buildSelection();
       }
       const result = scanSlice(
         table,
         { first: cursor, last },
-        { selection, tokens, limit: limit - versions.length },
+        { slotFilter, tokens, limit: limit - versions.length },
       );
       for (const token of result.matchingTokens) {
         for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
@@ -69,7 +69,7 @@ interface SliceResult {
 function scanSlice(
   table: PartitionIndex,
   range: TokenRange,
-  query: { readonly selection: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
+  query: { readonly slotFilter: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
 ): SliceResult {
   const start = table.seek(range.first);
   if (start < 0) return { matchingTokens: [], next: undefined, slotsVisited: 0 };
@@ -77,11 +77,11 @@ function scanSlice(
   // Slots with the same token are never split between two calls.
   while (table.findNext(end - 1) >= 0) end++;
   const matches: Token[] = [];
-  let slot = findMatchingSlot(table.words, { from: start, to: end }, query.selection);
+  let slot = findMatchingSlot(table.words, { from: start, to: end }, query.slotFilter);
   for (; slot >= 0 && matches.length <= query.limit;) {
     matches.push(table.tokenAt(slot));
     while (table.findNext(slot) >= 0) slot++;
-    slot = findMatchingSlot(table.words, { from: slot + 1, to: end }, query.selection);
+    slot = findMatchingSlot(table.words, { from: slot + 1, to: end }, query.slotFilter);
   }
   const nextSlot = slot >= 0 ? slot : table.slotAfter(end - 1);
   const nextToken = nextSlot < 0 ? undefined : table.tokenAt(nextSlot);

@@ -99,7 +99,7 @@ export class LogReader {
         }
       }
     } finally {
-      for (const location of locations) location.segment.release();
+      for (const location of locations) location.segment.unpin();
     }
     if (failure !== undefined) throw failure;
     return undefined;
@@ -111,7 +111,7 @@ export class LogReader {
   }
 
   /** Whether the entry at `location` fails its checksum. Returns false on an I/O error. */
-  async isCorrupt(space: KeySpace, token: Token, location: EntryLocation): Promise<boolean> {
+  async failsChecksum(space: KeySpace, token: Token, location: EntryLocation): Promise<boolean> {
     this.#hasCorruption = true;
     location.segment.pin();
     try {
@@ -120,7 +120,7 @@ export class LogReader {
     } catch (error) {
       return errorCodeOf(error) === 'RECORD_CORRUPT';
     } finally {
-      location.segment.release();
+      location.segment.unpin();
     }
   }
 
@@ -180,11 +180,11 @@ export class LogReader {
     range: TokenRange = allTokens,
   ): Promise<readonly StoredRecord[]> {
     const space = this.#index.hints.get(target);
-    return space === undefined ? [] : await this.#readRecords(space, limit, range);
+    return space === undefined ? [] : await this.#readRange(space, limit, range);
   }
 
   async storedPromises(limit: number): Promise<readonly StoredRecord[]> {
-    return await this.#readRecords(this.#index.storedPromises, limit, allTokens);
+    return await this.#readRange(this.#index.storedPromises, limit, allTokens);
   }
 
   /** Finds the first `limit` entries of a key space in a token range. */
@@ -213,7 +213,7 @@ export class LogReader {
     return locations;
   }
 
-  async #readRecords(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
+  async #readRange(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
     const records: StoredRecord[] = [];
     let failure: unknown;
     const locations = this.#locationsIn(space, limit, range);
@@ -228,7 +228,7 @@ export class LogReader {
         }
       }
     } finally {
-      for (const { location } of locations) location.segment.release();
+      for (const { location } of locations) location.segment.unpin();
     }
     if (records.length === 0 && failure !== undefined) throw failure;
     return records;

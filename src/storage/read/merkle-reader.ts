@@ -56,7 +56,7 @@ export class MerkleReader {
       budget.slots = limits.merkleSlotsPerSlice;
     };
     for (const range of ranges) {
-      const tableHash = this.#exactTable(range)?.hashUpTo(upToMs, storageLimits.recentSlotsMax);
+      const tableHash = this.#wholePartitionTable(range)?.hashUpTo(upToMs, storageLimits.recentSlotsMax);
       if (tableHash !== undefined) {
         hashes.push(tableHash.hash);
         budget.slots -= tableHash.slotsVisited;
@@ -96,7 +96,7 @@ export class MerkleReader {
 
   listCorrupt(range: TokenRange, limit: number): CorruptVersion[] {
     const corruptVersions: CorruptVersion[] = [];
-    const { recoveries } = this.#index;
+    const { markedIntactCount } = this.#index;
     for (const { table, first } of this.#tablesInRange(range)) {
       if (table.corruptCount === 0) continue;
       for (let slot = first; slot >= 0 && corruptVersions.length < limit; slot = table.slotAfter(slot)) {
@@ -104,7 +104,7 @@ export class MerkleReader {
         if (compareTokens(token, range.last) > 0) break;
         if (!table.isCorruptAt(slot)) continue;
         const key = this.#entryReader.readKeySync(this.#index.locationAt(table, slot), 0, token);
-        corruptVersions.push({ ...versionAt(this.#index, table, slot, token), recoveries, key });
+        corruptVersions.push({ ...versionAt(this.#index, table, slot, token), markedIntactCount, key });
       }
     }
     return corruptVersions;
@@ -114,7 +114,10 @@ export class MerkleReader {
     const locations: LocatedToken[] = [];
     let bytes = 0;
     const next = this.#walk(range, (table, first, token) => {
-      const addedBytes = this.#collectToken(locations, table, first, { token, bytesLeft: bytesMax - bytes });
+      const addedBytes = this.#collectLocations(locations, table, first, {
+        token,
+        bytesLeft: bytesMax - bytes,
+      });
       bytes += addedBytes ?? 0;
       return addedBytes !== undefined;
     });
@@ -130,7 +133,7 @@ export class MerkleReader {
     let tokensRead = 0;
     for (const token of tokens) {
       const table = this.#index.replicaSpace.table(token);
-      const addedBytes = this.#collectToken(locations, table, table.find(token), {
+      const addedBytes = this.#collectLocations(locations, table, table.find(token), {
         token,
         bytesLeft: bytesMax - bytes,
       });
@@ -145,7 +148,7 @@ export class MerkleReader {
   }
 
   /** The index table of a partition, if `range` covers exactly that partition; otherwise undefined. */
-  #exactTable(range: TokenRange): PartitionIndex | undefined {
+  #wholePartitionTable(range: TokenRange): PartitionIndex | undefined {
     const { tables } = this.#index.replicaSpace;
     const partition = partitionOf(range.first, tables.length);
     const { first, last } = merkleRange(merkleRoot(partition), tables.length);
@@ -157,7 +160,7 @@ export class MerkleReader {
    * Appends the log locations of one token's records to `locations`, and returns the records' total size. If `locations` is not empty and the
    * records would exceed `bytesLeft` bytes or the page's record limit, appends nothing and returns undefined.
    */
-  #collectToken(
+  #collectLocations(
     locations: LocatedToken[],
     table: PartitionIndex,
     first: number,

@@ -56,11 +56,11 @@ const tail: CheckpointTail = {
   hasDataLoss: true,
 };
 
-function tableOf(spaceName: string, table: number, slots: number): CheckpointTable {
+function tableOf(spaceName: string, tableIndex: number, slots: number): CheckpointTable {
   const words = Uint32Array.from({ length: slots * slotWords }, (_, index) =>
-    Math.imul(index + table, 0x9e3779b9),
+    Math.imul(index + tableIndex, 0x9e3779b9),
   );
-  return { spaceName, table, words };
+  return { spaceName, tableIndex, words };
 }
 
 async function* each<Item>(items: readonly Item[]): AsyncGenerator<Item> {

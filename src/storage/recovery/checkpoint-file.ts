@@ -182,10 +182,10 @@ class CheckpointReader {
   readonly #actors: string[] = [];
   readonly #branches: Uint8Array[] = [];
   readonly #segments: CheckpointSegment[] = [];
-  #slots = 0;
-  /** The table being read. `#slotsRead` counts the slots read into it so far. */
+  #slotsTotal = 0;
+  /** The table being read. `#tableSlotsRead` counts the slots read into it so far. */
   #table: CheckpointTable | undefined;
-  #slotsRead = 0;
+  #tableSlotsRead = 0;
 
   constructor(visit: TableVisitor) {
     this.#visit = visit;
@@ -212,15 +212,16 @@ class CheckpointReader {
   async #readPart(part: TablePart, bytesMax: number): Promise<void> {
     this.#table ??= this.#newTable(part, bytesMax);
     const [table, width] = [this.#table, slotWidth(this.format)];
-    const slotsRead = this.#slotsRead + part.slotsInPart;
-    const isNext = table.spaceName === part.spaceName && table.table === part.table && part.slotsInPart > 0;
-    if (!isNext || slotsRead * width > table.words.length) {
-      throw malformedError(`a part of table ${part.table} does not follow on from the previous part`);
+    const slotsRead = this.#tableSlotsRead + part.slotsInPart;
+    const continuesTable =
+      table.spaceName === part.spaceName && table.tableIndex === part.tableIndex && part.slotsInPart > 0;
+    if (!continuesTable || slotsRead * width > table.words.length) {
+      throw malformedError(`a part of table ${part.tableIndex} does not follow on from the previous part`);
     }
-    new Uint8Array(table.words.buffer, 4 * this.#slotsRead * width).set(part.slots);
-    this.#slotsRead = slotsRead;
+    new Uint8Array(table.words.buffer, 4 * this.#tableSlotsRead * width).set(part.slots);
+    this.#tableSlotsRead = slotsRead;
     if (slotsRead * width < table.words.length) return;
-    this.#slots += slotsRead;
+    this.#slotsTotal += slotsRead;
     this.#table = undefined;
     const words =
       width === slotWords ? table.words : resizeSlots(table.words, { from: width, to: slotWords });
@@ -229,21 +230,21 @@ class CheckpointReader {
   }
 
   #newTable(part: TablePart, bytesMax: number): CheckpointTable {
-    const { spaceName, table, slotsInTable } = part;
+    const { spaceName, tableIndex, slotsInTable } = part;
     const width = slotWidth(this.format);
     if (4 * slotsInTable * width > bytesMax) {
       throw malformedError(
-        `table ${table} declares ${slotsInTable} slots, which would be longer than the file`,
+        `table ${tableIndex} declares ${slotsInTable} slots, which would be longer than the file`,
       );
     }
-    this.#slotsRead = 0;
-    return { spaceName, table, words: new Uint32Array(slotsInTable * width) };
+    this.#tableSlotsRead = 0;
+    return { spaceName, tableIndex, words: new Uint32Array(slotsInTable * width) };
   }
 
   #readTail(counts: TailCounts): void {
     if (
       this.#table !== undefined ||
-      counts.slots !== this.#slots ||
+      counts.slots !== this.#slotsTotal ||
       counts.actors !== this.#actors.length ||
       counts.segments !== this.#segments.length
     ) {

@@ -86,14 +86,14 @@ export interface CheckpointTable {
   /** The name of the key space; empty for the records that this node holds as a replica (see `KeySpace.name`). */
   readonly spaceName: string;
   /** The partition number, or 0 if the key space has a single table. */
-  readonly table: number;
+  readonly tableIndex: number;
   readonly words: Uint32Array;
 }
 
 /** A part of a table, as stored in a section. */
 export interface TablePart {
   readonly spaceName: string;
-  readonly table: number;
+  readonly tableIndex: number;
   readonly slotsInTable: number;
   readonly slotsInPart: number;
   /** The packed slots, as a view into the section's buffer. */
@@ -141,7 +141,7 @@ export function writePart(
   width = slotWords,
 ): void {
   const { words, spaceName } = table;
-  const writer = new FieldWriter(record).uint32(table.table).uint32(words.length / width);
+  const writer = new FieldWriter(record).uint32(table.tableIndex).uint32(words.length / width);
   writer
     .uint32(end - start)
     .uint8(spaceName.length)
@@ -152,11 +152,11 @@ export function writePart(
 }
 
 export function decodePart(reader: FieldReader, width: number): TablePart {
-  const [table, slotsInTable, slotsInPart] = [reader.uint32(), reader.uint32(), reader.uint32()];
+  const [tableIndex, slotsInTable, slotsInPart] = [reader.uint32(), reader.uint32(), reader.uint32()];
   const nameLength = reader.uint8();
   reader.skip(3);
   const spaceName = reader.ascii(nameLength);
-  return { spaceName, table, slotsInTable, slotsInPart, slots: reader.bytes(4 * slotsInPart * width) };
+  return { spaceName, tableIndex, slotsInTable, slotsInPart, slots: reader.bytes(4 * slotsInPart * width) };
 }
 
 export const actorField = shortText;

@@ -24,7 +24,7 @@ interface SlotExtent {
 }
 
 /** A log segment that is listed in a checkpoint. */
-export interface ListedSegment extends CheckpointSegment {
+export interface RestoredSegment extends CheckpointSegment {
   readonly name: SegmentName;
   readonly extent: SlotExtent;
 }
@@ -34,7 +34,7 @@ export interface RestoredCheckpoint {
   readonly bytes: number;
   readonly format: number;
   readonly position: AppliedPosition;
-  readonly segments: readonly ListedSegment[];
+  readonly segments: readonly RestoredSegment[];
   readonly hasDataLoss: boolean;
 }
 
@@ -53,7 +53,7 @@ export async function restoreCheckpoint(
   const { checkpoint } = result;
   const reason = restoreNames(index, checkpoint, extents);
   if (reason !== undefined) return `${checkpointPath(number)} ${reason}`;
-  const segments: ListedSegment[] = [];
+  const segments: RestoredSegment[] = [];
   for (const segment of checkpoint.segments) {
     const name = parseSegmentName(segment.fileName);
     if (name === undefined || segments.some((other) => other.ordinal === segment.ordinal)) {
@@ -107,9 +107,12 @@ function restoreNames(index: LogIndex, checkpoint: Checkpoint, extents: SlotExte
 
 function loadTable(index: LogIndex, checkpointTable: CheckpointTable, extents: SlotExtents): void {
   const space = index.space(checkpointTable.spaceName);
-  const table = space.tables[checkpointTable.table];
+  const table = space.tables[checkpointTable.tableIndex];
   if (table === undefined || table.count > 0) {
-    throw new StoreError('LOG_CORRUPT', `the checkpoint has an unexpected table ${checkpointTable.table}`);
+    throw new StoreError(
+      'LOG_CORRUPT',
+      `the checkpoint has an unexpected table ${checkpointTable.tableIndex}`,
+    );
   }
   table.loadSorted(checkpointTable.words, checkpointTable.words.length / slotWords);
   let bytes = 0;

@@ -25,7 +25,7 @@ import { FileWindow } from '../log/file-window.ts';
 import { scanSegment, type SegmentScanResult } from '../log/segment-scan.ts';
 import { Segment } from '../log/segment.ts';
 import { isBefore, type AppliedPosition } from './applied-position.ts';
-import type { ListedSegment } from './checkpoint-restore.ts';
+import type { RestoredSegment } from './checkpoint-restore.ts';
 
 export interface LogReplayOptions {
   readonly checksum: Checksum;
@@ -40,11 +40,11 @@ export interface LogReplayOptions {
 export async function replayLog(options: LogReplayOptions): Promise<number> {
   const { segmentFiles, from, quarantine, index, checksum } = options;
   let { sequence } = from;
-  for (const [position, { segment, size, hasHeader }] of segmentFiles.entries()) {
+  for (const [position, { segment, size, hasValidHeader }] of segmentFiles.entries()) {
     if (isBefore(segment, from)) continue;
     const isResumed = segment.firstId === from.segmentId && from.offset > 0;
     const next = segmentFiles[position + 1];
-    if (!isResumed && hasHeader && segment.sequence > sequence) {
+    if (!isResumed && hasValidHeader && segment.sequence > sequence) {
       const reason = `${segment.sequence - sequence} entries are missing before this segment`;
       quarantine.report({ file: segment.path, offset: 0, bytes: 0, reason });
       await quarantine.tryRecordLoss('damaged');
@@ -57,14 +57,14 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       quarantine,
       from: isResumed ? from : undefined,
       sequence,
-      nextSequence: next?.hasHeader === true ? next.segment.sequence : undefined,
+      nextSequence: next?.hasValidHeader === true ? next.segment.sequence : undefined,
       // A segment counts as the last if all later files are empty, because an empty file does not prove that the segment was completely
       // written.
       isLast: segmentFiles.slice(position + 1).every((laterFile) => laterFile.size === 0),
     });
-    if (!isResumed && !hasHeader && size > 0) await reportCorruptHeader(options, position);
+    if (!isResumed && !hasValidHeader && size > 0) await reportCorruptHeader(options, position);
     if (result.hasDataLoss) await quarantine.tryRecordLoss('damaged');
-    if (result.isCorrupt || (!hasHeader && !isResumed)) segment.isCorrupt = true;
+    if (result.isCorrupt || (!hasValidHeader && !isResumed)) segment.isCorrupt = true;
     sequence = Math.max(sequence, result.sequence);
   }
   return sequence;
@@ -101,7 +101,7 @@ interface SegmentReplayOptions {
 }
 
 /** Maximum attempts per read, since read errors may be transient. If all attempts fail, the data is treated as lost. */
-const readAttempts = 4;
+const readAttemptsMax = 4;
 
 /** Reads a segment to its end, and sets the segment's `end` and `batchMark`. */
 async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScanResult> {
@@ -112,7 +112,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
       return await readSegment(options);
     } catch (error) {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
-      if (attempt === readAttempts) return skipUnreadable(options, error);
+      if (attempt === readAttemptsMax) return skipUnreadable(options, error);
       // Restore the counters, because the next attempt replays and counts the same entries again.
       segment.batchMark = batchMark;
       segment.dropBytes = dropBytes;
@@ -192,7 +192,7 @@ function replayEntry(
     segment.countEntry(recordKind, space, entry.length);
     index.applyRecord(space, record, location);
     // Cache the key, since its next version often follows soon. B+tree pages are skipped, because each has only one version.
-    if (!space.isTree && !index.cutoffs.isEvicted(record)) index.cacheKey(space, record);
+    if (!space.isTree && !index.cutoffs.isEvicted(record)) index.addToKeyCache(space, record);
     return;
   }
   const drop = entry.kind === dropKind ? decodeDrop(payload) : undefined;
@@ -216,9 +216,9 @@ export interface OpenedSegment {
   /** Length of the file. */
   readonly size: number;
   /** Whether the segment header is intact. */
-  readonly hasHeader: boolean;
+  readonly hasValidHeader: boolean;
   /** The checkpoint's record for this segment; undefined if no checkpoint lists it. */
-  readonly checkpointEntry: ListedSegment | undefined;
+  readonly checkpointEntry: RestoredSegment | undefined;
 }
 
 /** Opens a segment file and reads its header. The segment is marked as sealed until recovery decides to append to it. */
@@ -228,7 +228,7 @@ export async function openSegment(
   options: {
     readonly checksum: Checksum;
     readonly mode: 'readwrite' | 'read';
-    readonly checkpointEntry: ListedSegment | undefined;
+    readonly checkpointEntry: RestoredSegment | undefined;
   },
 ): Promise<OpenedSegment> {
   const { checksum, mode, checkpointEntry } = options;
@@ -256,7 +256,7 @@ export async function openSegment(
     segment.mayHoldHints = checkpointEntry.mayHoldHints;
     segment.isCorrupt = checkpointEntry.isCorrupt;
   }
-  return { segment, size, hasHeader: validHeader !== undefined, checkpointEntry };
+  return { segment, size, hasValidHeader: validHeader !== undefined, checkpointEntry };
 }
 
 /** Reads a segment header. Returns undefined if it is corrupt or unreadable. */
@@ -266,7 +266,7 @@ async function readHeader(
   checksum: Checksum,
 ): Promise<SegmentHeader | undefined> {
   const bytes = new Uint8Array(Math.min(size, segmentHeaderBytes));
-  for (let attempt = 1; attempt <= readAttempts; attempt++) {
+  for (let attempt = 1; attempt <= readAttemptsMax; attempt++) {
     try {
       await file.read(bytes, 0);
       return decodeSegmentHeader(bytes, checksum);

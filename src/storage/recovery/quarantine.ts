@@ -27,7 +27,7 @@ export class Quarantine {
   readonly #ranges: QuarantinedRange[] = [];
   #lossReason: false | LossReason = false;
   /** Whether the marker file is on the disk. */
-  #isMarked = false;
+  #hasMarkerFile = false;
   /** Disk writes that are deferred until recovery has decided that the node can start. */
   #deferredWrites: (() => Promise<void>)[] | undefined;
 
@@ -54,8 +54,8 @@ export class Quarantine {
   /** Loads the marker file that records an earlier data loss. */
   async load(): Promise<void> {
     const entries = await this.#disk.list(quarantineDirectory);
-    this.#isMarked = entries.some((entry) => entry.name === markerName);
-    if (this.#isMarked) this.#lossReason = await this.#readMarker();
+    this.#hasMarkerFile = entries.some((entry) => entry.name === markerName);
+    if (this.#hasMarkerFile) this.#lossReason = await this.#readMarker();
   }
 
   /**
@@ -77,7 +77,7 @@ export class Quarantine {
   async tryRecordLoss(reason: LossReason): Promise<void> {
     if (this.#isRecorded(reason)) return;
     this.#lossReason = reason;
-    this.#isMarked = false;
+    this.#hasMarkerFile = false;
     if (this.#deferredWrites === undefined) await this.#tryWriteMarker(reason);
     else this.#deferredWrites.push(() => this.#tryWriteMarker(reason));
   }
@@ -86,10 +86,10 @@ export class Quarantine {
   async recordLoss(reason: LossReason): Promise<void> {
     if (!this.#isRecorded(reason)) {
       this.#lossReason = reason;
-      this.#isMarked = false;
+      this.#hasMarkerFile = false;
     }
     // An earlier attempt to write the marker file may have failed.
-    if (!this.#isMarked) await this.#writeMarker(this.#lossReason || reason);
+    if (!this.#hasMarkerFile) await this.#writeMarker(this.#lossReason || reason);
   }
 
   #isRecorded(reason: LossReason): boolean {
@@ -115,7 +115,7 @@ export class Quarantine {
       await this.#disk.syncDirectory('');
       await writeAtomically(this.#disk, markerPath, (file) => file.write([asciiBytes(reason)], 0));
     });
-    this.#isMarked = true;
+    this.#hasMarkerFile = true;
   }
 
   /**
@@ -130,7 +130,7 @@ export class Quarantine {
       // The operator may have removed the whole folder.
       if (errorCodeOf(error) !== 'DISK_NOT_FOUND') throw error;
     }
-    this.#isMarked = false;
+    this.#hasMarkerFile = false;
     this.#lossReason = false;
   }
 

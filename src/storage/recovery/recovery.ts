@@ -42,8 +42,8 @@ export interface RecoveredLog {
   readonly index: LogIndex;
   readonly reader: EntryReader;
   /** The last segment, if more batches can be appended to it. */
-  readonly active: Segment | undefined;
-  readonly lastId: number;
+  readonly activeSegment: Segment | undefined;
+  readonly lastSegmentId: number;
   /** End of the log. */
   readonly position: AppliedPosition;
   /** Highest checkpoint number so far. */
@@ -103,7 +103,7 @@ class Recovery {
 
   async #recoverFromLog(filesOnDisk: readonly SegmentName[]): Promise<RecoveredLog> {
     const plan = planWithoutCheckpoint(filesOnDisk);
-    const segmentFiles = await this.#open(plan, undefined);
+    const segmentFiles = await this.#openSegments(plan, undefined);
     const attempt = { ...this.#newIndex(), plan, segmentFiles, checkpoint: undefined };
     const sequence = await this.#replay(attempt);
     // If the whole last segment is missing, the only sign is that the log ends before a checkpoint's position.
@@ -127,7 +127,7 @@ class Recovery {
     const { segmentId } = checkpoint.position;
     const hasUnlisted = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
     if (hasUnlisted) return "a segment before the checkpoint's log position is not listed in the checkpoint";
-    const segmentFiles = await this.#open(plan, checkpoint);
+    const segmentFiles = await this.#openSegments(plan, checkpoint);
     const attempt = { index, reader, plan, segmentFiles, checkpoint };
     let truncatedFile = segmentFiles.find((file) => file.size < requiredBytes(file, checkpoint));
     if (truncatedFile === undefined) {
@@ -182,7 +182,10 @@ class Recovery {
     return numbers.sort((left, right) => right - left);
   }
 
-  async #open(plan: RecoveryPlan, checkpoint: RestoredCheckpoint | undefined): Promise<OpenedSegment[]> {
+  async #openSegments(
+    plan: RecoveryPlan,
+    checkpoint: RestoredCheckpoint | undefined,
+  ): Promise<OpenedSegment[]> {
     const { disk, checksum } = this.#options;
     const entriesByPath = new Map(
       checkpoint?.segments.map((segment) => [segmentPath(segment.name), segment]),
@@ -228,7 +231,7 @@ class Recovery {
     const last = segmentFiles.at(-1);
     for (const { segment, checkpointEntry } of segmentFiles)
       if (checkpointEntry === undefined) await segment.file.sync();
-    const active =
+    const activeSegment =
       last === undefined
         ? undefined
         : await this.#finishLastSegment(last, index.segments, checkpoint?.position ?? startOfLog);
@@ -239,10 +242,10 @@ class Recovery {
     return {
       index,
       reader,
-      active,
+      activeSegment,
       // The checkpoint's position may be in an empty segment that was deleted later. New segments must get higher ids than that segment, or
       // they would never be replayed.
-      lastId: Math.max(last?.segment.lastId ?? 0, checkpoint?.position.segmentId ?? 0),
+      lastSegmentId: Math.max(last?.segment.lastId ?? 0, checkpoint?.position.segmentId ?? 0),
       position: {
         segmentId: last?.segment.firstId ?? 0,
         offset: last?.segment.end ?? 0,
@@ -308,8 +311,8 @@ export function replayedBytes(recovered: RecoveredLog): number {
 /** The minimum length that a segment must have to match a checkpoint. */
 function requiredBytes({ segment, checkpointEntry }: OpenedSegment, checkpoint: RestoredCheckpoint): number {
   const { position } = checkpoint;
-  const isPartlyBefore = segment.firstId === position.segmentId && !isBefore(segment, position);
-  return Math.max(checkpointEntry?.extent.end ?? 0, isPartlyBefore ? position.offset : 0);
+  const containsPosition = segment.firstId === position.segmentId && !isBefore(segment, position);
+  return Math.max(checkpointEntry?.extent.end ?? 0, containsPosition ? position.offset : 0);
 }
 
 /**

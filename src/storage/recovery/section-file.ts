@@ -199,8 +199,8 @@ async function readAll(file: DiskFile, options: SectionReadOptions): Promise<Sec
   const header = await readAtOffset(fileHeaderBytes);
   if (header === undefined) return rejected(`${file.path} is truncated at offset ${size}, within its header`);
   const foundFormat = readUint16(header, 4);
-  const isKnown = foundFormat >= formatMin && foundFormat <= format.format && readUint16(header, 6) === 0;
-  if (readUint32(header, 0) !== format.magic || !isKnown) {
+  const isSupported = foundFormat >= formatMin && foundFormat <= format.format && readUint16(header, 6) === 0;
+  if (readUint32(header, 0) !== format.magic || !isSupported) {
     return rejected(`${file.path} does not have a valid header of format ${format.format}`);
   }
   let runningCrc = checksum(header);

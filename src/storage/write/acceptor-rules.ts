@@ -38,7 +38,7 @@ export interface AcceptorRulesOptions {
 
 export class AcceptorRules {
   /** In-memory promises, for fast-path updates that this node coordinates. */
-  readonly promises = new InMemoryPromises();
+  readonly inMemoryPromises = new InMemoryPromises();
   readonly #options: AcceptorRulesOptions;
 
   constructor(options: AcceptorRulesOptions) {
@@ -51,7 +51,7 @@ export class AcceptorRules {
   }
 
   /** Throws `NackError` if the acceptor rules forbid storing this version. */
-  check(record: StoredRecord, path: MergePath): void {
+  checkMerge(record: StoredRecord, path: MergePath): void {
     this.#throwIfNack(record, checkByPath(this.#acceptorState(record), record, path));
   }
 
@@ -80,7 +80,7 @@ export class AcceptorRules {
     return {
       stored: newestVersion(index.replicaSpace, key),
       promised: this.#highestPromise(key),
-      lostPromisesMs: isRebuilding ? 0 : this.promises.lostPromisesMs,
+      lostPromisesMs: isRebuilding ? 0 : this.inMemoryPromises.lostPromisesMs,
       isRebuilding,
       floorMs: floors.partitionFloor(partition),
       cutoffMs: index.cutoffs.cutoffFor(key),
@@ -88,7 +88,7 @@ export class AcceptorRules {
   }
 
   #highestPromise(key: TokenKey): Dot | undefined {
-    const inMemoryBallot = this.promises.get(key.token);
+    const inMemoryBallot = this.inMemoryPromises.get(key.token);
     const storedBallot = this.hasStoredPromise(key)
       ? this.#options.newestVersion(this.#options.index.storedPromises, key)?.dot
       : undefined;
@@ -98,7 +98,7 @@ export class AcceptorRules {
 
   /** Whether the key may have a promise, either stored or in memory. */
   hasPromise(key: TokenKey): boolean {
-    return this.promises.get(key.token) !== undefined || this.hasStoredPromise(key);
+    return this.inMemoryPromises.get(key.token) !== undefined || this.hasStoredPromise(key);
   }
 
   /** Whether the key may have a stored promise, either durable or staged. */

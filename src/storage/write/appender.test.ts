@@ -18,12 +18,12 @@ import { GroupCommit } from '../log/group-commit.ts';
 import { SegmentTable } from '../log/segment.ts';
 import { Appender } from './appender.ts';
 import { SpaceFreeingPolicy } from './space-freeing-policy.ts';
-import type { StagedCommit } from './staging.ts';
+import type { StagedCommitter } from './staging.ts';
 
 test('a full disk leaves no state in memory for new trees that it refused', async () => {
   const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onCorruption: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, partitions: 4 });
-  const commit: StagedCommit = new GroupCommit({
+  const committer: StagedCommitter = new GroupCommit({
     clock: testClock,
     checksum: crc32,
     syncsEachBatch: true,
@@ -37,7 +37,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     spaceFreeingPolicy: new SpaceFreeingPolicy({ index, entries: reader }),
     diskFullError: () => new StoreError('DISK_FULL', 'no space'),
     index,
-    commit,
+    committer,
     floors: new TombstoneFloors({ partitions: 4 }),
     checksum: crc32,
     siblingKeys: new SiblingKeys(),

@@ -16,7 +16,7 @@ import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 
 export interface DropStraysOptions {
   readonly index: LogIndex;
-  readonly entries: EntryReader;
+  readonly entryReader: EntryReader;
   readonly appender: Appender;
   readonly floors: TombstoneFloors;
 }
@@ -33,7 +33,7 @@ export async function dropStrays(
 }
 
 async function dropStray(
-  { index, entries, appender, floors }: DropStraysOptions,
+  { index, entryReader, appender, floors }: DropStraysOptions,
   partition: number,
   stray: HashedVersion,
 ): Promise<boolean> {
@@ -45,7 +45,7 @@ async function dropStray(
     const isSameTimestamp = dot.wallMs === stray.wallMs && dot.counter === stray.counter;
     if (!isSameTimestamp || table.checksumAt(slot) !== stray.checksum) continue;
     if (!isBelowFloor({ dot }, floors.partitionFloor(partition))) return false;
-    const key = entries.readKeySync(index.locationAt(table, slot), 0, token);
+    const key = entryReader.readKeySync(index.locationAt(table, slot), 0, token);
     if (key === undefined) return false;
     await appender.drop(index.replicaSpace, { ...keyBytes(key), token, ...dot });
     return true;

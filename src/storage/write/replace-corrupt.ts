@@ -37,11 +37,11 @@ export async function replaceCorrupt(
   const initialSlot = findCorruptSlot(table, corrupt);
   if (
     initialSlot < 0 ||
-    !(await reader.isCorrupt(index.replicaSpace, token, index.locationAt(table, initialSlot)))
+    !(await reader.failsChecksum(index.replicaSpace, token, index.locationAt(table, initialSlot)))
   )
     return false;
   const slot = findCorruptSlot(table, corrupt);
-  if (slot < 0 || index.recoveries !== corrupt.recoveries) return false;
+  if (slot < 0 || index.markedIntactCount !== corrupt.markedIntactCount) return false;
   const floorMs = floors.tokenFloor(token);
   // A tombstone or expired value below the floor reads like an absent key, so it need not be restored.
   const candidates = records.filter(

@@ -41,7 +41,7 @@ export interface SiblingMergerOptions {
   readonly reader: LogReader;
   readonly floors: TombstoneFloors;
   readonly checksum: Checksum;
-  readonly keys: SiblingKeys;
+  readonly siblingKeys: SiblingKeys;
   readonly recordBytesMax: number;
 }
 
@@ -69,15 +69,15 @@ export class SiblingMerger {
   }
 
   async #mergeReplicaRecord(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
-    const { floors, checksum, appender, keys } = this.#options;
+    const { floors, checksum, appender, siblingKeys } = this.#options;
     const existing = await this.#readStored(space, record, path);
-    const keepsSiblings = keys.has(record);
+    const keepsSiblings = siblingKeys.has(record);
     const hasNoStoredSiblings = existing === undefined || !hasSiblings(existing);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record, path);
     if (hasNoStoredSiblings && !keepsSiblings)
       return await appender.merge(space, this.#withJoinedDot(record), path);
-    const sinceMs = keys.lwwCutoffMs(record);
+    const lwwCutoffMs = siblingKeys.lwwCutoffMs(record);
     const floorMs = floors.tokenFloor(record.token);
     const isBelowFloor = existing !== undefined && existing.wallMs <= floorMs;
     // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
@@ -88,7 +88,10 @@ export class SiblingMerger {
     if (record.isStub && stored !== undefined && compareVersions(record.version, stored.version) === 0)
       return { changed: false, stored: stored.version };
     const incoming = readSiblings(record);
-    if (stored !== undefined && hasExactState(stored, joinStates(readSiblings(stored), incoming, sinceMs))) {
+    if (
+      stored !== undefined &&
+      hasExactState(stored, joinStates(readSiblings(stored), incoming, lwwCutoffMs))
+    ) {
       // Replicas that joined the same writes in a different order may have given the result different dots. All adopt the latest dot.
       const isLater = record.actor === joinedActor && compareVersions(record.version, stored.version) > 0;
       if (isLater && hasExactState(record, readSiblings(stored))) return await appender.merge(space, record);
@@ -101,8 +104,8 @@ export class SiblingMerger {
     const state =
       stored === undefined
         ? incoming
-        : joinWithStored(readSiblings(stored), incoming, { pruneUpToMs, sinceMs });
-    if (hasTree(state, [existing, record])) {
+        : joinWithStored(readSiblings(stored), incoming, { pruneUpToMs, lwwCutoffMs });
+    if (hasTreeSibling(state, [existing, record])) {
       if (path === 'write') throw treeSiblingError();
       return await appender.merge(space, this.#withJoinedDot(record), path);
     }
@@ -121,16 +124,17 @@ export class SiblingMerger {
    * only the counter in the hint's dot.
    */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
-    const { checksum, appender, keys } = this.#options;
+    const { checksum, appender, siblingKeys } = this.#options;
     const stored = await this.#readStored(space, record, 'handoff');
     const hasNoStoredSiblings = stored === undefined || !hasSiblings(stored);
     if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record);
-    if (stored === undefined || (hasNoStoredSiblings && !keys.has(record))) {
+    if (stored === undefined || (hasNoStoredSiblings && !siblingKeys.has(record))) {
       return await appender.merge(space, this.#withJoinedDot(record));
     }
-    const state = joinStates(readSiblings(stored), readSiblings(record), keys.lwwCutoffMs(record));
+    const state = joinStates(readSiblings(stored), readSiblings(record), siblingKeys.lwwCutoffMs(record));
     if (hasExactState(stored, state)) return { changed: false, stored: stored.version };
-    if (hasTree(state, [stored, record])) return await appender.merge(space, this.#withJoinedDot(record));
+    if (hasTreeSibling(state, [stored, record]))
+      return await appender.merge(space, this.#withJoinedDot(record));
     return await appender.merge(space, encodeSiblingRecord(record, state, nextJoinedDot(stored), checksum));
   }
 
@@ -180,7 +184,7 @@ export class SiblingMerger {
  * Whether a sibling would be the root of a B+tree. That is not allowed, because a tree's pages are kept only if its root is stored as a
  * record of its own.
  */
-function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | undefined)[]): boolean {
+function hasTreeSibling({ siblings }: SiblingState, records: readonly (StoredRecord | undefined)[]): boolean {
   const candidates = records.flatMap((record) => (record === undefined ? [] : possibleRecords(record)));
   const trees = candidates.filter(({ isTree }) => isTree);
   return trees.some((tree) => siblings.some(({ dot }) => compareDots(dot, tree) === 0));
@@ -201,9 +205,9 @@ function treeSiblingError(): StoreError {
 function joinWithStored(
   stored: SiblingState,
   incoming: SiblingState,
-  { pruneUpToMs, sinceMs }: { readonly pruneUpToMs: number; readonly sinceMs: number },
+  { pruneUpToMs, lwwCutoffMs }: { readonly pruneUpToMs: number; readonly lwwCutoffMs: number },
 ): SiblingState {
-  const joined = joinStates(stored, incoming, sinceMs);
+  const joined = joinStates(stored, incoming, lwwCutoffMs);
   const versions = [...stored.siblings, ...incoming.siblings];
   return pruneUpToMs === 0 ? joined : pruneContext(joined, { tombstoneFloorMs: pruneUpToMs, versions });
 }

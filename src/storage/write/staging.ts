@@ -16,17 +16,17 @@ import type { EntryLocation } from '../log/entry-reader.ts';
 import type { GroupCommit } from '../log/group-commit.ts';
 import type { IndexedVersion, KeySpace } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';
-import type { MergeGroup, MergeWaiter } from './merge-group.ts';
+import type { MultiMergeWaiter, MergeWaiter } from './merge-waiter.ts';
 
 /** The log's batching types, specialised for staged entries. */
 export type StagedBatch = Batch<StagedEntry, StagedRows>;
 export type StagedRunCopier = RunCopier<StagedEntry, StagedRows>;
-export type StagedCommit = GroupCommit<StagedEntry, StagedRows>;
+export type StagedCommitter = GroupCommit<StagedEntry, StagedRows>;
 
 export interface StagedEntryFields {
   readonly space: KeySpace;
   /** The record's key and version id. A drop has no other data. */
-  readonly version: IndexedVersion;
+  readonly keyVersion: IndexedVersion;
   /** The full record, including its value; undefined for a drop. */
   readonly record: StoredRecord | undefined;
   readonly batch: StagedBatch;
@@ -47,7 +47,7 @@ export interface StagedEntryFields {
  */
 export class StagedEntry implements StagedEntryFields {
   readonly space: KeySpace;
-  readonly version: IndexedVersion;
+  readonly keyVersion: IndexedVersion;
   readonly record: StoredRecord | undefined;
   readonly batch: StagedBatch;
   readonly batchOffset: number;
@@ -67,7 +67,7 @@ export class StagedEntry implements StagedEntryFields {
 
   constructor(fields: StagedEntryFields) {
     this.space = fields.space;
-    this.version = fields.version;
+    this.keyVersion = fields.keyVersion;
     this.record = fields.record;
     this.batch = fields.batch;
     this.batchOffset = fields.batchOffset;
@@ -108,7 +108,7 @@ export class StagingMap {
 
   /** Adds an entry, and removes any earlier entry for the same key. */
   put(entry: StagedEntry): void {
-    const existing = this.find(entry.space, entry.version);
+    const existing = this.find(entry.space, entry.keyVersion);
     if (existing !== undefined) this.remove(existing);
     if (this.#count >= 2 * this.#buckets.length) this.#grow();
     this.#link(entry);
@@ -117,7 +117,7 @@ export class StagingMap {
 
   /** Removes an entry whose batch has completed. Does nothing if a later entry for the same key has replaced it. */
   remove(entry: StagedEntry): void {
-    const bucket = this.#bucketIndex(entry.version.token);
+    const bucket = this.#bucketIndex(entry.keyVersion.token);
     const first = this.#buckets[bucket];
     if (first === entry) {
       this.#buckets[bucket] = entry.next;
@@ -136,7 +136,7 @@ export class StagingMap {
   }
 
   #link(entry: StagedEntry): void {
-    const bucket = this.#bucketIndex(entry.version.token);
+    const bucket = this.#bucketIndex(entry.keyVersion.token);
     entry.next = this.#buckets[bucket];
     this.#buckets[bucket] = entry;
   }
@@ -158,12 +158,12 @@ function emptyBuckets(length: number): (StagedEntry | undefined)[] {
   return new Array<StagedEntry | undefined>(length).fill(undefined);
 }
 
-function hasKey({ space, version }: StagedEntry, keySpace: KeySpace, key: KeyBytes): boolean {
+function hasKey({ space, keyVersion }: StagedEntry, keySpace: KeySpace, key: KeyBytes): boolean {
   const { keyLength } = key;
   return (
     space === keySpace &&
-    version.keyLength === keyLength &&
-    equalRanges(version.source, version.keyStart, key.source, key.keyStart, keyLength)
+    keyVersion.keyLength === keyLength &&
+    equalRanges(keyVersion.source, keyVersion.keyStart, key.source, key.keyStart, keyLength)
   );
 }
 
@@ -173,7 +173,7 @@ const initialRows = 256;
 /** A run, its waiter, and the number of its records that are staged as rows (see `StagedRows`). */
 export interface StagedRun {
   readonly run: EntryRun;
-  readonly group: MergeGroup;
+  readonly waiter: MultiMergeWaiter;
   rowCount: number;
 }
 
@@ -203,10 +203,10 @@ export class StagedRows {
   }
 
   /** Adds the most recently reserved row, after the caller has filled it in. `index` is the record's position in the run. */
-  add(rowStart: number, { run, group }: Omit<StagedRun, 'rowCount'>, index: number): void {
+  add(rowStart: number, { run, waiter }: Omit<StagedRun, 'rowCount'>, index: number): void {
     let last = this.#runs.at(-1);
     if (last?.run !== run) {
-      last = { run, group, rowCount: 0 };
+      last = { run, waiter, rowCount: 0 };
       this.#runs.push(last);
     }
     last.rowCount++;

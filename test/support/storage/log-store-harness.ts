@@ -82,7 +82,7 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
     tailBytes: 0,
     ...options,
   });
-  store.setLevel(options.level ?? latestLevel);
+  store.setClusterLevel(options.level ?? latestLevel);
   return store;
 }
 

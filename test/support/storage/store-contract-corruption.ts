@@ -141,7 +141,7 @@ export function testCorruptionContract(withStore: WithStore): void {
 
   withStore('a listed version that has become readable stays', async (store, harness) => {
     const { store: opened, version } = await setUpCorruption(store, harness);
-    const since = { ...version, recoveries: version.recoveries - 1 };
+    const since = { ...version, markedIntactCount: version.markedIntactCount - 1 };
     assert.equal(await opened.replaceCorrupt(since, [older]), false);
     await assertReadFails(opened);
   });

@@ -13,7 +13,7 @@ import { encodeRun } from '../core/encode-run.ts';
 import { partitionOf } from '../../../src/core/ring/token.ts';
 import { assertStored, collidingKeys, createRecord, type RecordFields } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
-import type { FloorResult, Store } from '../../../src/storage/store.ts';
+import type { PurgeResult, Store } from '../../../src/storage/store.ts';
 
 const partitions = 16;
 const target = 'n2' as NodeId;
@@ -22,7 +22,7 @@ const value = createRecord({ key: 'value', value: 'v', wallMs: 1_000 });
 const tombstone = createRecord({ key: 'deleted', tombstone: true, wallMs: 2_000 });
 const expiring = createRecord({ key: 'expiring', value: 'x', wallMs: 2_000, expiresAtMs: 5_000 });
 
-async function raise(store: Store, floorMs: number): Promise<FloorResult> {
+async function raise(store: Store, floorMs: number): Promise<PurgeResult> {
   return await store.raiseFloors(
     Array.from({ length: partitions }, (_, partition) => ({ partition, floorMs })),
   );

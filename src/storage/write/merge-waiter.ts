@@ -1,5 +1,5 @@
 /**
- * Delivers the outcomes of merges to their callers. `SingleMerge` serves a single merge, and `MergeGroup` serves
+ * Delivers the outcomes of merges to their callers. `SingleMergeWaiter` serves a single merge, and `MultiMergeWaiter` serves
  * several merges that share one `Promise`.
  */
 
@@ -14,7 +14,7 @@ export interface MergeWaiter {
   settle(index: number, outcome: Outcome): void;
 }
 
-export class MergeGroup implements MergeWaiter {
+export class MultiMergeWaiter implements MergeWaiter {
   /** Resolves to the outcomes of all merges, in order, once every merge has finished. */
   readonly outcomes: Promise<readonly Outcome[]>;
   readonly #outcomes: Outcome[];
@@ -33,18 +33,18 @@ export class MergeGroup implements MergeWaiter {
 
   settle(index: number, outcome: Outcome): void {
     this.#outcomes[index] = outcome;
-    this.markChanged(1);
+    this.markSettled(1);
   }
 
   /** Marks `count` more merges as finished, without changing their recorded outcome (`changed` by default). */
-  markChanged(count: number): void {
+  markSettled(count: number): void {
     this.#pendingCount -= count;
     if (this.#pendingCount === 0) this.#resolve(this.#outcomes);
   }
 }
 
 /** The waiter for a single merge. It rejects the caller's `Promise` if the merge fails. */
-export class SingleMerge implements MergeWaiter {
+export class SingleMergeWaiter implements MergeWaiter {
   readonly #resolve: (result: MergeResult) => void;
   readonly #reject: (error: StoreError) => void;
 
