@@ -180,7 +180,7 @@ const next: Field<Token | undefined> = {
   },
 };
 /** This codec is written by hand instead of with `struct()`, for speed: replies contain many versions. */
-const version: Field<HashedVersion> = {
+const versionField: Field<HashedVersion> = {
   bytes: 20,
   write: (writer, { token: { high, low }, wallMs, counter, checksum }) =>
     writer.uint32(high).uint32(low).uint48(wallMs).uint16(counter).uint32(checksum),
@@ -213,7 +213,7 @@ const filter = struct<KeyFilter>({
   tokens: shortList(token, () => 8),
   expiringFromMs: upToMs,
 });
-const branch = struct<BranchCount>({ name: shortBytes, keys: uint32 });
+const branchField = struct<BranchCount>({ name: shortBytes, keys: uint32 });
 const ranges = listOf(range, limits.merkleRangesPerRequest, assertDisjoint);
 const tokens = listOf(token, limits.merkleTokensPerRequest, (list) =>
   assertDisjoint(list.map((element) => ({ first: element, last: element }))),
@@ -237,14 +237,14 @@ export const antiEntropyRequestCodecs = defineCodecs<Exclude<AntiEntropyRequest,
 export const antiEntropyReplyCodecs = defineCodecs<Exclude<AntiEntropyReply, KeyTraceReply>>({
   'partition-sums': [144, { states: listOf(state, limits.partitionsMax) }],
   'range-sums': [145, { hashes: listOf(rangeHashField, limits.merkleRangesPerRequest) }],
-  versions: [146, { next, versions: listOf(version, limits.merkleVersionsPerReply) }],
+  versions: [146, { next, versions: listOf(versionField, limits.merkleVersionsPerReply) }],
   records: [147, { next, records: listOf(record, Infinity) }],
   'compare-progress': [
     148,
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },
   ],
   testimonies: [150, { testimonies: listOf(tokenSummaryField, limits.merkleTokensPerRequest) }],
-  branches: [157, { isComplete: flag, branches: listOf(branch, limits.branchesMax) }],
+  branches: [157, { isComplete: flag, branches: listOf(branchField, limits.branchesMax) }],
 });
 
 /** A codec for a list of up to 255 items, prefixed with a one-byte count. */

@@ -66,7 +66,7 @@ type TracedVersion = Omit<TracedCopy, 'siblings'>;
 const versionFixedBytes = 32;
 
 /** Encodes one version. An unknown arrival is encoded as path 0. */
-const version: Field<TracedVersion> = {
+const versionField: Field<TracedVersion> = {
   bytes: ({ fingerprint, arrival }) =>
     versionFixedBytes + (arrival?.from ?? '').length + fingerprint.dot.actor.length,
   write: (writer, { fingerprint, valueBytes, arrival }) => {
@@ -107,15 +107,15 @@ const version: Field<TracedVersion> = {
 /** Layout: the version, the number of siblings, and the siblings. */
 const copy: Field<TracedCopy> = {
   bytes: ({ siblings, ...stored }) =>
-    [stored, ...siblings].reduce((total, item) => total + encodedLength(version, item), 2),
+    [stored, ...siblings].reduce((total, item) => total + encodedLength(versionField, item), 2),
   write: (writer, { siblings, ...stored }) => {
-    version.write(writer, stored);
+    versionField.write(writer, stored);
     writer.uint16(siblings.length);
-    for (const sibling of siblings) version.write(writer, sibling);
+    for (const sibling of siblings) versionField.write(writer, sibling);
   },
   read: (reader) => ({
-    ...version.read(reader),
-    siblings: Array.from({ length: reader.uint16() }, () => version.read(reader)),
+    ...versionField.read(reader),
+    siblings: Array.from({ length: reader.uint16() }, () => versionField.read(reader)),
   }),
 };
 

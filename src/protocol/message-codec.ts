@@ -76,12 +76,12 @@ import { watchRequestCodecs } from './watch-message.ts';
 import type { FieldReader } from '../core/bytes/field-io.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 
-const messageTextMax = 512;
+const refusalTextMax = 512;
 const pingFixedBytes = 6;
 const hashBytes = 12;
 const statusBytes = 19;
 const regionLagBytes = 8;
-const confirmedBytes = 6;
+const confirmedMsBytes = 6;
 const masterViewFixedBytes = 8;
 const portBytes = 2;
 /** The lag that is sent for a region whose initial sync has not finished. Longer lags are capped at this value. */
@@ -163,8 +163,8 @@ function encodePing(header: MessageHeader, { logEntries, sharedHash, suspects }:
 function decodePing(bytes: Uint8Array): Ping {
   const reader = bodyReader(bytes);
   const ping = { kind: 'ping', logEntries: reader.uint48() } as const;
-  const hashField = decodeSharedHash(reader);
-  if (reader.remainingBytes === 0) return { ...ping, ...hashField };
+  const hashPart = decodeSharedHash(reader);
+  if (reader.remainingBytes === 0) return { ...ping, ...hashPart };
   const hasHash = reader.uint8() === 0;
   const suspects: NodeId[] = [];
   while (reader.remainingBytes > 0) {
@@ -172,7 +172,7 @@ function decodePing(bytes: Uint8Array): Ping {
       throw invalidFrame('a heartbeat lists more nodes to probe than a cluster can have');
     suspects.push(parseNodeId(shortText.read(reader)));
   }
-  return { ...ping, ...(hasHash ? hashField : {}), suspects };
+  return { ...ping, ...(hasHash ? hashPart : {}), suspects };
 }
 
 function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8Array {
@@ -228,7 +228,7 @@ function optionalFieldBytes(status: NodeStatus): number {
   return (
     Number(hasOptionalFields(status)) +
     (regionLag === undefined ? 0 : regionLagBytes) +
-    (confirmedMs === undefined ? 0 : confirmedBytes) +
+    (confirmedMs === undefined ? 0 : confirmedMsBytes) +
     (masterView === undefined ? 0 : masterViewFixedBytes + (masterView.master?.length ?? 0)) +
     (masterView?.sentinelPort === undefined ? 0 : portBytes)
   );
@@ -241,8 +241,8 @@ function packFlags(...flags: readonly boolean[]): number {
 
 function decodePong(bytes: Uint8Array): Pong {
   const reader = bodyReader(bytes);
-  const hashField = decodeSharedHash(reader);
-  if (reader.remainingBytes === 0) return { kind: 'pong', ...hashField };
+  const hashPart = decodeSharedHash(reader);
+  if (reader.remainingBytes === 0) return { kind: 'pong', ...hashPart };
   const wallMs = reader.uint48();
   const flags = reader.uint8();
   const status = {
@@ -259,7 +259,7 @@ function decodePong(bytes: Uint8Array): Pong {
     ...((flags & 128) === 0 ? {} : { hasSlowDisk: true }),
     ...decodeOptionalFields(reader),
   };
-  return (flags & 4) === 0 ? { kind: 'pong', ...hashField, status } : { kind: 'pong', status };
+  return (flags & 4) === 0 ? { kind: 'pong', ...hashPart, status } : { kind: 'pong', status };
 }
 
 function decodeOptionalFields(
@@ -300,7 +300,7 @@ function decodeSharedHash(reader: FieldReader): { readonly sharedHash?: RangeHas
 
 function encodeRefused(header: MessageHeader, reply: RefusedReply): Uint8Array {
   const code = encoder.encode(reply.code);
-  const text = encoder.encode(reply.message.slice(0, messageTextMax));
+  const text = encoder.encode(reply.message.slice(0, refusalTextMax));
   const writer = beginFrame(header, kinds.refused, 1 + code.length + text.length);
   return writer.uint8(code.length).bytes(code).bytes(text).frame;
 }
@@ -308,6 +308,6 @@ function encodeRefused(header: MessageHeader, reply: RefusedReply): Uint8Array {
 function decodeRefused(bytes: Uint8Array): RefusedReply {
   const reader = bodyReader(bytes);
   const code = decoder.decode(reader.bytes(reader.uint8()));
-  const message = decoder.decode(reader.bytes(Math.min(reader.remainingBytes, messageTextMax)));
+  const message = decoder.decode(reader.bytes(Math.min(reader.remainingBytes, refusalTextMax)));
   return { kind: 'refused', code: isErrorCode(code) ? code : 'INTERNAL', message };
 }

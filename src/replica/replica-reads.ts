@@ -34,7 +34,7 @@ export interface ReplicaReadsOptions {
   readonly onRefused: (error: unknown) => void;
 }
 
-export type ReadOptions = Pick<GetRequest, 'isBounded'>;
+export type ReadOptions = Pick<GetRequest, 'omitsLargeValues'>;
 
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
@@ -58,9 +58,9 @@ export class ReplicaReads {
     let index = 0;
     for (const key of keys) {
       const position = index++;
-      const bytes = readOptions?.isBounded === true ? store.recordBytes(key.token) : 0;
+      const bytes = readOptions?.omitsLargeValues === true ? store.recordBytes(key.token) : 0;
       if (bytes > largeRecordBytes) {
-        (result.oversized ??= new Map()).set(position, bytes);
+        (result.omittedSizes ??= new Map()).set(position, bytes);
         markNonAuthoritative(result, position);
         continue;
       }
@@ -158,7 +158,7 @@ export class ReplicaReads {
 interface RecordsBuilder extends ReplicaRecords {
   readonly records: (StoredRecord | undefined)[];
   nonAuthoritativeIndexes: ReadonlySet<number>;
-  oversized?: Map<number, number>;
+  omittedSizes?: Map<number, number>;
 }
 
 function markNonAuthoritative(result: RecordsBuilder, position: number): void {

@@ -136,16 +136,16 @@ function multiplyByX(polynomial: number): number {
 const factors = new Int32Array(4096);
 
 /**
- * A lookup table that multiplies a CRC by the factor for the length `productsLength`, with one lookup per byte of the CRC. Filling the table
+ * A lookup table that multiplies a CRC by the factor for the length `productsForBytes`, with one lookup per byte of the CRC. Filling the table
  * costs as much as a hundred multiplications, so it is refilled for another length only after 256 misses for that length.
  */
 const products = new Int32Array(4 * 256);
-let productsLength = -1;
+let productsForBytes = -1;
 const missCounts = new Uint8Array(factors.length);
 
 /** Multiplies a CRC by x^(8 × `bytes`), modulo the polynomial. */
 function shiftCrc(crc: number, bytes: number): number {
-  if (bytes === productsLength) {
+  if (bytes === productsForBytes) {
     return (
       (products[crc & 0xff] ?? outOfRange()) ^
       (products[0x100 | ((crc >>> 8) & 0xff)] ?? outOfRange()) ^
@@ -174,7 +174,7 @@ function fillProducts(bytes: number, factor: number): void {
         (products[first + lowest] ?? outOfRange()) ^ (products[first + (byte ^ lowest)] ?? outOfRange());
     }
   }
-  productsLength = bytes;
+  productsForBytes = bytes;
 }
 
 function computeFactor(bytes: number): number {

@@ -116,7 +116,7 @@ export function listOf<Item>(
     },
     read: (reader) => {
       const list: Item[] = [];
-      if (typeof item.bytes === 'number') reader.count(item.bytes, max);
+      if (typeof item.bytes === 'number') reader.countItems(item.bytes, max);
       while (reader.remainingBytes > 0) {
         if (list.length >= max) throw reader.error(`has more than ${max} items`);
         list.push(item.read(reader));

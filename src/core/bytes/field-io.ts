@@ -78,7 +78,7 @@ export class FieldReader {
   }
 
   /** Reads a string that recurs in many records or messages, and interns it in `interner`. */
-  text(interner: StringInterner, length: number): string {
+  internedText(interner: StringInterner, length: number): string {
     const text = interner.read(this.#bytes, this.skip(length), length);
     if (text === undefined) throw this.error('has a string with invalid characters');
     return text;
@@ -87,7 +87,7 @@ export class FieldReader {
   /**
    * Returns the number of fixed-size items in the remaining bytes. Throws if there are more than `max`, or if the last item is truncated.
    */
-  count(itemBytes: number, max: number): number {
+  countItems(itemBytes: number, max: number): number {
     const count = this.remainingBytes / itemBytes;
     if (!Number.isInteger(count)) throw this.error('ends in the middle of an item');
     if (count > max) {

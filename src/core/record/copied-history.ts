@@ -13,7 +13,7 @@ import { ancestorBytes, rewriteFlag, versionField, completeFlag, type StoredReco
  * ancestors, is a rewrite or has tagged fields, or if the history may have to grow. `limit` is as in `nextHistory`.
  */
 export function copyNextHistory(base: StoredRecord, limit: number | Proposal): History | undefined {
-  const { source, versionStart, baseStart: start } = base;
+  const { source, versionStart, ancestorsStart: start } = base;
   const flags = source[versionStart + versionField.flags] ?? 0;
   const count = source[versionStart + versionField.ancestors] ?? 0;
   if (count === 0 || (flags & rewriteFlag) !== 0) return undefined;

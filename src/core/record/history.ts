@@ -214,16 +214,16 @@ export type WriteOutcome = 'took-effect' | 'never' | 'unknown';
 
 /**
  * Determines the outcome of an attempted write from the history of the stored version. The replicas must already have promised a higher
- * ballot, so that the attempt can no longer be accepted. `floorMs` is the highest tombstone floor among those replicas. Tombstones
+ * ballot, so that the attempt can no longer be accepted. `tombstoneFloorMs` is the highest tombstone floor among those replicas. Tombstones
  * at or below the floor may have been purged.
  */
 export function determineOutcome(
   attempt: Dot,
   stored: VersionWithHistory | undefined,
-  floorMs: number,
+  tombstoneFloorMs: number,
 ): WriteOutcome {
-  const outcomeIfOldest: WriteOutcome = attempt.wallMs > floorMs ? 'never' : 'unknown';
-  if (stored === undefined) return outcomeIfOldest;
+  const outcomeIfAbsent: WriteOutcome = attempt.wallMs > tombstoneFloorMs ? 'never' : 'unknown';
+  if (stored === undefined) return outcomeIfAbsent;
   const order = compareDots(attempt, stored);
   if (order >= 0) return order === 0 ? 'took-effect' : 'never';
   const { history } = stored;
@@ -234,5 +234,5 @@ export function determineOutcome(
   if (chain.some((ancestor) => isSameAncestor(ancestor, attemptAncestor))) return 'took-effect';
   const oldest = chain.at(-1);
   if (oldest !== undefined && compareTimes(attemptAncestor, oldest) >= 0) return 'never';
-  return history.isComplete ? outcomeIfOldest : 'unknown';
+  return history.isComplete ? outcomeIfAbsent : 'unknown';
 }

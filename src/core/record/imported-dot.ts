@@ -24,7 +24,7 @@ const mantissaCount = 2 ** 21;
 /**
  * Write times below this limit are stored directly in the low 26 bits. An encoded age never sets those bits to a value below this limit.
  */
-const directMsMax = 2 ** 22;
+const literalMsMax = 2 ** 22;
 /**
  * The suffix that marks an imported version's `actor`. An ordinary `actor` ends in a disk generation, which has only letters and digits.
  */
@@ -83,7 +83,7 @@ export function originalWriteTime(dot: Dot): HlcTime {
   if (!isImported(dot)) return { wallMs: dot.wallMs, counter: dot.counter };
   const blockStartMs = blockStart(dot.wallMs);
   const bits = (dot.wallMs - blockStartMs) * 2 ** 16 + dot.counter;
-  const wallMs = bits < directMsMax ? bits : blockStartMs + blockMs - decodeAge(ageCodeCount - 1 - bits);
+  const wallMs = bits < literalMsMax ? bits : blockStartMs + blockMs - decodeAge(ageCodeCount - 1 - bits);
   return { wallMs, counter: 0 };
 }
 
@@ -97,7 +97,7 @@ function blockStart(wallMs: number): number {
 
 function encodeInBlock(blockStartMs: number, writtenMs: number): HlcTime {
   const bits =
-    writtenMs < directMsMax ? writtenMs : ageCodeCount - 1 - encodeAge(blockStartMs + blockMs - writtenMs);
+    writtenMs < literalMsMax ? writtenMs : ageCodeCount - 1 - encodeAge(blockStartMs + blockMs - writtenMs);
   return { wallMs: blockStartMs + Math.floor(bits / 2 ** 16), counter: bits % 2 ** 16 };
 }
 

@@ -22,9 +22,9 @@ export function encodeLegacyFields(history: History, countMax: number): History 
   const { isRewrite, written, lastTransaction } = history;
   const [newest, ...older] = history.ancestors;
   const ancestors = newest === undefined ? [] : [newest];
-  const isImplied =
+  const isWriteTimeImplied =
     isRewrite && written !== undefined && newest !== undefined && compareTimes(written, newest) === 0;
-  if (written !== undefined && !isImplied)
+  if (written !== undefined && !isWriteTimeImplied)
     ancestors.push({ ...invertTime(written), actorSum: writeTimeMarker(newest) });
   if (lastTransaction !== undefined)
     ancestors.push({ ...invertTime(lastTransaction), actorSum: transactionMarker });

@@ -25,7 +25,7 @@ export interface VersionFields {
 }
 
 /** Throws `RECORD_INVALID` for invalid fields. */
-export function checkFields({ key, dot, contentType, expiresAtMs }: VersionFields): void {
+export function checkVersionFields({ key, dot, contentType, expiresAtMs }: VersionFields): void {
   const { actor, wallMs, counter } = dot;
   if (key.length === 0 || key.length > keyBytesFormatMax) {
     throw new StoreError('RECORD_INVALID', `a key must be 1 to 65535 bytes long, not ${key.length}`);

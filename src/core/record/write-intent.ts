@@ -41,13 +41,13 @@ export function encodeIntent(
   { ledger, before, after }: WriteIntent,
   checksum: Checksum,
 ): StoredRecord {
-  const isChanged = after !== undefined && after !== before;
+  const hasAfterImage = after !== undefined && after !== before;
   const beforeBytes = before?.length ?? 0;
-  const length = headerBytes + ledger.length + beforeBytes + (isChanged ? after.length : 0);
+  const length = headerBytes + ledger.length + beforeBytes + (hasAfterImage ? after.length : 0);
   const writer = new FieldWriter(new Uint8Array(length)).uint8(format).uint8(ledger.length).bytes(ledger);
   writer.uint32(beforeBytes);
   if (before !== undefined) writer.bytes(before.bytes);
-  if (isChanged) writer.bytes(after.bytes);
+  if (hasAfterImage) writer.bytes(after.bytes);
   // The intent's history lists only the version that it replaces. Older ancestors are in the histories of the two images.
   const { ancestors } = nextHistory(before && { ...before.version.dot, history: undefined });
   const history = { ancestors, isComplete: false, isRewrite: false };

@@ -62,7 +62,7 @@ const actorSpansField: Field<readonly [actor: string, spans: readonly Span[]]> =
   },
   read: (reader) => {
     const [actorLength, length] = [reader.uint8(), reader.uint16()];
-    const actor = reader.text(actorInterner, actorLength);
+    const actor = reader.internedText(actorInterner, actorLength);
     return [
       actor,
       Array.from({ length }, (): Span => ({ after: timeField.read(reader), to: timeField.read(reader) })),
@@ -81,8 +81,8 @@ const siblingField: Field<Sibling> = {
     const timestamp = timeField.read(reader);
     const expiresAtMs = reader.uint48();
     const [actorLength, typeLength, valueBytes] = [reader.uint8(), reader.uint8(), reader.uint32()];
-    const actor = reader.text(actorInterner, actorLength);
-    const contentType = reader.text(contentTypeInterner, typeLength);
+    const actor = reader.internedText(actorInterner, actorLength);
+    const contentType = reader.internedText(contentTypeInterner, typeLength);
     return { dot: { ...timestamp, actor }, contentType, expiresAtMs, value: reader.bytes(valueBytes) };
   },
 };

@@ -45,7 +45,7 @@ export function* splitIntoChunks(collection: Collection, first = 0): Generator<C
 /** Appends the elements of a part. Mutates `collection`, so the caller must own it. */
 export function appendChunk(collection: Collection, chunk: Collection): Collection {
   if (collection.kind !== 'stream') {
-    if (collection.kind === 'hash' && chunk.kind === 'hash') collection.expiry = chunk.expiry;
+    if (collection.kind === 'hash' && chunk.kind === 'hash') collection.recordExpiry = chunk.recordExpiry;
     return chunk.kind === 'stream' ? collection : collection.append(createSlicer(chunk)(0, chunk.size));
   }
   if (chunk.kind === 'stream') appendStreamChunk(collection, chunk);
@@ -57,7 +57,7 @@ export function appendChunk(collection: Collection, chunk: Collection): Collecti
  * last field does. Each part of such a hash therefore carries the latest field expiry.
  */
 export function expiryAfterChunk(expiresAtMs: number, chunk: Collection): number {
-  const lastExpiryMs = chunk.kind === 'hash' ? chunk.expiry?.recordMs : undefined;
+  const lastExpiryMs = chunk.kind === 'hash' ? chunk.recordExpiry?.recordExpiresAtMs : undefined;
   return lastExpiryMs !== undefined && (expiresAtMs === 0 || lastExpiryMs < expiresAtMs)
     ? lastExpiryMs
     : expiresAtMs;
@@ -65,7 +65,7 @@ export function expiryAfterChunk(expiresAtMs: number, chunk: Collection): number
 
 function createSlicer(collection: ElementCollection): (start: number, end: number) => readonly Element[] {
   if (collection.kind === 'hash' && collection.hasExpiries)
-    return (...range) => collection.expiringElements(...range);
+    return (...range) => collection.elementsWithExpiry(...range);
   const { elements } = collection;
   return (...range) => elements.slice(...range);
 }
@@ -81,7 +81,7 @@ function createElementChunker(collection: ElementCollection): (start: number) =>
   const slice = createSlicer(collection);
   const toChunk = (elements: readonly Element[]): Collection => {
     const chunk = createCollection(collection.kind, elements);
-    if (chunk.kind === 'hash' && collection.kind === 'hash') chunk.expiry = collection.expiry;
+    if (chunk.kind === 'hash' && collection.kind === 'hash') chunk.recordExpiry = collection.recordExpiry;
     return chunk;
   };
   return (start) => {

@@ -50,27 +50,27 @@ export const collectionCodecs: Readonly<Record<CollectionKind, CollectionCodec>>
   hash: {
     contentType: `${contentTypePrefix}.hash`,
     create: (trees) => new Hash(trees),
-    read: (...entries) => Hash.read(...entries),
+    read: (...args) => Hash.read(...args),
   },
   set: {
     contentType: `${contentTypePrefix}.set`,
     create: (trees) => new MemberSet(trees),
-    read: (...entries) => MemberSet.read(...entries),
+    read: (...args) => MemberSet.read(...args),
   },
   zset: {
     contentType: `${contentTypePrefix}.sorted-set`,
     create: (trees) => new SortedSet(trees),
-    read: (...entries) => SortedSet.read(...entries),
+    read: (...args) => SortedSet.read(...args),
   },
   list: {
     contentType: `${contentTypePrefix}.list`,
     create: (trees) => new List(trees?.[0]),
-    read: (...entries) => List.read(...entries),
+    read: (...args) => List.read(...args),
   },
   stream: {
     contentType: `${contentTypePrefix}.stream`,
     create: (trees) => new Stream(trees, trees && 'large'),
-    read: (...entries) => Stream.read(...entries),
+    read: (...args) => Stream.read(...args),
   },
 };
 
@@ -96,10 +96,10 @@ export function encodeCollection(
   const text = String.fromCharCode(format) + encodeVarint(size) + entries;
   const bytes = text.length + scoreBytes * scores.length;
   if (bytes > bytesMax) {
-    const name = kind === 'zset' ? 'sorted set' : kind;
+    const typeName = kind === 'zset' ? 'sorted set' : kind;
     throw new StoreError(
       'VALUE_TOO_LARGE',
-      `a ${name} of ${formatExactSize(bytes)} is over the limit of ${formatExactSize(bytesMax)}`,
+      `a ${typeName} of ${formatExactSize(bytes)} is over the limit of ${formatExactSize(bytesMax)}`,
     );
   }
   const value = Buffer.allocUnsafe(bytes);

@@ -15,7 +15,7 @@ import {
 import { Hash } from './collections/hash.ts';
 
 /** Throws `NOT_SUPPORTED` as long as any node may be running an older release. Such a node would drop field expiries. */
-export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesFieldExpiries'>): void {
+export function checkFieldExpirySupport({ storesFieldExpiries }: Pick<NodeApi, 'storesFieldExpiries'>): void {
   if (storesFieldExpiries) return;
   throw new StoreError(
     'NOT_SUPPORTED',

@@ -91,8 +91,8 @@ export function collectionToJson(collection: Collection): string {
 }
 
 /** A JSON object that maps hash fields to their expiry times. Field names are encoded as in `collectionToJson`. */
-export function expiriesToJson({ expiries }: Hash): string {
-  return `{${Array.from(expiries, ([field, atMs]) => `${textToJson(field)}:${atMs}`).join()}}`;
+export function expiriesToJson({ fieldExpiries }: Hash): string {
+  return `{${Array.from(fieldExpiries, ([field, atMs]) => `${textToJson(field)}:${atMs}`).join()}}`;
 }
 
 /** The JSON form of a stream, including its consumer groups. Exports also use it. */

@@ -23,7 +23,7 @@ const pageBytesMin = 256;
 const elementHeapBytes = 256;
 /** The heap that a stream entry takes while its page is decoded and converted, and the most that one reader reserves for that. */
 const entryHeapBytes = 1_024;
-const entriesHeapBytesMax = 16 * 2 ** 20;
+const readerHeapBytesMax = 16 * 2 ** 20;
 const scoreBytes = 8;
 
 /** The result of a read, with a value that is complete and can be sent to a client. */
@@ -52,7 +52,7 @@ export async function loadFullValue(
 ): Promise<FullRead> {
   if (outcome.kind !== 'found') return outcome;
   const { dot, tombstone, contentType, expiresAtMs, checksum, value, isTree } = outcome.version;
-  const baseVersion = { dot, tombstone, contentType, expiresAtMs, checksum, value };
+  const versionFields = { dot, tombstone, contentType, expiresAtMs, checksum, value };
   const { isJson } = chooseRepresentation(contentType, accept);
   const pages = isTree === true ? node.pagesOf(outcome) : undefined;
   if (pages === undefined) {
@@ -61,14 +61,14 @@ export async function loadFullValue(
     if (hash === undefined) return outcome;
     return {
       ...outcome,
-      version: { ...baseVersion, json: Buffer.from(collectionToJson(hash.hideExpired(nowMs))) },
+      version: { ...versionFields, json: Buffer.from(collectionToJson(hash.hideExpired(nowMs))) },
     };
   }
   const reader = new ChunkReader(pages, contentType, meter);
-  if (isJson) return { ...outcome, version: { ...baseVersion, json: await buildJson(reader, nowMs) } };
+  if (isJson) return { ...outcome, version: { ...versionFields, json: await buildJson(reader, nowMs) } };
   return {
     ...outcome,
-    version: { ...baseVersion, value: await buildStoredValue(reader), isCollection: true },
+    version: { ...versionFields, value: await buildStoredValue(reader), isCollection: true },
   };
 }
 
@@ -90,23 +90,23 @@ class ChunkReader {
     // Use the page count to refuse an oversized value before its pages are loaded.
     if (count * pageBytesMin > bytesMax) throw tooLargeError();
     this.expectedBytes = Math.min(estimateTreeBytes(count), bytesMax);
-    this.require(2 * this.expectedBytes);
+    this.reserve(2 * this.expectedBytes);
   }
 
-  require(bytes: number, mayGrow?: 'growing'): void {
+  reserve(bytes: number, mayGrow?: 'growing'): void {
     this.#meter.reserveOrThrow(this.#heapBytes + bytes, mayGrow);
   }
 
   /** Reserves memory for decoded elements, in addition to the reply. */
   reserveHeap(bytes: number): void {
     this.#heapBytes = bytes;
-    this.require(2 * this.expectedBytes);
+    this.reserve(2 * this.expectedBytes);
   }
 
   /** Charges one more piece of the reply. It counts twice, because the pieces are joined at the end. */
   charge(fragment: Uint8Array): Uint8Array {
     this.#bytes += fragment.length;
-    this.require(2 * this.#bytes, 'growing');
+    this.reserve(2 * this.#bytes, 'growing');
     return fragment;
   }
 
@@ -145,7 +145,7 @@ class ChunkReader {
 
 async function buildJson(reader: ChunkReader, nowMs: number): Promise<Uint8Array> {
   const entryCount = await reader.read((collection) => (collection.kind === 'stream' ? collection.size : 0));
-  reader.reserveHeap(Math.min(entryCount * entryHeapBytes, entriesHeapBytesMax));
+  reader.reserveHeap(Math.min(entryCount * entryHeapBytes, readerHeapBytesMax));
   const fragments: Uint8Array[] = [];
   let suffix: string | undefined;
   for await (const chunk of reader.chunks(nowMs)) {
@@ -173,7 +173,7 @@ async function buildStoredValue(reader: ChunkReader): Promise<Uint8Array> {
     canConcatenate: collection.kind !== 'stream' && !(collection.kind === 'hash' && collection.hasExpiries),
   }));
   if (!canConcatenate) {
-    reader.require(2 * reader.expectedBytes + size * elementHeapBytes);
+    reader.reserve(2 * reader.expectedBytes + size * elementHeapBytes);
     await nextSlice();
     return await reader.read((collection) => encodeCollection(collection, bytesMax).value);
   }

@@ -55,7 +55,7 @@ export class TextReader {
   /** Reads a count or length. A value greater than the number of remaining bytes is invalid. */
   count(): number {
     const value = this.number();
-    return this.#fits(value) ? value : 0;
+    return this.#checkRemaining(value) ? value : 0;
   }
 
   number(): number {
@@ -63,9 +63,9 @@ export class TextReader {
     for (let unit = 1; unit < 2 ** 53; unit *= 0x80) {
       const byte = this.#source[this.#offset++] ?? 0;
       value += (byte & 0x7f) * unit;
-      if (byte < 0x80) return this.#fits(0) ? value : 0;
+      if (byte < 0x80) return this.#checkRemaining(0) ? value : 0;
     }
-    return this.#fits(Infinity) ? value : 0;
+    return this.#checkRemaining(Infinity) ? value : 0;
   }
 
   text(): BinaryText {
@@ -74,20 +74,20 @@ export class TextReader {
 
   /** The next `length` bytes. */
   take(length: number): BinaryText {
-    if (!this.#fits(length)) return '';
+    if (!this.#checkRemaining(length)) return '';
     this.#offset += length;
     return this.#text.slice(this.#offset - length, this.#offset);
   }
 
   score(): number {
-    if (!this.#fits(scoreBytes)) return 0;
+    if (!this.#checkRemaining(scoreBytes)) return 0;
     const score = this.#source.readDoubleBE(this.#offset);
     this.#offset += scoreBytes;
     this.isValid = !Number.isNaN(score);
     return score;
   }
 
-  #fits(bytes: number): boolean {
+  #checkRemaining(bytes: number): boolean {
     this.isValid &&= bytes <= this.#text.length - this.#offset;
     return this.isValid;
   }

@@ -89,7 +89,7 @@ function elementCommands(
   const commands: Arg[][] = [];
   for (let start = 0; start < entries.length; start += entriesPerCommand)
     commands.push([command, key, ...entries.slice(start, start + entriesPerCommand).flat()]);
-  for (const [atMs, names] of groupByExpiry(collection.kind === 'hash' ? collection.expiries : []))
+  for (const [atMs, names] of groupByExpiry(collection.kind === 'hash' ? collection.fieldExpiries : []))
     commands.push([
       'HPEXPIREAT',
       key,

@@ -171,7 +171,7 @@ function canonicalize({ value = new Uint8Array(0), contentType = '' }: KeyVersio
     case 'hash':
       return JSON.stringify(
         collection
-          .expiringElements(0, collection.size)
+          .elementsWithExpiry(0, collection.size)
           .toSorted(([first], [second]) => (first < second ? -1 : 1)),
       );
     case 'set':

@@ -74,7 +74,7 @@ function formatEntry(entry: SnapshotEntry): unknown {
     collection === undefined
       ? Buffer.from(entry.stored.value).toString('latin1')
       : collectionToJson(collection);
-  if (collection?.kind === 'hash' && collection.hasExpiries) return [value, [...collection.expiries]];
+  if (collection?.kind === 'hash' && collection.hasExpiries) return [value, [...collection.fieldExpiries]];
   return entry.expiresAtMs === 0 ? value : [value, entry.expiresAtMs];
 }
 

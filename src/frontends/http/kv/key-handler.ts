@@ -23,7 +23,7 @@ import type { Version } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { runMeteredRead, ReadMeter } from '../../memory/metered-read.ts';
 import { isExpiringHash } from '../../values/collection-codec.ts';
-import { checkFieldExpiry } from '../../values/field-expiry.ts';
+import { checkFieldExpirySupport } from '../../values/field-expiry.ts';
 import { loadFullValue, type FullRead } from '../../values/load-full-value.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -245,7 +245,7 @@ export class KeyHandler {
    * read it.
    */
   #validateValue(value: Uint8Array, contentType = ''): Uint8Array {
-    if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
+    if (isExpiringHash({ value, contentType })) checkFieldExpirySupport(this.#node);
     return value;
   }
 

@@ -157,7 +157,7 @@ test('dumps of Redis and Valkey keep the expiries of their fields, and so does a
     for (const hash of [restored, decodeDump(encodeDump(restored), Infinity)]) {
       assert.ok(hash.kind === 'hash');
       assert.deepEqual(
-        hash.expiringElements(0, 9).toSorted(([one], [other]) => one.localeCompare(other)),
+        hash.elementsWithExpiry(0, 9).toSorted(([one], [other]) => one.localeCompare(other)),
         [
           ['a', '1', 4102444800001],
           ['b', '2', 4102444900001],

@@ -11,7 +11,7 @@ import type { Dot } from '../../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { Mutation, CurrentValue } from '../../../replica/requests/api/update-request.ts';
-import { checkFieldExpiry } from '../../values/field-expiry.ts';
+import { checkFieldExpirySupport } from '../../values/field-expiry.ts';
 import {
   openLargeValue,
   toStored,
@@ -219,7 +219,7 @@ export class KeyHandle {
 
   /** Throws `NOT_SUPPORTED` if the cluster does not support field expiries yet. */
   checkFieldExpiry(): void {
-    checkFieldExpiry({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
+    checkFieldExpirySupport({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
   }
 
   /** The id of the version that the operation read; undefined if the key was missing. */

@@ -53,11 +53,11 @@ export function encodeDump(value: RedisValue): Buffer {
       for (const member of value.keys()) addStrings(member);
       break;
     case 'hash': {
-      const { expiries, nextExpiryMs: earliestMs } = value;
+      const { fieldExpiries, nextExpiryMs: earliestMs } = value;
       if (hasExpiries) parts.push(encodeTime(earliestMs));
       parts.push(encodeLength(value.size));
       for (const [name, content] of value) {
-        const atMs = expiries.get(name);
+        const atMs = fieldExpiries.get(name);
         if (hasExpiries) parts.push(encodeLength(atMs === undefined ? 0 : atMs - earliestMs + 1));
         addStrings(name, content);
       }

@@ -60,7 +60,7 @@ export function touchConsumer(
 
 /** Whether the stream has entries that have not been delivered to the group. */
 export function hasUndelivered(stream: Stream, { position }: ConsumerGroup): boolean {
-  return stream.topId > position.lastId;
+  return stream.lastEntryId > position.lastId;
 }
 
 /** Delivers the next entries to a consumer. They stay pending until acknowledged, unless `needsAck` is false (`NOACK`). */

@@ -82,7 +82,7 @@ function resolveStartId(handle: KeyHandle, arg: Buffer | undefined): StreamId {
       ? minStreamId
       : stream.size === 0
         ? stream.metadata.lastId
-        : stream.topId - 1n;
+        : stream.lastEntryId - 1n;
   if (text === '>') {
     throw new CommandError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',

@@ -244,7 +244,7 @@ function setId(handle: KeyHandle, args: Args): Reply {
   }
   const stream = handle.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
-  if (lastId < stream.topId) {
+  if (lastId < stream.lastEntryId) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than the target stream top item');
   }
   if (entriesAdded !== undefined && entriesAdded < stream.size) {

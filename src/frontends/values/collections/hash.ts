@@ -33,12 +33,12 @@ import { SortedSet } from './sorted-set.ts';
 import { UnexpiredFields, type Field } from './unexpired-fields.ts';
 
 /**
- * The expiry times (wall-clock ms) of a hash in which every field expires. `recordMs` is the latest field expiry, at which the stored
- * record expires too. `keyMs` is the expiry that a client set on the key, or 0.
+ * The expiry times (wall-clock ms) of a hash in which every field expires. `recordExpiresAtMs` is the latest field expiry, at which the stored
+ * record expires too. `keyExpiresAtMs` is the expiry that a client set on the key, or 0.
  */
 export interface HashExpiry {
-  readonly recordMs: number;
-  readonly keyMs: number;
+  readonly recordExpiresAtMs: number;
+  readonly keyExpiresAtMs: number;
 }
 
 /** The format version of a small hash with field expiries. */
@@ -55,9 +55,9 @@ const fieldBatchSize = 256;
 export class Hash extends MapCollection<BinaryText> {
   readonly kind = 'hash';
   /** Defined only if the stored record expires together with the last field to expire. */
-  expiry: HashExpiry | undefined;
-  #expiries: SortedSet | undefined;
-  /** Fields that expire at or before this time are hidden. They are the first `#hiddenCount` elements of `#expiries`. */
+  recordExpiry: HashExpiry | undefined;
+  #fieldExpiries: SortedSet | undefined;
+  /** Fields that expire at or before this time are hidden. They are the first `#hiddenCount` elements of `#fieldExpiries`. */
   #hiddenUpToMs = 0;
   #hiddenCount = 0;
   #newExpiryCount = 0;
@@ -65,9 +65,10 @@ export class Hash extends MapCollection<BinaryText> {
   constructor(content: Map<BinaryText, BinaryText> | readonly BTree[] = new Map()) {
     super(content, { encode: toBytes, decode: toBinaryText });
     if (content instanceof Map || content.length < 2) return;
-    this.#expiries = new SortedSet(content.slice(1, 3));
-    const expiry = content[3]?.at(0)?.value;
-    this.expiry = expiry instanceof Uint8Array ? readExpiry(new TextReader(expiry)) : undefined;
+    this.#fieldExpiries = new SortedSet(content.slice(1, 3));
+    const recordExpiry = content[3]?.at(0)?.value;
+    this.recordExpiry =
+      recordExpiry instanceof Uint8Array ? readExpiry(new TextReader(recordExpiry)) : undefined;
   }
 
   static read(reader: TextReader, count: number): Hash {
@@ -79,7 +80,7 @@ export class Hash extends MapCollection<BinaryText> {
   /** Like `read`, but for a hash serialised in `expiringFormat`. */
   static readExpiring(reader: TextReader, count: number): Hash {
     const hash = new Hash();
-    hash.expiry = readExpiry(reader);
+    hash.recordExpiry = readExpiry(reader);
     for (let index = 0; index < count && reader.isValid; index++) {
       const name = reader.text();
       hash.set(name, reader.text()).expireAt(name, readTime(reader));
@@ -94,19 +95,23 @@ export class Hash extends MapCollection<BinaryText> {
       for (const [name, value] of this) text += encodeWithLength(name) + encodeWithLength(value);
       return { text };
     }
-    const { expiries } = this;
-    let text = encodeExpiry(this.expiry);
+    const { fieldExpiries } = this;
+    let text = encodeExpiry(this.recordExpiry);
     for (const [name, value] of this)
-      text += encodeWithLength(name) + encodeWithLength(value) + encodeVarint(expiries.get(name) ?? 0);
+      text += encodeWithLength(name) + encodeWithLength(value) + encodeVarint(fieldExpiries.get(name) ?? 0);
     return { text, format: expiringFormat };
   }
 
   override get trees(): readonly BTree[] {
-    if (this.#expiries === undefined || this.#expiries.size === 0) return super.trees;
-    const expiry =
-      this.expiry &&
-      buildTree([{ key: Uint8Array.of(0), value: toBytes(encodeExpiry(this.expiry)), expiresAtMs: 0 }]);
-    return [...super.trees, ...this.#expiries.trees, ...(expiry === undefined ? [] : [expiry])];
+    if (this.#fieldExpiries === undefined || this.#fieldExpiries.size === 0) return super.trees;
+    const recordExpiry =
+      this.recordExpiry &&
+      buildTree([{ key: Uint8Array.of(0), value: toBytes(encodeExpiry(this.recordExpiry)), expiresAtMs: 0 }]);
+    return [
+      ...super.trees,
+      ...this.#fieldExpiries.trees,
+      ...(recordExpiry === undefined ? [] : [recordExpiry]),
+    ];
   }
 
   override get size(): number {
@@ -115,7 +120,7 @@ export class Hash extends MapCollection<BinaryText> {
 
   /** Whether any visible field has an expiry. */
   get hasExpiries(): boolean {
-    return (this.#expiries?.size ?? 0) > this.#hiddenCount;
+    return (this.#fieldExpiries?.size ?? 0) > this.#hiddenCount;
   }
 
   /** Whether this is a large hash in which the hidden fields far outnumber the visible ones. */
@@ -124,27 +129,31 @@ export class Hash extends MapCollection<BinaryText> {
   }
 
   /** Maps each visible field that has an expiry to its expiry time (wall-clock ms). */
-  get expiries(): ReadonlyMap<BinaryText, number> {
-    const expiries = this.#expiries;
+  get fieldExpiries(): ReadonlyMap<BinaryText, number> {
+    const fieldExpiries = this.#fieldExpiries;
     return new Map(
-      this.#hiddenCount === 0 ? expiries : expiries?.elements.slice(this.#hiddenCount, expiries.size),
+      this.#hiddenCount === 0
+        ? fieldExpiries
+        : fieldExpiries?.elements.slice(this.#hiddenCount, fieldExpiries.size),
     );
   }
 
   /** Returns a hash with the same visible fields, for storing under another key. Copying it does not copy a mass of hidden fields. */
   compactForCopy(): Hash {
-    return this.isMostlyExpired ? new Hash().append(this.expiringElements(0, this.size)) : this;
+    return this.isMostlyExpired ? new Hash().append(this.elementsWithExpiry(0, this.size)) : this;
   }
 
   /** The earliest expiry time of a visible field; 0 if no visible field has an expiry. */
   get nextExpiryMs(): number {
-    return this.hasExpiries ? (this.#expiries?.elements.at(this.#hiddenCount)?.[1] ?? 0) : 0;
+    return this.hasExpiries ? (this.#fieldExpiries?.elements.at(this.#hiddenCount)?.[1] ?? 0) : 0;
   }
 
   /** The latest field expiry time; 0 if any field has no expiry. */
   get lastExpiryMs(): number {
-    const expiries = this.#expiries;
-    return expiries?.size === super.size ? (expiries.elements.at(expiries.size - 1)?.[1] ?? 0) : 0;
+    const fieldExpiries = this.#fieldExpiries;
+    return fieldExpiries?.size === super.size
+      ? (fieldExpiries.elements.at(fieldExpiries.size - 1)?.[1] ?? 0)
+      : 0;
   }
 
   /** Hides the fields that expire at or before `upToMs`. */
@@ -153,7 +162,7 @@ export class Hash extends MapCollection<BinaryText> {
       { value: 0, isExclusive: false },
       { value: upToMs, isExclusive: false },
     ];
-    this.#hiddenCount = this.#expiries?.findScoreRange(from, to).end ?? 0;
+    this.#hiddenCount = this.#fieldExpiries?.findScoreRange(from, to).end ?? 0;
     this.#hiddenUpToMs = upToMs;
     return this;
   }
@@ -175,41 +184,43 @@ export class Hash extends MapCollection<BinaryText> {
 
   #hiddenNames(countMax = Infinity): readonly BinaryText[] {
     const count = Math.min(this.#hiddenCount, countMax);
-    return count === 0 ? [] : (this.#expiries?.elements.slice(0, count).map(([name]) => name) ?? []);
+    return count === 0 ? [] : (this.#fieldExpiries?.elements.slice(0, count).map(([name]) => name) ?? []);
   }
 
   #isHidden(name: BinaryText): boolean {
-    return this.#hiddenCount > 0 && (this.#expiries?.get(name) ?? Infinity) <= this.#hiddenUpToMs;
+    return this.#hiddenCount > 0 && (this.#fieldExpiries?.get(name) ?? Infinity) <= this.#hiddenUpToMs;
   }
 
-  /** Returns the expiry that a client set on the key, or 0 for none. `recordMs` is the stored record's expiry. */
-  keyExpiryMs(recordMs: number): number {
-    return this.expiry?.recordMs === recordMs ? this.expiry.keyMs : recordMs;
+  /** Returns the expiry that a client set on the key, or 0 for none. `recordExpiresAtMs` is the stored record's expiry. */
+  keyExpiryMs(recordExpiresAtMs: number): number {
+    return this.recordExpiry?.recordExpiresAtMs === recordExpiresAtMs
+      ? this.recordExpiry.keyExpiresAtMs
+      : recordExpiresAtMs;
   }
 
   /**
-   * Updates `expiry` from `keyMs`, the expiry that a client set on the key. Returns the expiry to set on the stored record. If this object
+   * Updates `recordExpiry` from `keyExpiresAtMs`, the expiry that a client set on the key. Returns the expiry to set on the stored record. If this object
    * holds only part of a hash, pass the whole hash's `lastExpiryMs` as `lastFieldExpiryMs`.
    */
-  updateRecordExpiry(keyMs: number, lastFieldExpiryMs = this.lastExpiryMs): number {
-    this.expiry =
-      lastFieldExpiryMs !== 0 && (keyMs === 0 || lastFieldExpiryMs < keyMs)
-        ? { recordMs: lastFieldExpiryMs, keyMs }
+  updateRecordExpiry(keyExpiresAtMs: number, lastFieldExpiryMs = this.lastExpiryMs): number {
+    this.recordExpiry =
+      lastFieldExpiryMs !== 0 && (keyExpiresAtMs === 0 || lastFieldExpiryMs < keyExpiresAtMs)
+        ? { recordExpiresAtMs: lastFieldExpiryMs, keyExpiresAtMs }
         : undefined;
-    return this.expiry?.recordMs ?? keyMs;
+    return this.recordExpiry?.recordExpiresAtMs ?? keyExpiresAtMs;
   }
 
   /** The expiry of an existing field; 0 for none. */
   getFieldExpiry(name: BinaryText): number {
-    return this.#expiries?.get(name) ?? 0;
+    return this.#fieldExpiries?.get(name) ?? 0;
   }
 
   /** Sets the expiry of an existing field. 0 removes the expiry. */
   expireAt(name: BinaryText, expiresAtMs: number): this {
     if (this.#isHidden(name)) this.#hiddenCount--;
-    if (expiresAtMs === 0) this.#expiries?.delete(name);
+    if (expiresAtMs === 0) this.#fieldExpiries?.delete(name);
     else {
-      (this.#expiries ??= new SortedSet()).set(name, expiresAtMs);
+      (this.#fieldExpiries ??= new SortedSet()).set(name, expiresAtMs);
       this.#newExpiryCount++;
       if (expiresAtMs <= this.#hiddenUpToMs) this.#hiddenCount++;
     }
@@ -218,7 +229,7 @@ export class Hash extends MapCollection<BinaryText> {
 
   override prefetch(names: readonly BinaryText[]): void {
     super.prefetch(names);
-    this.#expiries?.prefetch(names);
+    this.#fieldExpiries?.prefetch(names);
   }
 
   override get(name: BinaryText): BinaryText | undefined {
@@ -231,7 +242,7 @@ export class Hash extends MapCollection<BinaryText> {
 
   /** Sets a field, and removes its expiry. */
   override set(name: BinaryText, value: BinaryText): this {
-    if (this.#expiries !== undefined) this.expireAt(name, 0);
+    if (this.#fieldExpiries !== undefined) this.expireAt(name, 0);
     return super.set(name, value);
   }
 
@@ -275,30 +286,30 @@ export class Hash extends MapCollection<BinaryText> {
   }
 
   #unexpiredFields(): UnexpiredFields {
-    const [[fields], [expiringFields] = []] = [super.trees, this.#expiries?.trees];
+    const [[fields], [expiringFields] = []] = [super.trees, this.#fieldExpiries?.trees];
     assert(
       fields !== undefined && expiringFields !== undefined,
       'expected a hash with hidden fields to have expiries',
     );
-    const byExpiry = this.#expiries?.elements ?? [];
+    const byExpiry = this.#fieldExpiries?.elements ?? [];
     return new UnexpiredFields({ fields, expiringFields, byExpiry, expiredCount: this.#hiddenCount });
   }
 
   /** Returns a range of `elements` with their expiries, in the form that `append` accepts. */
-  expiringElements(start: number, end: number): readonly Element[] {
+  elementsWithExpiry(start: number, end: number): readonly Element[] {
     const fields = this.elements.slice(start, end);
-    this.#expiries?.prefetch(fields.map(([name]) => name));
+    this.#fieldExpiries?.prefetch(fields.map(([name]) => name));
     return fields.map(([name, value]) => [name, value, this.getFieldExpiry(name)]);
   }
 
-  override scan(hash: number, count: number): ScanBatch<Field> {
+  override scan(cursor: number, count: number): ScanBatch<Field> {
     if (this.isMostlyExpired && this.size <= sortedScanFieldsMax) {
-      const { elements: names, next } = scanNames(this.keys(), hash, Math.max(count, fieldBatchSize));
+      const { elements: names, next } = scanNames(this.keys(), cursor, Math.max(count, fieldBatchSize));
       super.prefetch(names);
       return { elements: names.map((name) => [name, super.get(name) ?? '']), next };
     }
-    const { elements, next } = super.scan(hash, count);
-    if (this.#hiddenCount > 0) this.#expiries?.prefetch(elements.map(([name]) => name));
+    const { elements, next } = super.scan(cursor, count);
+    if (this.#hiddenCount > 0) this.#fieldExpiries?.prefetch(elements.map(([name]) => name));
     return { elements: elements.filter(([name]) => !this.#isHidden(name)), next };
   }
 }
@@ -309,12 +320,12 @@ function* iterateInBatches(fields: Indexable<Field>): Generator<Field> {
 }
 
 function encodeExpiry(expiry: HashExpiry | undefined): BinaryText {
-  return encodeVarint(expiry?.recordMs ?? 0) + encodeVarint(expiry?.keyMs ?? 0);
+  return encodeVarint(expiry?.recordExpiresAtMs ?? 0) + encodeVarint(expiry?.keyExpiresAtMs ?? 0);
 }
 
 function readExpiry(reader: TextReader): HashExpiry | undefined {
-  const [recordMs, keyMs] = [readTime(reader), readTime(reader)];
-  return recordMs === 0 ? undefined : { recordMs, keyMs };
+  const [recordExpiresAtMs, keyExpiresAtMs] = [readTime(reader), readTime(reader)];
+  return recordExpiresAtMs === 0 ? undefined : { recordExpiresAtMs, keyExpiresAtMs };
 }
 
 function readTime(reader: TextReader): number {

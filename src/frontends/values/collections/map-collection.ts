@@ -37,7 +37,7 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   }
 
   /** The tree of a large collection. It is created lazily, so a small collection never allocates one. */
-  get #tree(): TreeEditor {
+  get #editor(): TreeEditor {
     return (this.#treeEditor ??= new TreeEditor(undefined, hashedMapping));
   }
 
@@ -52,7 +52,7 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   abstract get inline(): InlineEncoding;
 
   get trees(): readonly BTree[] {
-    if (this.#map === undefined) return [this.#tree.tree];
+    if (this.#map === undefined) return [this.#editor.tree];
     const entries = Array.from(this.#map, ([name, value]) => ({
       key: encodeNameKey(toBytes(name)),
       value: this.#codec.encode(value),
@@ -63,24 +63,24 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
 
   get(name: BinaryText): Value | undefined {
     if (this.#map !== undefined) return this.#map.get(name);
-    const bytes = this.#tree.bytes(name);
+    const bytes = this.#editor.getBytes(name);
     return bytes && this.#codec.decode(bytes);
   }
 
   has(name: BinaryText): boolean {
-    return this.#map?.has(name) ?? this.#tree.has(name);
+    return this.#map?.has(name) ?? this.#editor.has(name);
   }
 
   /** Looks up several names before they are read or written, so that the pages of a large collection are fetched together. */
   prefetch(names: readonly BinaryText[], _values?: readonly Value[]): void {
-    if (this.isLarge) this.#tree.prefetch(names);
+    if (this.isLarge) this.#editor.prefetch(names);
   }
 
   set(name: BinaryText, value: Value): this {
     if (this.#map !== undefined) this.#map.set(name, value);
     else {
-      if (!this.#tree.has(name)) this.#treeSize++;
-      this.#tree.set(name, this.#codec.encode(value));
+      if (!this.#editor.has(name)) this.#treeSize++;
+      this.#editor.set(name, this.#codec.encode(value));
     }
     return this;
   }
@@ -98,9 +98,9 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
 
   delete(name: BinaryText): boolean {
     if (this.#map !== undefined) return this.#map.delete(name);
-    if (!this.#tree.has(name)) return false;
+    if (!this.#editor.has(name)) return false;
     this.#treeSize--;
-    this.#tree.delete(name);
+    this.#editor.delete(name);
     return true;
   }
 
@@ -109,14 +109,14 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   }
 
   *#names(): Generator<BinaryText> {
-    for (const batch of iterateBatches(this.#tree.tree))
-      for (const entry of batch) yield this.#tree.nameOf(entry);
+    for (const batch of iterateBatches(this.#editor.tree))
+      for (const entry of batch) yield this.#editor.nameOf(entry);
   }
 
   /** All elements: a new array for a small collection, and a lazy view for a large collection. */
   get elements(): Indexable<MapEntry<Value>> {
     if (this.#map !== undefined) return [...this.#map];
-    const { tree } = this.#tree;
+    const { tree } = this.#editor;
     return {
       length: tree.length,
       at: (position) => this.#decodeEntries(tree.slice(position, position + 1))[0],
@@ -129,31 +129,31 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   }
 
   *#walk(): Generator<MapEntry<Value>> {
-    for (const entries of iterateBatches(this.#tree.tree)) yield* this.#decodeEntries(entries);
+    for (const entries of iterateBatches(this.#editor.tree)) yield* this.#decodeEntries(entries);
   }
 
   #decodeEntries(entries: readonly Entry[]): readonly MapEntry<Value>[] {
-    const values = this.#tree.tree.readValues(entries);
+    const values = this.#editor.tree.readValues(entries);
     return entries.map((entry, index) => [
-      this.#tree.nameOf(entry),
+      this.#editor.nameOf(entry),
       this.#codec.decode(values[index] ?? entry.key),
     ]);
   }
 
   /**
-   * Returns about `count` elements, in order of their names' hash codes, starting at `hash`. Elements with the same hash code are returned
+   * Returns about `count` elements, in order of their names' hash codes, starting at `cursor`. Elements with the same hash code are returned
    * together. Hash codes never change, so a full scan finds every element that exists for the whole duration of the scan. This holds even
    * if the collection is converted to a tree in the meantime.
    */
-  scan(hash: number, count: number): ScanBatch<MapEntry<Value>> {
-    if (this.#map !== undefined) return scanMap(this.#map, hash, count);
-    const { tree } = this.#tree;
-    const start = tree.rank(encodeHashKey(hash));
+  scan(cursor: number, count: number): ScanBatch<MapEntry<Value>> {
+    if (this.#map !== undefined) return scanMap(this.#map, cursor, count);
+    const { tree } = this.#editor;
+    const start = tree.rank(encodeHashKey(cursor));
     for (let limit = count; ; limit *= 2) {
-      const page = tree.slice(start, start + limit + 1);
-      if (page.length <= limit) return { elements: this.#decodeEntries(page), next: 0 };
-      const nextHash = decodeKeyHash(page.at(-1)?.key ?? encodeHashKey(0));
-      const elements = page.filter(({ key }) => decodeKeyHash(key) < nextHash);
+      const batch = tree.slice(start, start + limit + 1);
+      if (batch.length <= limit) return { elements: this.#decodeEntries(batch), next: 0 };
+      const nextHash = decodeKeyHash(batch.at(-1)?.key ?? encodeHashKey(0));
+      const elements = batch.filter(({ key }) => decodeKeyHash(key) < nextHash);
       if (elements.length > 0) return { elements: this.#decodeEntries(elements), next: nextHash };
     }
   }

@@ -48,7 +48,7 @@ export class TreeEditor {
 
   /** Applies the buffered edits and returns the resulting tree. */
   get tree(): BTree {
-    if (this.#edits.size > 0) this.#replace(this.#base.edit([...this.#edits.values()]));
+    if (this.#edits.size > 0) this.#resetTo(this.#base.edit([...this.#edits.values()]));
     return this.#base;
   }
 
@@ -57,7 +57,7 @@ export class TreeEditor {
     return this.#isAppendOnly ? this.#base.length + this.#edits.size : this.tree.length;
   }
 
-  #replace(tree: BTree): void {
+  #resetTo(tree: BTree): void {
     this.#base = tree;
     this.#edits.clear();
     this.#isAppendOnly = true;
@@ -65,11 +65,11 @@ export class TreeEditor {
   }
 
   get(name: BinaryText): BinaryText | undefined {
-    const bytes = this.bytes(name);
+    const bytes = this.getBytes(name);
     return bytes && toBinaryText(bytes);
   }
 
-  bytes(name: BinaryText): Uint8Array | undefined {
+  getBytes(name: BinaryText): Uint8Array | undefined {
     const { entry } = this.#find(name);
     return entry && this.#base.valueOf(entry);
   }
@@ -161,7 +161,7 @@ export class TreeEditor {
   }
 
   removeRange({ start, end }: TreeRange): void {
-    this.#replace(this.tree.removeRange(start, end));
+    this.#resetTo(this.tree.removeRange(start, end));
   }
 }
 

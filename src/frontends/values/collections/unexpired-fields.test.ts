@@ -64,7 +64,7 @@ test('every way of reading a large hash yields exactly its unexpired fields', ()
       assert.deepEqual(open().elements.slice(start, start + 150), all.slice(start, start + 150));
       assert.deepEqual(elements.at(start), all[start]);
       for (const hash of [open(), open().compactForCopy()])
-        assert.deepEqual([...hash.expiries.values()], new Array(sizes.expiring).fill(laterMs));
+        assert.deepEqual([...hash.fieldExpiries.values()], new Array(sizes.expiring).fill(laterMs));
     }),
     { numRuns: 25 },
   );
@@ -76,7 +76,7 @@ test('no read visits the pages of expired fields', () => {
     pick: ({ elements }) => [0, 1, 2, 3].map((at) => elements.at(at)),
     iterate: (hash) => [...hash],
     names: (hash) => [...hash.keys()],
-    expiries: (hash) => hash.expiries,
+    expiries: (hash) => hash.fieldExpiries,
     copy: (hash) => hash.compactForCopy().trees.map((tree) => tree.within(undefined)),
     scan: () => scanned(open),
   };

@@ -34,27 +34,27 @@ interface Bound {
 }
 
 /** A range of the binary search. It keeps what it has read, for callers that pick many positions. */
-interface Span {
+interface SearchNode {
   readonly from: Bound;
   readonly to: Bound;
-  halves?: readonly [Span, Span];
+  halves?: readonly [SearchNode, SearchNode];
   persistentEntries?: readonly Entry[];
 }
 
 /** A span of at most this many fields is read whole. That is a few pages, which costs about as much as dividing the span further. */
-const leafSpanMax = 128;
+const leafFieldsMax = 128;
 
 export class UnexpiredFields implements Indexable<Field> {
   readonly length: number;
   readonly #trees: HashTrees;
-  readonly #rootSpan: Span;
+  readonly #searchRoot: SearchNode;
 
   constructor(trees: HashTrees) {
     const { fields, expiringFields, expiredCount } = trees;
     this.#trees = trees;
     this.length = fields.length - expiredCount;
     const to = { position: fields.length, persistentCount: fields.length - expiringFields.length };
-    this.#rootSpan = { from: { position: 0, persistentCount: 0 }, to };
+    this.#searchRoot = { from: { position: 0, persistentCount: 0 }, to };
   }
 
   at(position: number): Field | undefined {
@@ -77,9 +77,9 @@ export class UnexpiredFields implements Indexable<Field> {
 
   #entries(start: number, end: number): readonly Entry[] {
     const { fields, byExpiry, expiredCount } = this.#trees;
-    const { persistentCount } = this.#rootSpan.to;
+    const { persistentCount } = this.#searchRoot.to;
     const entries: Entry[] = [];
-    this.#collectPersistent(this.#rootSpan, { start, end }, entries);
+    this.#collectPersistent(this.#searchRoot, { start, end }, entries);
     if (end <= persistentCount) return entries;
     const offset = expiredCount - persistentCount;
     const expiring = byExpiry.slice(offset + Math.max(start, persistentCount), offset + end);
@@ -92,25 +92,25 @@ export class UnexpiredFields implements Indexable<Field> {
   }
 
   #collectPersistent(
-    span: Span,
+    node: SearchNode,
     range: { readonly start: number; readonly end: number },
     entries: Entry[],
   ): void {
-    const { from, to } = span;
+    const { from, to } = node;
     const [start, end] = [
       Math.max(range.start, from.persistentCount),
       Math.min(range.end, to.persistentCount),
     ];
     if (start >= end) return;
-    if (to.position - from.position > leafSpanMax) {
-      for (const half of (span.halves ??= this.#split(span))) this.#collectPersistent(half, range, entries);
+    if (to.position - from.position > leafFieldsMax) {
+      for (const half of (node.halves ??= this.#split(node))) this.#collectPersistent(half, range, entries);
       return;
     }
-    span.persistentEntries ??= this.#readPersistent(span);
-    entries.push(...span.persistentEntries.slice(start - from.persistentCount, end - from.persistentCount));
+    node.persistentEntries ??= this.#readPersistent(node);
+    entries.push(...node.persistentEntries.slice(start - from.persistentCount, end - from.persistentCount));
   }
 
-  #split({ from, to }: Span): readonly [Span, Span] {
+  #split({ from, to }: SearchNode): readonly [SearchNode, SearchNode] {
     const { fields, expiringFields } = this.#trees;
     const position = Math.floor((from.position + to.position) / 2);
     const entry = fields.at(position);
@@ -122,7 +122,7 @@ export class UnexpiredFields implements Indexable<Field> {
     ];
   }
 
-  #readPersistent({ from, to }: Span): readonly Entry[] {
+  #readPersistent({ from, to }: SearchNode): readonly Entry[] {
     const { fields, expiringFields } = this.#trees;
     const expiringEntries = expiringFields.slice(
       from.position - from.persistentCount,

@@ -78,9 +78,9 @@ export class ConsumerGroup {
 
   static read(trees: GroupTrees, name: BinaryText, value: BinaryText): ConsumerGroup {
     const reader = new TextReader(Buffer.from(value, 'latin1'));
-    const [number, consumersAdded, read] = [reader.number(), reader.number(), reader.number()];
+    const [number, consumersAdded, entriesReadPlusOne] = [reader.number(), reader.number(), reader.number()];
     const lastId = decodeStreamId(reader.take(idBytes));
-    const entriesRead = read === 0 ? undefined : read - 1;
+    const entriesRead = entriesReadPlusOne === 0 ? undefined : entriesReadPlusOne - 1;
     return new ConsumerGroup(trees, { name, number, consumersAdded, entriesRead, lastId });
   }
 
@@ -106,7 +106,7 @@ export class ConsumerGroup {
   /** Deletes the group with its consumers and pending entries. */
   remove(): void {
     const { name, number } = this.#state;
-    const [groupKey, nextGroupKey] = [encodeNumber(number), encodeNumber(number + 1)];
+    const [groupKey, nextGroupKey] = [encodeUint32(number), encodeUint32(number + 1)];
     for (const kind of ['c', 'n']) {
       this.#metadataTree.removeRange(this.#metadataTree.findRange(kind + groupKey, kind + nextGroupKey));
     }
@@ -122,12 +122,12 @@ export class ConsumerGroup {
   /** All consumers, sorted by name. */
   get consumers(): readonly Consumer[] {
     const entries = this.#metadataTree.slice(this.#consumerRange);
-    return entries.map(([key, value]) => decodeConsumer(key.slice(1 + numberBytes), value));
+    return entries.map(([key, value]) => decodeConsumer(key.slice(1 + uint32Bytes), value));
   }
 
   get #consumerRange(): TreeRange {
     const { number } = this.#state;
-    return this.#metadataTree.findRange(`c${encodeNumber(number)}`, `c${encodeNumber(number + 1)}`);
+    return this.#metadataTree.findRange(`c${encodeUint32(number)}`, `c${encodeUint32(number + 1)}`);
   }
 
   consumer(name: BinaryText): Consumer | undefined {
@@ -137,7 +137,7 @@ export class ConsumerGroup {
 
   /** Resolves a consumer number, as stored in a `Delivery`, to the consumer's name. */
   getConsumerName(number: number): BinaryText {
-    return this.#metadataTree.get(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`) ?? '';
+    return this.#metadataTree.get(`n${encodeUint32(this.#state.number)}${encodeUint32(number)}`) ?? '';
   }
 
   /** Updates a consumer's last-seen time, and its last-active time unless it is `idle`. Creates the consumer if it is new. */
@@ -146,7 +146,7 @@ export class ConsumerGroup {
     const number = existing?.number ?? this.#state.consumersAdded + 1;
     if (existing === undefined) {
       this.#save({ ...this.#state, consumersAdded: number });
-      this.#metadataTree.set(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`, name);
+      this.#metadataTree.set(`n${encodeUint32(this.#state.number)}${encodeUint32(number)}`, name);
     }
     const consumer = {
       name,
@@ -163,12 +163,12 @@ export class ConsumerGroup {
     for (const id of this.pendingIds(this.findPendingRange(minStreamId, maxStreamId, number)))
       this.#pendingTree.delete(this.#pendingKey(allConsumers, id));
     this.#pendingTree.removeRange(this.findPendingRange(minStreamId, maxStreamId, number));
-    this.#metadataTree.delete(`n${encodeNumber(this.#state.number)}${encodeNumber(number)}`);
+    this.#metadataTree.delete(`n${encodeUint32(this.#state.number)}${encodeUint32(number)}`);
     this.#metadataTree.delete(this.#consumerKey(name));
   }
 
   #consumerKey(consumer: BinaryText): BinaryText {
-    return `c${encodeNumber(this.#state.number)}${consumer}`;
+    return `c${encodeUint32(this.#state.number)}${consumer}`;
   }
 
   /** The position range of the pending entries from id `first` to id `last`, inclusive. Covers all consumers unless `consumer` is given. */
@@ -176,7 +176,7 @@ export class ConsumerGroup {
     const nextId = nextStreamId(last);
     const end =
       nextId === undefined
-        ? encodeNumber(this.#state.number) + encodeNumber(consumer + 1)
+        ? encodeUint32(this.#state.number) + encodeUint32(consumer + 1)
         : this.#pendingKey(consumer, nextId);
     return this.#pendingTree.findRange(this.#pendingKey(consumer, first), end);
   }
@@ -234,13 +234,13 @@ export class ConsumerGroup {
   }
 
   #pendingKey(consumer: number, id: StreamId): BinaryText {
-    return encodeNumber(this.#state.number) + encodeNumber(consumer) + encodeStreamId(id);
+    return encodeUint32(this.#state.number) + encodeUint32(consumer) + encodeStreamId(id);
   }
 }
 
-const numberBytes = 4;
+const uint32Bytes = 4;
 
-function encodeNumber(number: number): BinaryText {
+function encodeUint32(number: number): BinaryText {
   return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
 }
 

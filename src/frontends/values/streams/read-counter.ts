@@ -23,8 +23,8 @@ export class ReadCounter {
   /** The position of a group after it has read its next entry, `id`. */
   advance({ lastId, entriesRead }: GroupPosition, id: StreamId): GroupPosition {
     // Entries that were trimmed before the group read them count as read.
-    const isNext = entriesRead !== undefined && lastId >= this.#firstId && !this.#hasGapsFrom(lastId);
-    if (isNext) return { lastId: id, entriesRead: entriesRead + 1 };
+    const isContiguous = entriesRead !== undefined && lastId >= this.#firstId && !this.#hasGapsFrom(lastId);
+    if (isContiguous) return { lastId: id, entriesRead: entriesRead + 1 };
     return { lastId: id, entriesRead: this.#metadata.entriesAdded === 0 ? entriesRead : this.countUpTo(id) };
   }
 

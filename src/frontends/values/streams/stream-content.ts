@@ -53,12 +53,13 @@ function copyPosition({ lastId, entriesRead }: GroupPosition): GroupPosition {
 /** Builds a stream from plain data. Returns undefined if the data is invalid. */
 export function buildStream({ entries, groups, ...metadata }: StreamContent): Stream | undefined {
   const stream = new Stream();
-  let lastId: StreamId = minStreamId;
+  let lastEntryId: StreamId = minStreamId;
   for (const entry of entries) {
-    if (entry.id <= lastId || entry.fields.length % 2 !== 0 || entry.fields.length === 0) return undefined;
-    lastId = entry.id;
+    if (entry.id <= lastEntryId || entry.fields.length % 2 !== 0 || entry.fields.length === 0)
+      return undefined;
+    lastEntryId = entry.id;
   }
-  if (metadata.lastId < lastId) return undefined;
+  if (metadata.lastId < lastEntryId) return undefined;
   for (const entry of entries) stream.add(entry);
   stream.updateMetadata(metadata);
   return addGroups(stream, groups) ? stream : undefined;

@@ -46,7 +46,7 @@ export interface StreamMetadata {
 
 const idBytes = 16;
 /** The fixed key length of each of the three trees; undefined for a tree with variable-length keys. */
-const keyBytes = [idBytes, undefined, 24] as const;
+const treeKeyLengths = [idBytes, undefined, 24] as const;
 /** The maximum number of entries and of bytes that an iteration reads at a time. */
 const [batchEntriesMax, batchBytesMax] = [1_024, 4 << 20];
 const initialMetadata: StreamMetadata = {
@@ -77,7 +77,7 @@ export class Stream implements AnyCollection {
   /** Decodes a stream of `size` entries, as serialized by `inline`; undefined for invalid bytes. */
   static read(reader: TextReader, size: number): Stream | undefined {
     const trees: BTree[] = [];
-    for (const [index, bytes] of keyBytes.entries()) {
+    for (const [index, keyLength] of treeKeyLengths.entries()) {
       const entries: Entry[] = [];
       let lastKey: BinaryText | undefined;
       for (
@@ -86,7 +86,10 @@ export class Stream implements AnyCollection {
         remaining--
       ) {
         const [key, value] = [reader.text(), reader.text()];
-        if ((lastKey !== undefined && key <= lastKey) || (bytes !== undefined && key.length !== bytes))
+        if (
+          (lastKey !== undefined && key <= lastKey) ||
+          (keyLength !== undefined && key.length !== keyLength)
+        )
           return undefined;
         entries.push({ key: toBytes(key), value: toBytes(value), expiresAtMs: 0 });
         lastKey = key;
@@ -94,7 +97,7 @@ export class Stream implements AnyCollection {
       trees.push(BTree.of(entries, noPages));
     }
     const stream = new Stream(trees);
-    return reader.isAtEnd && stream.topId <= stream.metadata.lastId ? stream : undefined;
+    return reader.isAtEnd && stream.lastEntryId <= stream.metadata.lastId ? stream : undefined;
   }
 
   /**
@@ -147,7 +150,7 @@ export class Stream implements AnyCollection {
   }
 
   /** The id of the last entry that has not been deleted; 0 if the stream is empty. */
-  get topId(): StreamId {
+  get lastEntryId(): StreamId {
     const { size } = this;
     return this.slice({ start: size - 1, end: size })[0]?.id ?? minStreamId;
   }
@@ -237,13 +240,13 @@ export class Stream implements AnyCollection {
       }
       return;
     }
-    for (let to = end, size = 1; to > start; to -= size) {
-      size = Math.min(2 * size, batchEntriesMax, to - start);
-      const batch = this.slice({ start: to - size, end: to }, { bytesMax: batchBytesMax });
-      if (batch.length === size) yield* batch.reverse();
+    for (let to = end, batchSize = 1; to > start; to -= batchSize) {
+      batchSize = Math.min(2 * batchSize, batchEntriesMax, to - start);
+      const batch = this.slice({ start: to - batchSize, end: to }, { bytesMax: batchBytesMax });
+      if (batch.length === batchSize) yield* batch.reverse();
       else {
         // The byte limit cut off the end of the range, but a backward iteration needs the end first. Read only the last entry.
-        size = 1;
+        batchSize = 1;
         yield* this.slice({ start: to - 1, end: to });
       }
     }

@@ -105,8 +105,8 @@ export class JoinedRequest {
     }
     if ('run' in first) return { ...first, run: buildRun(records, this.#options.checksum, pages) };
     const { timeoutMs } = first;
-    const isBounded = this.#parts.some((part) => part.kind === 'get' && part.isBounded === true);
-    const getFields = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
+    const isBounded = this.#parts.some((part) => part.kind === 'get' && part.omitsLargeValues === true);
+    const getFields = isBounded ? { timeoutMs, keys, omitsLargeValues: isBounded } : { timeoutMs, keys };
     if (tokens.length === 0) return { kind: 'get', ...getFields };
     return keys.length === 0
       ? { kind: 'get-fingerprints', timeoutMs, tokens }
@@ -180,7 +180,7 @@ function sliceReply(result: CallResult, start: number, end: number): Reply {
 }
 
 function sliceRecords(
-  { records, nonAuthoritativeIndexes, oversized }: ReplicaRecords,
+  { records, nonAuthoritativeIndexes, omittedSizes }: ReplicaRecords,
   start: number,
   end: number,
 ): ReplicaRecords {
@@ -192,10 +192,10 @@ function sliceRecords(
         ? nonAuthoritativeIndexes
         : new Set([...nonAuthoritativeIndexes].flatMap(rebase)),
   };
-  const sizes = [...(oversized ?? [])].flatMap(([index, bytes]) =>
+  const sizes = [...(omittedSizes ?? [])].flatMap(([index, bytes]) =>
     rebase(index).map((rebased) => [rebased, bytes] as const),
   );
-  return sizes.length === 0 ? sliced : { ...sliced, oversized: new Map(sizes) };
+  return sizes.length === 0 ? sliced : { ...sliced, omittedSizes: new Map(sizes) };
 }
 
 function sliceRefusals(

@@ -119,7 +119,7 @@ class CoordinatedReads {
     } else if (reply instanceof Fingerprints) {
       this.#onFingerprints(from, reply);
     } else {
-      for (const [index, bytes] of reply.oversized ?? []) this.#readLarge(index, bytes);
+      for (const [index, bytes] of reply.omittedSizes ?? []) this.#readLarge(index, bytes);
       const fingerprints = this.#toFingerprints(from, reply);
       this.#records ??= reply.records;
       this.#onFingerprints(from, fingerprints);

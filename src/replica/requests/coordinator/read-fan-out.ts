@@ -18,7 +18,7 @@ import type { NodeContext } from '../../node-context.ts';
 /** On average, one in this many batches queries all N nodes, so that replicas outside the quorum are compared too. */
 const queryAllOneIn = 32;
 
-const omitLargeValues = { isBounded: true } as const;
+const omitLargeValues = { omitsLargeValues: true } as const;
 
 export type ReadKind = 'records' | 'fingerprints';
 
@@ -147,9 +147,11 @@ export class ReadFanOut {
   #createGetRequest(timeoutMs: number): GetRequest {
     const { keys, recordSize } = this.#options;
     if (recordSize === 'large') return { kind: 'get', timeoutMs, keys, isUnbatched: true };
-    const isBounded =
+    const omitsLargeValues =
       recordSize === 'small' && this.#nodeContext.placement.level >= featureLevels.boundedReads;
-    return isBounded ? { kind: 'get', timeoutMs, keys, isBounded } : { kind: 'get', timeoutMs, keys };
+    return omitsLargeValues
+      ? { kind: 'get', timeoutMs, keys, omitsLargeValues }
+      : { kind: 'get', timeoutMs, keys };
   }
 
   #extractReply(result: CallResult): ReplicaRecords | Fingerprints | undefined {
