@@ -99,7 +99,7 @@ export function createNodeServices(
     serving,
     consensus: RequestPipeline.lazyConsensus(pipeline),
     isUp: liveness.isUp,
-    silentMs: (peer) => heartbeat.stalledMs(peer),
+    silentMs: (peer) => heartbeat.unresponsiveMs(peer),
     onSuspectGossip: (...suspects) =>
       [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...suspects)),
     status: () => ({ ...status(), ...nodeClock.reportConfirmedTimestamp(), ...master.report() }),
@@ -144,7 +144,7 @@ function createServingGate({
     clock,
     liveMemberCount: () => currentEpoch().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
-    isEpochStale: () => listPeers(currentEpoch().config).some((peer) => liveness.isBehind(peer)),
+    isEpochStale: () => listPeers(currentEpoch().config).some((peer) => liveness.hasNewerEpoch(peer)),
     awaitsGroups: () => pipeline().groups.arePending,
   });
 }

@@ -343,7 +343,7 @@ async function readProcessStats(
   version: string,
   ports: readonly SharedPort[],
 ): Promise<ProcessStats> {
-  const connections = ports.reduce((sum, port) => sum + port.connections, 0);
+  const connections = ports.reduce((sum, port) => sum + port.connectionCount, 0);
   return {
     ...(await meter.read()),
     version,

@@ -85,7 +85,7 @@ const recordVersionBytes = 4;
 const recordVersionMinProtocol = 8;
 const clusterIdLength = 32;
 const bodyBytesMax = 600;
-const messageLengthMax = 500;
+const refusalTextLengthMax = 500;
 const clusterNameBytesMax = 255;
 
 const kindHello = 1;
@@ -236,7 +236,7 @@ export class HandshakeReader {
   }
 
   /** The bytes received after the last handshake message. They belong to the first frames. */
-  rest(): Uint8Array {
+  leftoverBytes(): Uint8Array {
     return this.#pending;
   }
 
@@ -305,10 +305,10 @@ function decodeHello(body: Uint8Array): Hello {
   const [entries, since] = [reader.uint48(), reader.uint32()];
   const [id, clusterText, generation] = [nextText(), nextText(), nextText()];
   const siblings = reader.remainingBytes > 0 ? nextText() : '';
-  const name = reader.remainingBytes > 0 ? nextText() : undefined;
-  if (name !== undefined && !isPartitionerName(name))
+  const partitionerName = reader.remainingBytes > 0 ? nextText() : undefined;
+  if (partitionerName !== undefined && !isPartitionerName(partitionerName))
     throw invalidFrameError('the partitioner in the handshake is unknown');
-  const partitioner = name === undefined ? {} : { partitioner: name };
+  const partitioner = partitionerName === undefined ? {} : { partitioner: partitionerName };
   if (!isNodeId(id)) throw invalidFrameError('the node id in the handshake is invalid');
   if (!isGenerationId(generation)) throw invalidFrameError('the disk generation in the handshake is invalid');
   const log = { generation, since, entries };
@@ -356,7 +356,7 @@ function concatBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
 
 /** Sanitises text from a peer for logging. A line break would let the peer forge a log entry. */
 function sanitize(text: string): string {
-  return text.slice(0, messageLengthMax).replaceAll(/[^\x20-\x7e]/g, '?');
+  return text.slice(0, refusalTextLengthMax).replaceAll(/[^\x20-\x7e]/g, '?');
 }
 
 function invalidFrameError(message: string): StoreError {

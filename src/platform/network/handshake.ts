@@ -67,7 +67,7 @@ export class Handshake {
   readonly #protocolRange: ProtocolRange;
   /** The negotiated protocol version: the highest that both ends support. */
   #version = 0;
-  #peer: Hello | undefined;
+  #peerHello: Hello | undefined;
   #hasSentPreface = false;
   #isPersisting = false;
 
@@ -93,7 +93,7 @@ export class Handshake {
   /** Resumes the handshake after the peer's incarnation has been persisted. */
   resume(): HandshakeOutcome | PersistPause | undefined {
     this.#isPersisting = false;
-    const hello = this.#peer;
+    const hello = this.#peerHello;
     if (hello === undefined) return undefined;
     // Validate the hello again, because a later incarnation of the same node may have connected in the meantime.
     const refusal = checkHello(hello, this.#context);
@@ -115,7 +115,7 @@ export class Handshake {
   }
 
   get #peerIdentity(): PeerIdentity | undefined {
-    return this.#peer === undefined ? undefined : toPeerIdentity(this.#peer);
+    return this.#peerHello === undefined ? undefined : toPeerIdentity(this.#peerHello);
   }
 
   get #isDialler(): boolean {
@@ -130,19 +130,19 @@ export class Handshake {
       case 'refusal':
         return { kind: 'refused-by-peer', refusal: message.refusal, peer: this.#peerIdentity };
       case 'hello':
-        return this.#peer === undefined
+        return this.#peerHello === undefined
           ? this.#onHello(message.hello)
           : this.#refuseUnexpected('a second hello message');
       case 'welcome':
         // Only the dialler sends a welcome, after the acceptor's hello.
-        return this.#peer === undefined || this.#isDialler
+        return this.#peerHello === undefined || this.#isDialler
           ? this.#refuseUnexpected('an unexpected welcome message')
-          : this.#open(this.#peer);
+          : this.#open(this.#peerHello);
     }
   }
 
   #onHello(hello: Hello): HandshakeOutcome | PersistPause | undefined {
-    this.#peer = hello;
+    this.#peerHello = hello;
     const refusal = checkHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     // Do not persist the incarnation of a node that is missing from the cluster record. Such a connection is
@@ -169,7 +169,7 @@ export class Handshake {
     const refusal = checkClusterId(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     const peer = toPeerInfoWithCluster(this.#context, hello);
-    return { kind: 'open', peer, version: this.#version, rest: this.#reader.rest() };
+    return { kind: 'open', peer, version: this.#version, rest: this.#reader.leftoverBytes() };
   }
 
   #sendHello(): void {

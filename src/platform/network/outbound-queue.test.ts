@@ -179,13 +179,13 @@ test('small frames overtake the rest of a large frame, of which each flush sends
   queue.push(long);
   queue.push(Uint8Array.of(1));
   for (let flushes = 1; flushes <= 4; flushes++) {
-    assert.equal(queue.hasMore, true);
+    assert.equal(queue.hasFragments, true);
     queue.flush();
     assert.equal(wire.writes, flushes);
     queue.push(Uint8Array.of(flushes + 1));
     await new Promise(setImmediate);
   }
-  assert.equal(queue.hasMore, false);
+  assert.equal(queue.hasFragments, false);
   queue.flush();
   const frames = framesOn(wire);
   assert.deepEqual(

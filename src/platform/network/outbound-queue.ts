@@ -81,7 +81,7 @@ export class OutboundQueue {
   }
 
   /** Whether fragments of very large frames remain, so that another `flush` is needed. */
-  get hasMore(): boolean {
+  get hasFragments(): boolean {
     return this.#largeFrames.length > 0;
   }
 

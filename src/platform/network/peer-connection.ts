@@ -42,7 +42,7 @@ export class PeerConnection {
   /** Resolves when the socket is closed. */
   readonly closed: Promise<void>;
   /** Whether the connection is in the transport's list of connections to flush. Set by the transport. */
-  isQueued = false;
+  isInFlushList = false;
   /** When data was last received (monotonic ms); initially `openedMs`. */
   lastReceivedMs: number;
   readonly #options: PeerConnectionOptions;
@@ -74,7 +74,7 @@ export class PeerConnection {
     });
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk));
     // A large frame is written in chunks. Yield to other peers and requests between chunks.
-    socket.on('drain', () => (this.#queue.hasMore ? this.#scheduleFlush() : this.flush()));
+    socket.on('drain', () => (this.#queue.hasFragments ? this.#scheduleFlush() : this.flush()));
     socket.on('end', () => {
       this.#markLost('the peer closed the connection');
       socket.end();
@@ -111,7 +111,7 @@ export class PeerConnection {
   flush(): void {
     if (this.#isLost) return;
     this.#queue.flush();
-    if (this.#queue.hasMore && !this.#options.socket.writableNeedDrain) this.#scheduleFlush();
+    if (this.#queue.hasFragments && !this.#options.socket.writableNeedDrain) this.#scheduleFlush();
   }
 
   /** Closes the connection immediately, discarding queued frames. */

@@ -71,7 +71,7 @@ export class SharedPort {
     this.#server.on('connection', (socket) => this.#onConnection(socket));
   }
 
-  get connections(): number {
+  get connectionCount(): number {
     return this.#connectionCount;
   }
 

@@ -60,10 +60,10 @@ export class SocketHandshake {
     // After a refusal, keep reading and discard the bytes. Closing a socket with unread bytes sends a TCP reset, which could stop the peer
     // from reading the refusal.
     if (this.#isFinished) return;
-    this.#proceed(this.#handshake.push(chunk));
+    this.#handleOutcome(this.#handshake.push(chunk));
   };
 
-  #proceed(outcome: ReturnType<Handshake['push']>): void {
+  #handleOutcome(outcome: ReturnType<Handshake['push']>): void {
     if (outcome === undefined) return;
     if (outcome.kind === 'persisting') {
       // Stop reading while the peer's incarnation is persisted. The peer should be waiting for a reply, and anything that it sends stays in
@@ -72,7 +72,7 @@ export class SocketHandshake {
       void outcome.done.then(() => {
         if (this.#isFinished) return;
         this.#socket.resume();
-        this.#proceed(this.#handshake.resume());
+        this.#handleOutcome(this.#handshake.resume());
       });
       return;
     }

@@ -104,10 +104,10 @@ export interface TcpTransportOptions {
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
-  readonly #ownHello: Hello;
+  readonly #baseHello: Hello;
   /** The other nodes, by id. */
   #peers: ReadonlyMap<NodeId, PeerAddress>;
-  #record: TransportConfig;
+  #clusterRecord: TransportConfig;
   /** A dialler for each peer that this node dials. */
   readonly #dialers = new Map<NodeId, PeerDialer>();
   readonly #connections = new Map<NodeId, PeerConnection>();
@@ -122,13 +122,13 @@ export class TcpTransport implements Transport {
   #isInFlushAfter = false;
   #handler: TransportHandler | undefined;
   #isStopping = false;
-  #stopped: Promise<void> | undefined;
+  #stopPromise: Promise<void> | undefined;
 
   constructor(options: TcpTransportOptions) {
     const { self, clusterName, epoch, fingerprint, siblings = '', partitioner = 'murmur3', peers } = options;
     this.#options = options;
     this.#admission = options.admission ?? new IncarnationCheck();
-    this.#ownHello = {
+    this.#baseHello = {
       ...self,
       clusterName,
       epoch,
@@ -137,7 +137,7 @@ export class TcpTransport implements Transport {
       ...(partitioner === 'murmur3' ? {} : { partitioner }),
     };
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
-    this.#record = options.record;
+    this.#clusterRecord = options.record;
   }
 
   /** The protocol handlers that accept peer connections on a shared port. */
@@ -175,7 +175,7 @@ export class TcpTransport implements Transport {
 
   setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void {
     const previousPeers = this.#peers;
-    this.#record = record;
+    this.#clusterRecord = record;
     this.#peers = new Map(peers.map((peer) => [peer.id, parsePeerAddress(peer)]));
     for (const [id, { host, port }] of previousPeers) {
       const current = this.#peers.get(id);
@@ -271,8 +271,8 @@ export class TcpTransport implements Transport {
       this.#options.observer.count('frames.dropped');
       return false;
     }
-    if (!connection.isQueued) {
-      connection.isQueued = true;
+    if (!connection.isInFlushList) {
+      connection.isInFlushList = true;
       this.#connectionsToFlush.push(connection);
       if (this.#connectionsToFlush.length === 1 && !this.#isInFlushAfter)
         this.#options.clock.setImmediate(this.#flush);
@@ -310,8 +310,8 @@ export class TcpTransport implements Transport {
   }
 
   stop(): Promise<void> {
-    this.#stopped ??= this.#stop();
-    return this.#stopped;
+    this.#stopPromise ??= this.#stop();
+    return this.#stopPromise;
   }
 
   /** Takes ownership of an inbound connection and starts its handshake. */
@@ -355,7 +355,7 @@ export class TcpTransport implements Transport {
 
   #onTlsFailed(address: string, reason: string): void {
     this.#options.observer.count('peers.tls-failed');
-    this.#logOnce(address, 'warn', 'peer.tls-failed', reason);
+    this.#logThrottled(address, 'warn', 'peer.tls-failed', reason);
   }
 
   #createDialer(address: PeerAddress): PeerDialer {
@@ -374,12 +374,12 @@ export class TcpTransport implements Transport {
   }
 
   get #hello(): Hello {
-    const isClusterWide = this.#record.settings?.siblings !== undefined;
-    return isClusterWide ? { ...this.#ownHello, siblings: clusterWideSiblings } : this.#ownHello;
+    const isClusterWide = this.#clusterRecord.settings?.siblings !== undefined;
+    return isClusterWide ? { ...this.#baseHello, siblings: clusterWideSiblings } : this.#baseHello;
   }
 
   get #protocolRange(): ProtocolRange {
-    return (this.#options.protocolRange ?? protocolRangeAt)(this.#record.level);
+    return (this.#options.protocolRange ?? protocolRangeAt)(this.#clusterRecord.level);
   }
 
   #createHandshakeContext(dialledId: NodeId | undefined): Omit<HandshakeContext, 'checkChannel'> {
@@ -399,9 +399,9 @@ export class TcpTransport implements Transport {
       dialledId,
       isMember: (id) => this.#peers.has(id),
       remoteFingerprint: (id) => this.#peers.get(id)?.founding,
-      recordVersion: () => this.#record.version,
+      recordVersion: () => this.#clusterRecord.version,
       classifyUnknownPeer: (clusterFingerprint) =>
-        classifyUnknownPeer(knownRegions(this.#record), clusterFingerprint),
+        classifyUnknownPeer(knownRegions(this.#clusterRecord), clusterFingerprint),
       checkIncarnation: (peer) => this.#admission.check(peer, (known) => this.#isAlive(peer.id, known)),
       persistIncarnation: (peer) => this.#admission.persist(peer),
     };
@@ -455,16 +455,26 @@ export class TcpTransport implements Transport {
           this.#notifyOutdatedPeer(dialledId, result.refusal);
         // Throttle the log by address for unknown nodes, since an untrusted node can vary its id more easily than its address.
         const logKey = result.peer !== undefined && this.#peers.has(result.peer.id) ? result.peer.id : source;
-        this.#logOnce(logKey, 'warn', 'peer.refused', `${result.refusal.code}: ${result.refusal.message}`);
+        this.#logThrottled(
+          logKey,
+          'warn',
+          'peer.refused',
+          `${result.refusal.code}: ${result.refusal.message}`,
+        );
         return undefined;
       }
       case 'refused-by-peer':
         // Identify the refusing node by its hello or, if it sent none, by the id that was dialled.
         this.#reportRefusal(result.peer?.id ?? dialledId, result.refusal);
-        this.#logOnce(source, 'warn', 'peer.refused-us', `${result.refusal.code}: ${result.refusal.message}`);
+        this.#logThrottled(
+          source,
+          'warn',
+          'peer.refused-us',
+          `${result.refusal.code}: ${result.refusal.message}`,
+        );
         return undefined;
       case 'failed':
-        this.#logOnce(source, 'info', 'peer.unreachable', result.reason);
+        this.#logThrottled(source, 'info', 'peer.unreachable', result.reason);
         return undefined;
     }
   }
@@ -516,7 +526,7 @@ export class TcpTransport implements Transport {
   ): void {
     if (peerId === undefined) return;
     const clusterFingerprint = this.#peers.get(peerId)?.founding;
-    const region = this.#record.regions?.others.find((other) => other.founding === clusterFingerprint);
+    const region = this.#clusterRecord.regions?.others.find((other) => other.founding === clusterFingerprint);
     // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
     if (!isExpectedCluster(offer?.clusterId, { localId: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined)
@@ -559,7 +569,7 @@ export class TcpTransport implements Transport {
     const connections = this.#connectionsToFlush;
     this.#connectionsToFlush = [];
     for (const connection of connections) {
-      connection.isQueued = false;
+      connection.isInFlushList = false;
       connection.flush();
     }
   };
@@ -575,7 +585,7 @@ export class TcpTransport implements Transport {
     await Promise.all(connections.map((connection) => connection.close('this node is stopping')));
   }
 
-  #logOnce(source: string, level: LogLevel, event: string, message: string): void {
+  #logThrottled(source: string, level: LogLevel, event: string, message: string): void {
     const { clock, observer } = this.#options;
     if (!this.#logThrottle.shouldLog(source, message, clock.monotonicNow())) return;
     observer.log(level, event, message, { peer: source });

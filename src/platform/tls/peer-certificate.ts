@@ -94,7 +94,7 @@ export function findCredentialProblems(
   const reporterFor = (file: keyof CredentialPems) => (problem: string) =>
     void problems.push({ file, problem });
   const authorities = pems.ca === undefined ? [] : parseCertificates(pems.ca, reporterFor('ca'));
-  const [certificate, ...chain] = parseCertificates(pems.cert, reporterFor('cert'));
+  const [certificate, ...intermediates] = parseCertificates(pems.cert, reporterFor('cert'));
   const key = parsePrivateKey(pems.key, reporterFor('key'));
   if (certificate === undefined) return problems;
   if (key !== undefined && !certificate.checkPrivateKey(key))
@@ -113,7 +113,7 @@ export function findCredentialProblems(
   checkValidityPeriod('cert', certificate);
   for (const problem of findCertificateProblems(certificate, names)) reporterFor('cert')(problem);
   if (authorities.length === 0) return problems;
-  const { certificates, endsAtRoot } = buildChain(certificate, chain, authorities);
+  const { certificates, endsAtRoot } = buildChain(certificate, intermediates, authorities);
   const last = certificates.at(-1) ?? certificate;
   if (!endsAtRoot && authorities.includes(last)) {
     reporterFor('ca')(

@@ -32,7 +32,7 @@ export interface TlsAcceptorOptions {
 export class TlsAcceptor {
   readonly #options: TlsAcceptorOptions;
   /** The TLS server and its credentials. It never listens on a port: accepted sockets are passed to it. */
-  #server: { readonly server: Server; readonly credentials: Credentials } | undefined;
+  #cached: { readonly server: Server; readonly credentials: Credentials } | undefined;
   /** Connections with a pending handshake, keyed by `connectionKey`, oldest first. */
   readonly #pending = new Map<string, { readonly rawSocket: Socket; readonly cancelTimer: CancelTimer }>();
 
@@ -65,7 +65,7 @@ export class TlsAcceptor {
     this.#pending.set(key, { rawSocket, cancelTimer });
     rawSocket.on('error', () => rawSocket.destroy());
     rawSocket.once('close', () => fail('the connection was closed during the TLS handshake'));
-    this.#limitPending();
+    this.#evictOldestIfFull();
     this.#currentServer().emit('connection', rawSocket);
   }
 
@@ -74,7 +74,7 @@ export class TlsAcceptor {
     return this.#pending.delete(key);
   }
 
-  #limitPending(): void {
+  #evictOldestIfFull(): void {
     if (this.#pending.size <= networkLimits.peerHandshakesMax) return;
     const [oldest] = this.#pending;
     if (oldest === undefined) return;
@@ -86,16 +86,16 @@ export class TlsAcceptor {
   #currentServer(): Server {
     const { clientAuth } = this.#options;
     const credentials = this.#options.credentials.current();
-    if (this.#server === undefined) {
+    if (this.#cached === undefined) {
       const server = createServer({ ...credentials.tls, ...clientAuth });
       server.on('secureConnection', (socket) => this.#onSecure(socket));
       server.on('tlsClientError', (error, socket) => this.#onFailed(error, socket));
-      this.#server = { server, credentials };
-    } else if (this.#server.credentials !== credentials) {
-      this.#server.server.setSecureContext(credentials.tls);
-      this.#server = { server: this.#server.server, credentials };
+      this.#cached = { server, credentials };
+    } else if (this.#cached.credentials !== credentials) {
+      this.#cached.server.setSecureContext(credentials.tls);
+      this.#cached = { server: this.#cached.server, credentials };
     }
-    return this.#server.server;
+    return this.#cached.server;
   }
 
   #onSecure(socket: TLSSocket): void {

@@ -59,7 +59,7 @@ export class TlsCredentials {
   /** A fingerprint of the files in use, to detect changes. */
   #fingerprint: string;
   /** The reason why the last reload failed; empty if the credentials in use match the files on disk. */
-  #problem = '';
+  #lastReloadError = '';
   #checkedAtMs: number;
 
   /** Reads the files. If they are invalid, throws `CONFIG_INVALID` with a list of all problems. */
@@ -78,39 +78,39 @@ export class TlsCredentials {
     if (now - this.#checkedAtMs < networkLimits.peerCertificateCheckMs) return this.#current;
     this.#checkedAtMs = now;
     const fingerprint = fingerprintFiles(pathsOf(this.#options.files));
-    if (fingerprint === this.#fingerprint) this.#problem = '';
+    if (fingerprint === this.#fingerprint) this.#lastReloadError = '';
     else this.#read(fingerprint);
     return this.#current;
   }
 
   /** Reloads the files, even if they are unchanged, and logs the outcome. */
   reload(): void {
-    this.#problem = '';
+    this.#lastReloadError = '';
     this.#read(fingerprintFiles(pathsOf(this.#options.files)));
   }
 
   #read(fingerprint: string): void {
     const { observer, names } = this.#options;
-    const event = names === undefined ? 'tls' : 'peer-tls';
+    const eventPrefix = names === undefined ? 'tls' : 'peer-tls';
     try {
       this.#current = readCredentials(this.#options);
       this.#fingerprint = fingerprint;
-      this.#problem = '';
+      this.#lastReloadError = '';
       const expiryText = new Date(this.#current.expiresMs).toISOString();
       observer.log(
         'info',
-        `${event}.reloaded`,
+        `${eventPrefix}.reloaded`,
         `new connections use the new certificate, valid until ${expiryText}`,
       );
       this.#warnOnHostMismatch();
     } catch (error) {
       const reasons = errorMessageOf(error).replaceAll('\n', '; ');
-      if (reasons === this.#problem) return;
-      this.#problem = reasons;
-      observer.count(`${event}.not-reloaded`);
+      if (reasons === this.#lastReloadError) return;
+      this.#lastReloadError = reasons;
+      observer.count(`${eventPrefix}.not-reloaded`);
       observer.log(
         'error',
-        `${event}.not-reloaded`,
+        `${eventPrefix}.not-reloaded`,
         `the changed certificate files are invalid, so the previous ones stay in use: ${reasons}`,
       );
     }

@@ -35,7 +35,7 @@ export interface ForwardedRequest {
 
 export type Refused = { readonly kind: 'refused' } & Refusal;
 
-export type ForwardAnswer =
+export type ForwardOutcome =
   | { readonly kind: 'answered'; readonly content: Uint8Array }
   /** The request was refused, and changed nothing. */
   | Refused
@@ -78,7 +78,7 @@ export class ForwardedRequests {
   sendTo(
     peer: NodeId,
     { service, content, signal, timeoutMs = regionLimits.forwardTimeoutMs }: ForwardedRequest,
-  ): Promise<ForwardAnswer | 'not sent'> {
+  ): Promise<ForwardOutcome | 'not sent'> {
     const number = (this.#lastSentNumbers.get(peer) ?? this.#options.serialStart) + 1;
     const cancel = (): void => {
       const { forwardTimeoutMs } = regionLimits;
@@ -108,7 +108,7 @@ export class ForwardedRequests {
   }
 
   /** Serves a request from a peer, or answers it with `refusal`. Returns undefined for a duplicate request. Never rejects. */
-  outcome(
+  handleRequest(
     from: PeerIdentity,
     request: ForwardRequest | ForwardCancel,
     refusal?: Reply,
@@ -147,12 +147,12 @@ export class ForwardedRequests {
     this.#bytesInFlight += content.length;
     this.#options.observer.count(`${this.#options.name}.served`);
     try {
-      const outcome = await handler(content, client);
+      const replyContent = await handler(content, client);
       assert(
-        outcome.length <= regionLimits.forwardContentBytesMax,
+        replyContent.length <= regionLimits.forwardContentBytesMax,
         'the reply to a forwarded request must fit in one frame',
       );
-      return { kind: 'forwarded', content: outcome };
+      return { kind: 'forwarded', content: replyContent };
     } catch (error) {
       this.#options.observer.log(
         'error',
@@ -205,7 +205,7 @@ class InboundRequests {
   /** Every request up to this number has either arrived or is considered lost. */
   #contiguousUpTo = 0;
   /** The highest number so far, restored to its full value. */
-  #highest: number | undefined;
+  #highestNumber: number | undefined;
   readonly #outOfOrder = new Set<number>();
 
   constructor(incarnation: number) {
@@ -216,8 +216,10 @@ class InboundRequests {
   tryAccept(lowBits: number): boolean {
     // The sender's count may have wrapped before its first request arrived here, so the low bits can be anything, even 0.
     const number =
-      this.#highest === undefined ? serialModulus + lowBits : unwrapSerial(lowBits, this.#highest);
-    this.#highest = Math.max(this.#highest ?? 0, number);
+      this.#highestNumber === undefined
+        ? serialModulus + lowBits
+        : unwrapSerial(lowBits, this.#highestNumber);
+    this.#highestNumber = Math.max(this.#highestNumber ?? 0, number);
     if (number <= this.#contiguousUpTo || this.#outOfOrder.has(number)) return false;
     this.#outOfOrder.add(number);
     // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#outOfOrder` grow without bound.
@@ -230,7 +232,7 @@ class InboundRequests {
 
 const emptyReply: Reply = { kind: 'forwarded', content: new Uint8Array(0) };
 
-function toForwardOutcome(peer: NodeId, result: CallResult): ForwardAnswer {
+function toForwardOutcome(peer: NodeId, result: CallResult): ForwardOutcome {
   if (result.kind === 'refused') return { kind: 'refused', code: result.code, message: result.message };
   if (result.kind === 'forwarded' && result.content.length > 0) {
     return { kind: 'answered', content: result.content };

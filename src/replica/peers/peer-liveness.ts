@@ -91,7 +91,7 @@ export class PeerLiveness {
   }
 
   /** True if a peer is in a later placement epoch than this node. */
-  isBehind(peer: NodeId): boolean {
+  hasNewerEpoch(peer: NodeId): boolean {
     return (this.health.statusOf(peer)?.epoch ?? 0) > this.#dependencies.epoch().placement.epoch;
   }
 
@@ -105,7 +105,7 @@ export class PeerLiveness {
   tick(periodMs: number): void {
     const nowMs = this.#dependencies.clock.monotonicNow();
     this.health.tick(nowMs);
-    this.suspicion.onTimer({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
+    this.suspicion.detectLocalStall({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
     this.#tickDueMs = nowMs + periodMs;
   }
 
@@ -184,7 +184,7 @@ export class PeerLiveness {
       this.#checkClusterIsNew(status);
       keyWatch.onPeerUp(peer);
       master.recompute();
-      if (this.isBehind(peer)) membership().onNewerEpoch(peer);
+      if (this.hasNewerEpoch(peer)) membership().onNewerEpoch(peer);
     }
     serving.onPeerReply(peer);
     if (sharedHash !== undefined) currentEpoch().antiEntropyRequests.onSharedHash(peer, sharedHash);

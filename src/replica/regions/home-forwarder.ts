@@ -22,7 +22,7 @@ import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messa
 import type { Reply } from '../../protocol/messages.ts';
 import {
   ForwardedRequests,
-  type ForwardAnswer,
+  type ForwardOutcome,
   type ForwardedRequest,
   type ForwardService,
   type PeerIncarnation,
@@ -48,7 +48,7 @@ export interface HomeApi {
   /** The default home region; undefined if it is this region. */
   readonly defaultRemoteHome: string | undefined;
   /** Runs a request in `region`, at most once. Never rejects. */
-  send(region: string, request: HomeRegionRequest): Promise<ForwardAnswer>;
+  send(region: string, request: HomeRegionRequest): Promise<ForwardOutcome>;
   /** Registers the handler for the requests that other regions forward to `service`. */
   serve(service: string, handler: ForwardService): void;
 }
@@ -96,7 +96,7 @@ export class HomeForwarder implements HomeApi {
     this.#requests.serve(service, handler);
   }
 
-  async send(region: string, request: HomeRegionRequest): Promise<ForwardAnswer> {
+  async send(region: string, request: HomeRegionRequest): Promise<ForwardOutcome> {
     const { length } = request.content;
     if (length > regionLimits.forwardContentBytesMax) {
       const tooLargeMessage = `a request of ${length} bytes is too large to forward to the home region of its keys, ${region}`;
@@ -119,7 +119,7 @@ export class HomeForwarder implements HomeApi {
 
   /** Serves a request from a node in another region. Returns undefined for a duplicate request. Never rejects. */
   handle(from: PeerIdentity, request: ForwardRequest | ForwardCancel): Promise<Reply> | undefined {
-    return this.#requests.outcome(from, request);
+    return this.#requests.handleRequest(from, request);
   }
 
   /** Called when a node in another region becomes unreachable. */

@@ -19,7 +19,7 @@ import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import {
   ForwardedRequests,
-  type ForwardAnswer,
+  type ForwardOutcome,
   type ForwardedRequest,
   type ForwardService,
   type PeerIncarnation,
@@ -33,7 +33,7 @@ import type { StallDetector } from '../requests/admission/stall-detector.ts';
 
 /** A declined request has changed nothing. */
 export type WorkerAnswer =
-  | Exclude<ForwardAnswer, { readonly kind: 'refused' }>
+  | Exclude<ForwardOutcome, { readonly kind: 'refused' }>
   | { readonly kind: 'declined' };
 
 export interface WorkerRequest extends ForwardedRequest {
@@ -140,7 +140,7 @@ export class WorkerRequests implements WorkersApi {
   ): void {
     const isCurrent = this.#options.terms().placement.level >= featureLevels.workerForwarding;
     const isWelcome = isCurrent && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
-    const replying = this.#requests.outcome(from, request, isWelcome ? undefined : refusal);
+    const replying = this.#requests.handleRequest(from, request, isWelcome ? undefined : refusal);
     if (replying !== undefined) void this.#reply(from, replying, send);
   }
 

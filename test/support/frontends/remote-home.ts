@@ -3,7 +3,7 @@
  * delay, unless a test delays or drops them.
  */
 
-import type { ForwardAnswer, ForwardService } from '../../../src/replica/peers/forwarded-requests.ts';
+import type { ForwardOutcome, ForwardService } from '../../../src/replica/peers/forwarded-requests.ts';
 import type { HomeApi, HomeRegionRequest } from '../../../src/replica/regions/home-forwarder.ts';
 import type { MemoryNode } from './memory-node.ts';
 
@@ -13,7 +13,7 @@ export class RemoteHome {
   /** The last reply of the home region. */
   lastReply = new Uint8Array();
   /** If set, requests get this reply instead of being executed. */
-  cannedReply: ForwardAnswer | undefined;
+  cannedReply: ForwardOutcome | undefined;
   /** The next request is delayed until this resolves. */
   hold: Promise<void> | undefined;
   readonly #services = new Map<string, ForwardService>();
@@ -42,7 +42,7 @@ export class RemoteHome {
     Object.assign(follower.members.regions, { home: remoteApi });
   }
 
-  async #send(request: HomeRegionRequest): Promise<ForwardAnswer> {
+  async #send(request: HomeRegionRequest): Promise<ForwardOutcome> {
     this.sent.push(request);
     const { hold } = this;
     this.hold = undefined;

@@ -8,7 +8,7 @@ import { assert, isErrorCode } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type {
   RemoteClient,
-  ForwardAnswer,
+  ForwardOutcome,
   ForwardService,
 } from '../../../replica/peers/forwarded-requests.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
@@ -120,7 +120,7 @@ export function encodeRequest(
 }
 
 /** Sends the client the reply to its forwarded request. Throws if the reply is malformed. */
-export function relayReply(reply: ForwardableRequest, result: ForwardAnswer): void {
+export function relayReply(reply: ForwardableRequest, result: ForwardOutcome): void {
   switch (result.kind) {
     case 'answered': {
       const { header: replyHead, parts } = decodeForwarded<ReplyHead>(result.content);

@@ -8,7 +8,7 @@
 
 import { StoreError } from '../../../core/errors.ts';
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
-import type { ForwardAnswer } from '../../../replica/peers/forwarded-requests.ts';
+import type { ForwardOutcome } from '../../../replica/peers/forwarded-requests.ts';
 import {
   encodeForwarded,
   decodeForwarded,
@@ -190,7 +190,7 @@ export function encodeOperations(
   return { header, parts };
 }
 
-function toFailureReply(response: Exclude<ForwardAnswer, { readonly kind: 'answered' }>): Reply {
+function toFailureReply(response: Exclude<ForwardOutcome, { readonly kind: 'answered' }>): Reply {
   return response.kind === 'unknown'
     ? errorReply(`UNKNOWN outcome unknown: ${response.message}`)
     : errorReply(formatStoreError(response.code, response.message));

@@ -65,7 +65,7 @@ export class IncarnationCheck implements PeerAdmission {
   readonly #acceptedBy = new Set<NodeId>();
   /** When each peer first reported that this node's id is in use. */
   readonly #inUseSinceMs = new Map<NodeId, number>();
-  #hasReported = false;
+  #hasEmittedEvent = false;
 
   /** If `options` is omitted, peers' incarnations are kept only in memory, and `onRolledBack` and `onIdInUse` are never reported. */
   constructor(options?: IncarnationCheckOptions) {
@@ -100,14 +100,14 @@ export class IncarnationCheck implements PeerAdmission {
   }
 
   onRefusedBy(peer: NodeId, { code, known: knownIncarnation }: IncarnationRefusal): void {
-    if (this.#options === undefined || this.#hasReported) return;
+    if (this.#options === undefined || this.#hasEmittedEvent) return;
     const { events, self } = this.#options;
     // A peer that still sees this node's previous incarnation as alive may report the id as in use, even after accepting the current one.
     const isPreviousIncarnation = code === 'ID_IN_USE' && knownIncarnation.incarnation < self.incarnation;
     const hasSeenOtherProcess = this.#acceptedBy.has(peer) && !isPreviousIncarnation;
     const isIdInUse = hasSeenOtherProcess || (code === 'ID_IN_USE' && this.#isInUsePastGrace(peer));
     if (isIdInUse) {
-      this.#hasReported = true;
+      this.#hasEmittedEvent = true;
       const seenText =
         code === 'ID_IN_USE'
           ? describeIncarnation(knownIncarnation)
@@ -118,7 +118,7 @@ export class IncarnationCheck implements PeerAdmission {
           'directory at the same time as the original',
       );
     } else if (code === 'ROLLED_BACK') {
-      this.#hasReported = true;
+      this.#hasEmittedEvent = true;
       events.onRolledBack(peer, knownIncarnation);
     }
   }

@@ -98,7 +98,7 @@ export class Heartbeat {
    * probes a peer that has been silent. It returns the time since that probe until the reply is overdue, and the full length of the silence
    * after that.
    */
-  stalledMs(peer: NodeId): number {
+  unresponsiveMs(peer: NodeId): number {
     const { health, clock } = this.#options;
     const nowMs = clock.monotonicNow();
     const quietMs = health.silentMsOrInfinity(peer, nowMs);

@@ -129,7 +129,7 @@ export class PeerSuspicion {
   }
 
   /** Called when a timer fires. Returns true if it fired so late that this node itself must have stalled. */
-  onTimer({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
+  detectLocalStall({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
     if (nowMs - dueAtMs < replicaLimits.suspectAfterMsMin) return false;
     this.#stalledUntilMs = nowMs;
     for (const stats of this.#peers.values()) stats.strikes = 0;

@@ -105,8 +105,10 @@ export class JoinedRequest {
     }
     if ('run' in first) return { ...first, run: buildRun(records, this.#options.checksum, pages) };
     const { timeoutMs } = first;
-    const isBounded = this.#parts.some((part) => part.kind === 'get' && part.omitsLargeValues === true);
-    const getFields = isBounded ? { timeoutMs, keys, omitsLargeValues: isBounded } : { timeoutMs, keys };
+    const omitsLargeValues = this.#parts.some(
+      (part) => part.kind === 'get' && part.omitsLargeValues === true,
+    );
+    const getFields = omitsLargeValues ? { timeoutMs, keys, omitsLargeValues } : { timeoutMs, keys };
     if (tokens.length === 0) return { kind: 'get', ...getFields };
     return keys.length === 0
       ? { kind: 'get-fingerprints', timeoutMs, tokens }

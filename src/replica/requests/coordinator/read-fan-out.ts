@@ -184,7 +184,7 @@ export class ReadFanOut {
     }
     this.#scheduleCheck(hedgePolicy.checkIntervalMs);
     // If this node stalled, replies may be waiting unread, so no peer is considered late.
-    if (suspicion.onTimer({ dueAtMs, nowMs })) return;
+    if (suspicion.detectLocalStall({ dueAtMs, nowMs })) return;
     for (const { node, sentAtMs } of this.#pendingQueries)
       suspicion.onStillWaiting(node, { sentAtMs, nowMs });
     if (this.#unqueriedNodes.length > 0 && this.#canQueryAnother()) this.queryNext();
