@@ -64,9 +64,9 @@ export class ChangeFeed {
     void this.#stream(this.#controller.signal, () => previous?.abort());
   }
 
-  async #stream(signal: AbortSignal, onStarted: () => void): Promise<void> {
+  async #stream(signal: AbortSignal, closePrevious: () => void): Promise<void> {
     const bodies = buildWatchRequests(Array.from(this.#subscribers, ({ target }) => target));
-    if (bodies.length === 0) return onStarted();
+    if (bodies.length === 0) return closePrevious();
     let rejections = 0;
     const request = { method: 'POST', path: '/keys/watch', isStream: true, isRead: true } as const;
     const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
@@ -74,7 +74,7 @@ export class ChangeFeed {
       try {
         const body = bodies[rejections % bodies.length];
         const response = await this.#failover.send({ ...request, headers, body, signal });
-        onStarted();
+        closePrevious();
         await readEvents(
           this.#failover,
           response,
@@ -83,7 +83,7 @@ export class ChangeFeed {
         );
       } catch (error) {
         // The error is not reported here. If it persists, each watch encounters it on its next read.
-        onStarted();
+        closePrevious();
         if (error instanceof StoreError && rejectionCodes.test(error.code)) rejections++;
       }
       if (signal.aborted) return;

@@ -16,7 +16,7 @@ import { ChangeFeed } from './change-feed.ts';
 import { ExactNumbers } from './exact-numbers.ts';
 import { parseReadResponse, isMissing, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
 import { Failover, type ClientResponse } from './failover.ts';
-import { withLock, type Held, type LockKey, type LockOptions } from './lock.ts';
+import { withLock, type Held, type LockKeyAccess, type LockOptions } from './lock.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
 import { mapSettled, type KeyOutcome } from './bulk.ts';
@@ -515,11 +515,11 @@ export class Client {
     return await runCommand(this.#failover, command, options);
   }
 
-  #createLockKey(key: Key): LockKey {
+  #createLockKey(key: Key): LockKeyAccess {
     return {
       read: async (requestOptions) => {
         const current = await this.get(key, { ...requestOptions, as: 'bytes' });
-        return current && { name: new TextDecoder().decode(current.value), version: current.version };
+        return current && { holderId: new TextDecoder().decode(current.value), version: current.version };
       },
       write: async (name, { ifVersion, ttlMs, ...requestOptions }) => {
         const condition =

@@ -14,7 +14,7 @@ interface Original {
   /** The parsed value. This is a separate copy, which the application cannot mutate. */
   readonly value: unknown;
   /** The same structure, with each number as its text. */
-  readonly texts: unknown;
+  readonly numberTexts: unknown;
   /** False if this position may now hold a different element, as in a reordered array. */
   readonly isPositionStable: boolean;
 }
@@ -29,21 +29,21 @@ export class ExactNumbers {
   readonly #roots = new Map<object, Original>();
   readonly #highPrecisionTexts = new Map<number, Set<string>>();
   /** Values that are not indexed yet. Indexing is deferred until a number is found that would not serialise back to its original text. */
-  readonly #pending: { readonly stored: object; readonly text: string; readonly value: unknown }[] = [];
+  readonly #unindexed: { readonly stored: object; readonly text: string; readonly value: unknown }[] = [];
   #hasLossyNumbers = false;
 
   /** Registers a value before it is passed to the application. `text` is the content of `stored`, and `value` was parsed from `text`. */
   register(stored: object, text: string, value: unknown): void {
-    this.#pending.push({ stored, text, value });
+    this.#unindexed.push({ stored, text, value });
     this.#hasLossyNumbers ||= hasLossyNumber(text);
     if (!this.#hasLossyNumbers) return;
-    for (const entry of this.#pending.splice(0)) {
+    for (const entry of this.#unindexed.splice(0)) {
       const quoted = entry.text.replace(stringOrNumberPattern, (token) =>
         isString(token) ? token : `"${token}"`,
       );
       const root: Original = {
         value: JSON.parse(entry.text),
-        texts: JSON.parse(quoted),
+        numberTexts: JSON.parse(quoted),
         isPositionStable: true,
       };
       this.#roots.set(entry.stored, root);
@@ -72,7 +72,7 @@ export class ExactNumbers {
       if (isObject(member))
         parentOriginals.set(
           member,
-          checkArrayOrder(member, this.#originals.get(member) ?? positionalOriginal),
+          markIfReordered(member, this.#originals.get(member) ?? positionalOriginal),
         );
       return member;
     };
@@ -84,11 +84,11 @@ export class ExactNumbers {
 
   #index(member: unknown, original: Original | undefined): void {
     if (original === undefined) return;
-    const { value, texts } = original;
+    const { value, numberTexts } = original;
     if (typeof value === 'number' && isHighPrecision(value))
       this.#highPrecisionTexts.set(
         value,
-        (this.#highPrecisionTexts.get(value) ?? new Set<string>()).add(String(texts)),
+        (this.#highPrecisionTexts.get(value) ?? new Set<string>()).add(String(numberTexts)),
       );
     if (!isObject(value)) return;
     if (isObject(member)) this.#originals.set(member, original);
@@ -101,7 +101,7 @@ export class ExactNumbers {
     const candidates = this.#highPrecisionTexts.get(number);
     const isAmbiguous = candidates !== undefined && candidates.size > 1;
     if (positionalOriginal?.value === number && (positionalOriginal.isPositionStable || !isAmbiguous))
-      return String(positionalOriginal.texts);
+      return String(positionalOriginal.numberTexts);
     const [first, second] = candidates ?? [];
     if (!isAmbiguous) return first;
     const message =
@@ -136,9 +136,9 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
 
 function getMember(original: Original | undefined, name: string): Original | undefined {
   if (original === undefined) return undefined;
-  const { value, texts, isPositionStable } = original;
-  if (!isObject(value) || !isObject(texts) || !Object.hasOwn(value, name)) return undefined;
-  return { value: value[name], texts: texts[name], isPositionStable };
+  const { value, numberTexts, isPositionStable } = original;
+  if (!isObject(value) || !isObject(numberTexts) || !Object.hasOwn(value, name)) return undefined;
+  return { value: value[name], numberTexts: numberTexts[name], isPositionStable };
 }
 
 /**
@@ -146,7 +146,7 @@ function getMember(original: Original | undefined, name: string): Original | und
  * - the existing items are unchanged, although new ones may have been appended;
  * - only one item was edited, and its high-precision numbers are unchanged.
  */
-function checkArrayOrder(member: object, original: Original | undefined): Original | undefined {
+function markIfReordered(member: object, original: Original | undefined): Original | undefined {
   if (original?.isPositionStable !== true || !Array.isArray(member) || !Array.isArray(original.value))
     return original;
   const changed = original.value

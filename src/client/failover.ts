@@ -78,10 +78,10 @@ const defaultTimeoutMs = 10_000;
  */
 const attemptTimeoutMs = 3_000;
 const slowBytesPerMs = 100;
-/** Timeout of `sendToFirst`. It is short because that request is only an optimisation. */
+/** Timeout of `openStreamOnFirstNode`. It is short because that request is only an optimisation. */
 const firstNodeTimeoutMs = 500;
 /** Timeout of `GET /ring` and `GET /ready`. It is short because a request to an unresponsive node keeps the process from exiting until the timeout. */
-const ringTimeoutMs = 1_000;
+const routingTimeoutMs = 1_000;
 /** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
 const backoffMsMin = 50;
 const backoffMsMax = 1_000;
@@ -163,7 +163,7 @@ export class Failover {
       const response = await this.#attempt(
         node,
         { method: 'GET', path },
-        { remainingMs: ringTimeoutMs, round: 0 },
+        { remainingMs: routingTimeoutMs, round: 0 },
       );
       return 'error' in response ? undefined : response.body;
     };
@@ -235,7 +235,7 @@ export class Failover {
    * Requests a stream from the node whose URL sorts first, so that all clients with the same node list choose the same node. Does not fail
    * over. Returns undefined if the request fails or times out.
    */
-  async sendToFirst(
+  async openStreamOnFirstNode(
     request: Pick<ClientRequest, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
   ): Promise<ClientResponse | undefined> {
     const [first = placeholderNode] = this.#nodes.toSorted((left, right) =>
@@ -427,13 +427,13 @@ export class Failover {
     this.#wallOffsetMs = timestampMs - wallNow();
   }
 
-  /** Sleeps for `delayMs`, or until `until` resolves. If the signal aborts, rejects with its reason. */
-  async sleep(delayMs: number, signal: AbortSignal | undefined, until?: Promise<void>): Promise<void> {
+  /** Sleeps for `delayMs`, or until `wakeUp` resolves. If the signal aborts, rejects with its reason. */
+  async sleep(delayMs: number, signal: AbortSignal | undefined, wakeUp?: Promise<void>): Promise<void> {
     signal?.throwIfAborted();
     await new Promise<void>((resolve) => {
       const cancel = this.#environment.after(delayMs, done);
       const removeAbortListener = onAbort(signal, done);
-      void until?.then(done);
+      void wakeUp?.then(done);
       function done(): void {
         cancel();
         removeAbortListener();
@@ -526,8 +526,8 @@ function parseFailure(
       retryAfterMs: Number.isNaN(retryAfter) ? undefined : retryAfter * 1000,
     },
   );
-  const hasRetryToken = retryOf !== undefined || context !== undefined;
-  const isRetryable = status >= 500 && (!isWrite || isNotApplied || isIdempotent || hasRetryToken);
+  const canDeduplicate = retryOf !== undefined || context !== undefined;
+  const isRetryable = status >= 500 && (!isWrite || isNotApplied || isIdempotent || canDeduplicate);
   return { error, isRetryable, retryOf, context, isConfirmedNotApplied };
 }
 

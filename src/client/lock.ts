@@ -38,13 +38,13 @@ interface LockRequestOptions {
   readonly timeoutMs?: number;
 }
 
-export interface LockKey {
+export interface LockKeyAccess {
   readonly read: (
     requestOptions: LockRequestOptions,
-  ) => Promise<{ readonly name: string; readonly version: string } | undefined>;
+  ) => Promise<{ readonly holderId: string; readonly version: string } | undefined>;
   /** Writes only if the key has the version `ifVersion`, or is absent if `ifVersion` is undefined. Returns the new version. */
   readonly write: (
-    name: string,
+    holderId: string,
     options: LockRequestOptions & { readonly ifVersion: string | undefined; readonly ttlMs: number },
   ) => Promise<string>;
   readonly remove: (version: string, requestOptions: LockRequestOptions) => Promise<unknown>;
@@ -66,7 +66,7 @@ const timeoutMsMin = 250;
 
 /** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
 export async function withLock<Result>(
-  lock: { readonly key: LockKey; readonly failover: Failover },
+  lock: { readonly key: LockKeyAccess; readonly failover: Failover },
   work: (lockContext: Held) => Result | Promise<Result>,
   options: LockOptions,
 ): Promise<Result> {
@@ -99,22 +99,22 @@ export async function withLock<Result>(
 }
 
 class LockHolder {
-  readonly #key: LockKey;
+  readonly #key: LockKeyAccess;
   readonly #failover: Failover;
   readonly #ttlMs: number;
-  readonly #name: string;
+  readonly #holderId: string;
   /** The latest version of the key that this holder is known to have written. */
   #version = '';
   /** True if the last write got no response, so the key may contain this holder's name. */
   #isOutcomeUnknown = false;
   /** The earliest time at which the lock can expire: one TTL after the start of the last successful write. */
-  #deadline = 0;
+  #expiryDeadline = 0;
 
-  constructor(key: LockKey, failover: Failover, ttlMs: number) {
+  constructor(key: LockKeyAccess, failover: Failover, ttlMs: number) {
     this.#key = key;
     this.#failover = failover;
     this.#ttlMs = ttlMs;
-    this.#name = failover.randomId();
+    this.#holderId = failover.randomId();
   }
 
   /** Returns the version of the write that acquired the lock. */
@@ -138,7 +138,7 @@ class LockHolder {
       }
       for (;;) {
         const current = await this.#key.read({ signal });
-        ifVersion = current?.name === this.#name ? current.version : undefined;
+        ifVersion = current?.holderId === this.#holderId ? current.version : undefined;
         if (ifVersion !== undefined) break;
         if (this.#failover.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
@@ -179,7 +179,7 @@ class LockHolder {
 
   /** Releases the lock if it is still held. This is best effort, and never rejects. */
   async release(): Promise<void> {
-    const remainingMs = Math.min(this.#failover.remainingMs(this.#deadline), releaseMsMax);
+    const remainingMs = Math.min(this.#failover.remainingMs(this.#expiryDeadline), releaseMsMax);
     const controller = new AbortController();
     const cancel = this.#failover.after(remainingMs, () => controller.abort());
     const requestOptions = { signal: controller.signal, timeoutMs: Math.max(remainingMs / 4, timeoutMsMin) };
@@ -207,7 +207,7 @@ class LockHolder {
       await this.#failover.sleep(pollMsMax, undefined);
       const { signal } = new AbortController();
       if (!(await this.#isStillHeld({ signal, timeoutMs: releaseMsMax }))) return;
-      this.#deadline = this.#failover.deadlineAfter(this.#ttlMs);
+      this.#expiryDeadline = this.#failover.deadlineAfter(this.#ttlMs);
       await this.release();
     } catch {
       // Ignore the failure: the lock will expire.
@@ -219,7 +219,7 @@ class LockHolder {
    * quarter of the TTL.
    */
   get #safeRemainingMs(): number {
-    return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
+    return this.#failover.remainingMs(this.#expiryDeadline) - this.#ttlMs / 4;
   }
 
   async #tryRemove(requestOptions: LockRequestOptions): Promise<boolean> {
@@ -227,7 +227,7 @@ class LockHolder {
       await this.#key.remove(this.#version, requestOptions);
       return true;
     } catch (error) {
-      if (mayHaveChanged(error)) return false;
+      if (isConflictOrUnknown(error)) return false;
       throw error;
     }
   }
@@ -250,7 +250,7 @@ class LockHolder {
   /** Reads the key, and returns whether it still contains this holder's name. If so, updates `#version`. */
   async #isStillHeld(requestOptions: LockRequestOptions): Promise<boolean> {
     const current = await this.#key.read(requestOptions);
-    if (current?.name !== this.#name) return false;
+    if (current?.holderId !== this.#holderId) return false;
     this.#version = current.version;
     return true;
   }
@@ -266,19 +266,23 @@ class LockHolder {
     const deadline = this.#failover.deadlineAfter(this.#ttlMs);
     this.#isOutcomeUnknown = true;
     try {
-      this.#version = await this.#key.write(this.#name, { ...requestOptions, ifVersion, ttlMs: this.#ttlMs });
-      this.#deadline = deadline;
+      this.#version = await this.#key.write(this.#holderId, {
+        ...requestOptions,
+        ifVersion,
+        ttlMs: this.#ttlMs,
+      });
+      this.#expiryDeadline = deadline;
       return undefined;
     } catch (error) {
       this.#isOutcomeUnknown = !(error instanceof StoreError) || error.outcome === 'unknown';
-      if (mayHaveChanged(error)) return error;
+      if (isConflictOrUnknown(error)) return error;
       throw error;
     }
   }
 }
 
 /** Whether a write failed with the outcome `conflict` or `unknown`. In both cases, the key's version may have changed. */
-function mayHaveChanged(error: unknown): error is StoreError {
+function isConflictOrUnknown(error: unknown): error is StoreError {
   return error instanceof StoreError && (error.outcome === 'conflict' || error.outcome === 'unknown');
 }
 

@@ -12,14 +12,14 @@ const conflictBackoffMsMin = 4;
 const conflictBackoffMsMax = 250;
 
 /**
- * Runs an optimistic update until it succeeds without a conflict. On each attempt, `prepare` reads the keys and returns a function that
+ * Runs an optimistic update until it succeeds without a conflict. On each attempt, `readAndCompute` reads the keys and returns a function that
  * performs the write. Rejects with `BUSY` if conflicts persist until the timeout.
  */
 export async function retryOnConflict<Result>(
   failover: Failover,
   keys: readonly Key[],
   { signal, timeoutMs }: Pick<RequestOptions, 'signal' | 'timeoutMs'>,
-  prepare: (remainingOptions: () => RequestOptions) => Promise<() => Promise<Result>>,
+  readAndCompute: (remainingOptions: () => RequestOptions) => Promise<() => Promise<Result>>,
 ): Promise<Result> {
   const deadline = failover.deadlineAfter(timeoutMs);
   const remainingMs = (): number => failover.remainingMs(deadline);
@@ -33,7 +33,7 @@ export async function retryOnConflict<Result>(
     await failover.sleep(remainingMs(), signal, lock.acquired);
     if (remainingMs() <= 0) throw createContentionError();
     for (let backoffMs = conflictBackoffMsMin; ; backoffMs = Math.min(2 * backoffMs, conflictBackoffMsMax)) {
-      const write = await prepare(remainingOptions).catch((error: unknown) => {
+      const write = await readAndCompute(remainingOptions).catch((error: unknown) => {
         const isReadError = error instanceof StoreError && error.outcome === undefined;
         throw isReadError ? withOutcome(error, 'not-applied') : error;
       });

@@ -57,9 +57,12 @@ export async function checkRateLimit(
     // The window started no later than the counter's last write, so it ends at most `perMs` after that write. The expiry and the write time
     // both come from the nodes, so the local clock does not matter.
     const { expiresAtMs = Infinity } = current;
-    const endMs = Math.min(expiresAtMs, parseVersionTimestampMs(current.version) + perMs);
-    if (endMs === expiresAtMs || (await counter.expireAt(current, endMs).catch(ignoreConflict)) !== undefined)
-      return createDenial(Math.min(Math.ceil(failover.wallMsUntil(endMs)), perMs));
+    const windowEndMs = Math.min(expiresAtMs, parseVersionTimestampMs(current.version) + perMs);
+    if (
+      windowEndMs === expiresAtMs ||
+      (await counter.expireAt(current, windowEndMs).catch(ignoreConflict)) !== undefined
+    )
+      return createDenial(Math.min(Math.ceil(failover.wallMsUntil(windowEndMs)), perMs));
     // A conflict means that the window has ended, so delete the counter. If another client's write caused the conflict instead, the version
     // no longer matches and nothing is deleted.
     await counter.remove(current).catch(ignoreConflict);

@@ -88,8 +88,8 @@ function classifyWriteError(name: string, argumentCount: number, error: string):
   const code = parseErrorCode(error);
   if (scriptCommands.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
   // MSET, DEL, UNLINK and the FLUSH commands write each key separately, so they can fail after writing some of the keys.
-  const isPartial = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
-  const mayBePartial = (isPartial || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
+  const isMultiKey = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
+  const mayBePartial = (isMultiKey || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
   // This prefix means that the command was executed, but its reply was too large. That error has no code of its own, so `http-calls.ts`
   // keeps the prefix stable.
   const isApplied = error.startsWith('ERR it was carried out');

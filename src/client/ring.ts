@@ -25,8 +25,8 @@ export function parseRing(body: Uint8Array): Ring | undefined {
     const ring = JSON.parse(new TextDecoder().decode(body)) as Ring;
     const hasValidNames = [...ring.addresses, ...ring.groups].every((text) => typeof text === 'string');
     const hasValidReplicas = ring.replicas.length > 0 && ring.replicas.every((list) => Array.isArray(list));
-    const isKnown = ring.partitioner === undefined || isPartitionerName(ring.partitioner);
-    return hasValidNames && hasValidReplicas && isKnown ? ring : undefined;
+    const hasKnownPartitioner = ring.partitioner === undefined || isPartitionerName(ring.partitioner);
+    return hasValidNames && hasValidReplicas && hasKnownPartitioner ? ring : undefined;
   } catch {
     return undefined;
   }

@@ -11,7 +11,7 @@
 import type { ExactNumbers } from './exact-numbers.ts';
 import type { ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
-import { decodeValue, encodeValue, isText, chooseDecoding, type Decoding } from './value-encoding.ts';
+import { decodeValue, encodeValue, isUtf8, chooseDecoding, type Decoding } from './value-encoding.ts';
 
 export interface StoredValue {
   readonly body: Uint8Array;
@@ -64,7 +64,7 @@ export function decodeForUpdate(
 ): unknown {
   rejectCollection(stored);
   const { storedType, body } = stored;
-  if (as === undefined && storedType === 'none' && isText(body)) {
+  if (as === undefined && storedType === 'none' && isUtf8(body)) {
     const message =
       "this value has no content type (strings written by Redis clients have none): specify a decoding, such as { as: 'json' }";
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });

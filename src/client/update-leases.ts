@@ -18,7 +18,13 @@ export async function acquireLease(
 ): Promise<(() => void) | undefined> {
   const body = JSON.stringify({ keys: keys.map(toKeyFields) });
   const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
-  const response = await failover.sendToFirst({ method: 'POST', path: '/keys/turn', headers, body, signal });
+  const response = await failover.openStreamOnFirstNode({
+    method: 'POST',
+    path: '/keys/turn',
+    headers,
+    body,
+    signal,
+  });
   if (response === undefined) return undefined;
   const controller = new AbortController();
   const release = (): void => controller.abort();

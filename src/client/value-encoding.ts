@@ -73,11 +73,11 @@ export function chooseDecoding(contentType: string, body: string | Uint8Array): 
   if (type === 'application/json' || type.endsWith('+json')) return 'json';
   // curl and wget send this content type by default, for both text and binary bodies, so inspect the body.
   if (type === 'application/x-www-form-urlencoded')
-    return typeof body === 'string' || isText(body) ? 'text' : 'bytes';
+    return typeof body === 'string' || isUtf8(body) ? 'text' : 'bytes';
   return type.startsWith('text/') ? 'text' : 'bytes';
 }
 
-export function isText(body: Uint8Array): boolean {
+export function isUtf8(body: Uint8Array): boolean {
   try {
     new TextDecoder('utf-8', { fatal: true }).decode(body);
     return true;

@@ -27,7 +27,7 @@ interface KeyState {
   /** When the value expires, by the nodes' clocks. */
   readonly expiresAtMs?: number;
   /** An upper bound for the expiry, on the monotonic clock. It holds even if the local wall clock is far behind. */
-  readonly deadline?: number;
+  readonly expiryDeadline?: number;
 }
 
 /**
@@ -54,8 +54,8 @@ export async function* watchKeys(
   try {
     for (;;) {
       const nextReadAt = failover.deadlineAfter(everyMs);
-      yield* watch.list();
-      yield* watch.read();
+      yield* watch.markAllDirtyIfNeeded();
+      yield* watch.readDirtyKeys();
       await failover.sleep(failover.remainingMs(nextReadAt), signal);
       await watch.waitForChange();
     }
@@ -98,7 +98,7 @@ class Watch {
    * Schedules a read of all watched keys, at the start and whenever a change may have been missed. If listing the keys of a prefix fails,
    * it is retried in the next iteration of the watch loop.
    */
-  async *list(): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
+  async *markAllDirtyIfNeeded(): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
     if (!this.#needsFullRead) return;
     const target = this.#target;
     const isFirst = this.#isFirstListing;
@@ -117,7 +117,7 @@ class Watch {
   }
 
   /** Reads the keys that are due, and yields those that have changed. */
-  async *read(): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
+  async *readDirtyKeys(): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
     const keys = Array.from(this.#dirtyKeys, ([encodedKey, key]) => ({ encodedKey, key }));
     this.#dirtyKeys.clear();
     const outcomes = await mapSettled<
@@ -134,9 +134,9 @@ class Watch {
     const { failover } = this.#dependencies;
     for (;;) {
       let delayMs = Infinity;
-      for (const [encodedKey, { key, expiresAtMs = Infinity, deadline = Infinity }] of this.#states) {
+      for (const [encodedKey, { key, expiresAtMs = Infinity, expiryDeadline = Infinity }] of this.#states) {
         if (expiresAtMs === Infinity) continue;
-        const remainingMs = Math.min(failover.wallMsUntil(expiresAtMs), failover.remainingMs(deadline));
+        const remainingMs = Math.min(failover.wallMsUntil(expiresAtMs), failover.remainingMs(expiryDeadline));
         if (remainingMs <= 0) this.#dirtyKeys.set(encodedKey, key);
         delayMs = Math.min(delayMs, remainingMs, expiryCheckMsMax);
       }
@@ -174,7 +174,7 @@ class Watch {
       changeToken,
       etag,
       expiresAtMs,
-      deadline: this.#dependencies.failover.deadlineAfter(ttlMs),
+      expiryDeadline: this.#dependencies.failover.deadlineAfter(ttlMs),
     };
   }
 }
