@@ -17,7 +17,7 @@ import { parseArgs, promisify } from 'node:util';
 
 import { childEnvironment } from '../src/program/compile-cache.ts';
 import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { heapFlags, mainPath } from '../src/program/process-flags.ts';
+import { fixedSemiSpaceFlags, mainPath } from '../src/program/process-flags.ts';
 import { defaultVnodes, choosePartitionCount } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
@@ -121,7 +121,7 @@ async function filledFolder(folder: string, keys: number): Promise<Filled> {
       '--value-bytes',
       String(valueBytes),
     ];
-    const program = [...heapFlags, '--expose-gc', import.meta.filename];
+    const program = [...fixedSemiSpaceFlags, '--expose-gc', import.meta.filename];
     const env = childEnvironment();
     const { stdout } = await promisify(execFile)(process.execPath, [...program, ...words], { env });
     await writeFile(told, stdout);
@@ -137,7 +137,7 @@ async function startNode(dataDir: string): Promise<RunningServer> {
     urls: [url],
     program: process.execPath,
     env: childEnvironment(),
-    processes: [[...heapFlags, mainPath(), 'serve', '--data-dir', dataDir, '--listen', url.host]],
+    processes: [[...fixedSemiSpaceFlags, mainPath(), 'serve', '--data-dir', dataDir, '--listen', url.host]],
     isReady: async () => (await fetchText(new URL('/ready', url))) !== '',
     hint: `is there a store in ${dataDir}?`,
   });

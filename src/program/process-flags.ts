@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8';
  * Small, fixed semi-spaces for programs that measure a node's memory: they reach their full size at once, so their growth is not counted.
  * Other nodes size theirs from their memory (`semi-space.ts`).
  */
-export const heapFlags: readonly string[] = ['--max-semi-space-size=8'];
+export const fixedSemiSpaceFlags: readonly string[] = ['--max-semi-space-size=8'];
 
 export const runtimeHeapFlags: readonly string[] = [
   // Lets the heap and its external buffers grow to four times the live data between full collections, trading memory for CPU time. With

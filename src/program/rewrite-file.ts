@@ -33,7 +33,7 @@ export async function rewriteFile(
 ): Promise<void> {
   const realPath = await realpath(path).catch(() => path);
   const copyPath = `${realPath}.new`;
-  await wrapWriteError(path, () => createExclusively(copyPath));
+  await wrapWriteError(path, () => acquireLockFile(copyPath));
   try {
     const bytes = Buffer.from(await produceText());
     await wrapWriteError(path, async () => {
@@ -54,7 +54,7 @@ async function wrapWriteError(path: string, write: () => Promise<void>): Promise
   }
 }
 
-async function createExclusively(copyPath: string): Promise<void> {
+async function acquireLockFile(copyPath: string): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += lockPollMs) {
     try {
       const file = await open(copyPath, 'wx', 0o600);

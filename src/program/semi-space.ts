@@ -13,9 +13,9 @@ const mebibyte = 2 ** 20;
 const semiSpaceMebibytesMin = 2;
 const semiSpaceMebibytesMax = 32;
 /** The young generation takes up to three semi-spaces, so it stays below a tenth of the memory. */
-const memoryPerSemiSpace = 32;
+const memoryToSemiSpaceRatio = 32;
 /** A collection may promote a whole semi-space, which must fit easily into the old space. */
-const oldSpacePerSemiSpace = 8;
+const oldToSemiSpaceRatio = 8;
 
 /** The environment variable that holds the flag which this program chose for a process, to tell it from a flag of the user. */
 const chosenFlagVariable = 'MINI_DYNAMO_CHOSEN_HEAP_FLAG';
@@ -46,8 +46,8 @@ export function chooseHeapOptions(processCount: number, context = readHeapContex
   const oldSpaceFlags = [nodeOptions, ...execArgv].join(' ').matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g);
   const oldSpaceMebibytes = Number([...oldSpaceFlags].at(-1)?.[1]) || Infinity;
   const limit = Math.min(
-    memoryBytes / mebibyte / processCount / memoryPerSemiSpace,
-    oldSpaceMebibytes / oldSpacePerSemiSpace,
+    memoryBytes / mebibyte / processCount / memoryToSemiSpaceRatio,
+    oldSpaceMebibytes / oldToSemiSpaceRatio,
     semiSpaceMebibytesMax,
   );
   // V8 would round the size up to a power of two.

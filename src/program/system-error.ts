@@ -10,7 +10,7 @@ import { getSystemErrorMap } from 'node:util';
 import { errorMessageOf, isError, StoreError } from '../core/errors.ts';
 import { CommandFailure, UsageFailure } from './command-failure.ts';
 
-const actions: Readonly<Record<string, string>> = {
+const actionBySyscall: Readonly<Record<string, string>> = {
   mkdir: 'create the folder',
   mkdtemp: 'create the temporary folder',
   scandir: 'list the folder',
@@ -20,7 +20,7 @@ const actions: Readonly<Record<string, string>> = {
   stat: 'access',
 };
 
-const reasons: Readonly<Record<string, string>> = {
+const reasonByErrno: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EPERM: 'operation not permitted',
   EROFS: 'the file system is read-only',
@@ -45,7 +45,7 @@ export function describeError(error: unknown): string {
 /** Formats a system call error, such as `cannot open /data/n1/node.log: permission denied (EACCES)`. Undefined for other errors. */
 function describeSystemError(error: unknown): string | undefined {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return undefined;
-  const action = actions[String(error.syscall)] ?? String(error.syscall);
+  const action = actionBySyscall[String(error.syscall)] ?? String(error.syscall);
   const path = 'path' in error ? ` ${String(error.path)}` : '';
   return `cannot ${action}${path}: ${describeCause(error)}`;
 }
@@ -55,5 +55,5 @@ export function describeCause(error: unknown): string {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return errorMessageOf(error);
   const code = String(error.code);
   const systemMessage = [...getSystemErrorMap().values()].find(([name]) => name === code)?.[1];
-  return `${reasons[code] ?? systemMessage ?? error.message} (${code})`;
+  return `${reasonByErrno[code] ?? systemMessage ?? error.message} (${code})`;
 }

@@ -24,7 +24,7 @@ import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { tryCallRoute } from '../program/api-client/typed-request.ts';
-import { routes, type RouteReply } from '../program/api-client/routes.ts';
+import { routeSchemas, type RouteReply } from '../program/api-client/routes.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import type { PeerTlsSettings } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
@@ -54,7 +54,7 @@ export async function readJoinFile(dataDirectory: string): Promise<JoinState | u
   const hint =
     'It was written when this node joined its cluster. Restore it, or join with an empty data directory.';
   const text = await readJsonText(path, hint, storageLimits.clusterFileBytesMax);
-  const content = routes['POST /cluster/members'].safeParse(parseJson(text, path));
+  const content = routeSchemas['POST /cluster/members'].safeParse(parseJson(text, path));
   if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${hint}`);
   return parseJoinReply(content.data, path);
 }

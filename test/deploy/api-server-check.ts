@@ -18,7 +18,7 @@ import { promisify } from 'node:util';
 
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { createAuthority, issueCertificate } from '../../src/cli/init/certificate-authority.ts';
+import { createCa, issueCertificate } from '../../src/cli/init/certificate-authority.ts';
 import { readCodeBlocks, eventually } from '../e2e/runbooks/manual.ts';
 import { chartFolder, allFeatureArgs, findManifest, parseManifests, render } from './chart.ts';
 
@@ -47,7 +47,7 @@ try {
 
 async function startServers(): Promise<void> {
   const log = openSync(join(folder, 'log'), 'a');
-  const authority = await createAuthority('kubernetes');
+  const authority = await createCa('kubernetes');
   const { cert, key } = await issueCertificate(authority, 'api-server', [host]);
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const config = {

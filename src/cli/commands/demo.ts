@@ -26,8 +26,8 @@ export const demoCommand = withExamples(
 async function demo(): Promise<void> {
   const steps = new StepRunner();
   const [withHints, withoutHints] = [
-    scenarios.filter(({ hints }) => hints !== false),
-    scenarios.filter(({ hints }) => hints === false),
+    scenarios.filter(({ hintedHandoff }) => hintedHandoff !== false),
+    scenarios.filter(({ hintedHandoff }) => hintedHandoff === false),
   ];
   await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, steps);
   const settings = { hintedHandoff: false };

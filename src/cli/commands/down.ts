@@ -60,7 +60,7 @@ async function down(ids: readonly string[], options: DownOptions): Promise<void>
   await stopAll(cluster, selectNodes(cluster, ids), {
     command: 'down',
     stop: async (node) => await stopNode(await findProcesses(cluster, node), options.wait),
-    killed: `did not stop within ${seconds} s and was killed; no acknowledged write was lost`,
+    killedText: `did not stop within ${seconds} s and was killed; no acknowledged write was lost`,
   });
 }
 
@@ -70,7 +70,7 @@ async function kill(ids: readonly string[], options: ClusterLocation): Promise<v
   await stopAll(cluster, nodes, {
     command: 'kill',
     stop: async (node) => await killNode(await findProcessesToKill(cluster, node)),
-    killed: 'killed',
+    killedText: 'killed',
   });
 }
 
@@ -81,11 +81,11 @@ async function stopAll(
   strategy: {
     readonly command: string;
     readonly stop: (node: ClusterNode) => Promise<StopOutcome>;
-    readonly killed: string;
+    readonly killedText: string;
   },
 ): Promise<void> {
   const outcomes = await Promise.all(nodes.map((node) => strategy.stop(node)));
-  const messages = { 'not-running': 'was not running', stopped: 'stopped', killed: strategy.killed };
+  const messages = { 'not-running': 'was not running', stopped: 'stopped', killed: strategy.killedText };
   for (const [index, { id }] of nodes.entries()) {
     const outcome = outcomes[index] ?? 'not-running';
     if (outcome !== 'still-running') printLine(`${id} ${messages[outcome]}`);

@@ -57,9 +57,9 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   const { prefix, from } = options;
   const output = file === undefined ? process.stdout : await openOutput(file, from !== undefined);
   let writtenBytes = file === undefined ? 0 : (await stat(file)).size;
-  const commands = new CommandWriter();
+  const respWriter = new CommandWriter();
   const write = (part: ExportedPart): Promise<void> => {
-    const text = options.format === 'resp' ? commands.encode(part) : formatLine(part);
+    const text = options.format === 'resp' ? respWriter.encode(part) : formatLine(part);
     return new Promise((resolve, reject) => {
       output.write(text, (error) => {
         if (error) {

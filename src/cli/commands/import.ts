@@ -66,7 +66,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   using client = new RetryingClient(address);
   using sender = new CommandSender({ address, login: getCredentials() });
   let bytesRead = 0;
-  const open = async (): Promise<{ readonly head: Buffer; readonly all: Chunks }> => {
+  const startPass = async (): Promise<{ readonly head: Buffer; readonly all: Chunks }> => {
     bytesRead = 0;
     const source = async function* (): AsyncGenerator<Buffer> {
       for await (const chunk of chunks()) {
@@ -77,7 +77,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     return await peek(await gunzipIfNeeded(source()));
   };
   const progress = (): number => (bytes === 0 ? 0 : bytesRead / bytes);
-  const firstPass = await open();
+  const firstPass = await startPass();
   const isRedisFormat = isRedisFile(firstPass.head);
   let entries: AsyncIterable<ImportEntry>;
   if (isRedisFormat) {
@@ -91,7 +91,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
         if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
       }
     }
-    const { all: allChunks } = file === undefined ? firstPass : await open();
+    const { all: allChunks } = file === undefined ? firstPass : await startPass();
     entries = readRedisFile(allChunks, { sender, expiries });
   } else {
     const bytesMax = programLimits.importLineBytesMax;

@@ -7,7 +7,7 @@ import { Command, Option } from 'commander';
 
 import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { addMachines, createCluster, renewCertificates, replaceAuthority } from '../init/cluster-folder.ts';
+import { addMachines, createCluster, renewCertificates, replaceCa } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { withExamples } from '../options/command-options.ts';
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
@@ -25,7 +25,7 @@ interface InitOptions {
 const packageFile = 'mini-dynamo.tgz';
 
 /** Certificates are valid for less than this only if their CA expires earlier. */
-const shortValidityMs = 364 * 86_400_000;
+const fullValidityMs = 364 * 86_400_000;
 
 export const initCommand = withExamples(
   new Command('init')
@@ -69,7 +69,7 @@ async function init(folder: string, args: readonly string[], options: InitOption
   if (options.newCa === true) {
     if (args.length > 0)
       throw new UsageFailure('--new-ca applies to the whole cluster, and takes no machines.');
-    await replaceAuthority(folder);
+    await replaceCa(folder);
     printLine(
       `${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`,
     );
@@ -79,12 +79,12 @@ async function init(folder: string, args: readonly string[], options: InitOption
     return;
   }
   if (options.renew === true) {
-    const { machines: renewed, expiresMs } = await renewCertificates(folder, args, hosts);
+    const { machines: renewed, expiresAtMs } = await renewCertificates(folder, args, hosts);
     printLine(
-      `The new certificates are valid until ${new Date(expiresMs).toISOString().slice(0, 10)}. Install them with these commands; no restart is needed:\n`,
+      `The new certificates are valid until ${new Date(expiresAtMs).toISOString().slice(0, 10)}. Install them with these commands; no restart is needed:\n`,
     );
     for (const machine of renewed) printInstallCommands(folder, machine, []);
-    if (expiresMs < Date.now() + shortValidityMs)
+    if (expiresAtMs < Date.now() + fullValidityMs)
       printDiagnostic(
         'The CA expires on that day. Replace it before: docs/operations/runbooks.md#replace-the-ca',
       );

@@ -59,7 +59,7 @@ async function repair(ids: readonly string[], options: RepairOptions): Promise<v
 
 /** Repairs one node and prints its results; returns the failures. */
 async function repairNode(node: InspectedNode, body: unknown): Promise<readonly string[]> {
-  const before = await fetchWireBytes(node);
+  const before = await fetchRepairBytes(node);
   let lastPrinted = '';
   const { peers } = await runJob(node, 'repair', { body }, (report) => {
     const peerSummaries = report.peers.map(
@@ -73,7 +73,7 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
     printLine(`${node.name}: shares none of these partitions with another node`);
     return [];
   }
-  const bytes = (await fetchWireBytes(node)) - before;
+  const bytes = (await fetchRepairBytes(node)) - before;
   for (const { id, partitions, state, pulled, pushed } of peers) {
     if (state !== 'done') continue;
     const summary =
@@ -93,7 +93,7 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
 }
 
 /** The bytes that the node has exchanged with other replicas for anti-entropy since it started. */
-async function fetchWireBytes(node: InspectedNode): Promise<number> {
+async function fetchRepairBytes(node: InspectedNode): Promise<number> {
   const { owners: replicas } = await callRoute(node, 'GET /debug/ae');
   return replicas.reduce((sum, replica) => sum + replica.sent_bytes + replica.received_bytes, 0);
 }

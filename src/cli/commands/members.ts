@@ -259,11 +259,11 @@ async function showPlan(admin: ClusterAdminClient, options: InspectOptions): Pro
     );
     return;
   }
-  const isLeaving = ({ wish: stagedChange, owns }: PlanPage['members'][number]): boolean =>
+  const leavesAtOnce = ({ wish: stagedChange, owns }: PlanPage['members'][number]): boolean =>
     stagedChange?.go === 'leave' && owns === 0;
-  for (const { id } of plan.members.filter(isLeaving))
+  for (const { id } of plan.members.filter(leavesAtOnce))
     printLine(`${id} owns no partitions, so it leaves immediately.`);
-  const members = plan.members.filter((row) => !isLeaving(row));
+  const members = plan.members.filter((row) => !leavesAtOnce(row));
   if (isEmptyPlan({ ...plan, members })) {
     if (members.length === plan.members.length) printLine('No change is planned.');
     return;

@@ -75,7 +75,7 @@ class RollingRestart {
   readonly #timeoutMs: number;
   /** Whether Ctrl+C was pressed. If so, the command finishes restarting the current node and then exits. */
   #isInterrupted = false;
-  #restarting: ClusterNode | undefined;
+  #currentNode: ClusterNode | undefined;
 
   constructor(cluster: LocalCluster, timeoutMs: number) {
     this.#cluster = cluster;
@@ -90,12 +90,12 @@ class RollingRestart {
     try {
       for (let node = remaining[0]; node !== undefined; node = remaining[0]) {
         await this.#waitUntilSafeToStop(node);
-        this.#restarting = node;
+        this.#currentNode = node;
         await stop(this.#cluster, node);
         await start(this.#cluster, [node], this.#timeoutMs);
         remaining.shift();
         await waitUntilReady([node], this.#timeoutMs);
-        this.#restarting = undefined;
+        this.#currentNode = undefined;
       }
     } catch (error) {
       if (!(error instanceof CommandFailure) || remaining.length === 0) throw error;
@@ -155,8 +155,8 @@ class RollingRestart {
 
   #interrupt(): void {
     this.#isInterrupted = true;
-    if (this.#restarting === undefined) return;
-    const { id } = this.#restarting;
+    if (this.#currentNode === undefined) return;
+    const { id } = this.#currentNode;
     const start = formatCommandLine('start', id, ...this.#cluster.cliArgs);
     printDiagnostic(
       `\nFinishing the restart of ${id} before exiting. To exit now, press Ctrl+C again, and later run: ${start}`,

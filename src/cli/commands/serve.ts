@@ -284,22 +284,22 @@ async function runUntilStopped(
   { observer, sighup }: ProcessContext,
   stopSource: StopSource,
 ): Promise<'requested' | 'removed'> {
-  const nodeRef: { running?: RunningNode } = {};
+  const nodeRef: { runningNode?: RunningNode } = {};
   const removed = createDeferred<string>();
   let outcome: 'requested' | 'removed' = 'requested';
   // Imported lazily: the node's modules take half a second to load, and other commands don't need them.
   const { composeNode } = await import('../../server/compose-node.ts');
-  const running = await composeNode(settings, {
+  const runningNode = await composeNode(settings, {
     observer,
-    onFatal: (reason) => void exitOnFatalError(reason, nodeRef.running, observer),
+    onFatal: (reason) => void exitOnFatalError(reason, nodeRef.runningNode, observer),
     onRemoved: (reason) => {
       outcome = 'removed';
       removed.resolve(reason);
     },
   });
-  nodeRef.running = running;
-  sighup.onReload(() => running.reload());
-  logStartup(settings, running, observer);
+  nodeRef.runningNode = runningNode;
+  sighup.onReload(() => runningNode.reload());
+  logStartup(settings, runningNode, observer);
   stopSource.markServing();
   saveCompileCache();
   const reason = await Promise.race([stopSource.stopRequested, removed.promise]);
@@ -312,16 +312,16 @@ async function runUntilStopped(
     );
     process.exit(exitCodes.failed);
   }, shutdownTimeoutMs);
-  await running.stop();
+  await runningNode.stop();
   clearTimeout(shutdownTimer);
   observer.log('info', 'node.stopped', 'stopped cleanly');
   return outcome;
 }
 
-function logStartup(settings: ServeSettings, running: RunningNode, observer: Observer): void {
+function logStartup(settings: ServeSettings, runningNode: RunningNode, observer: Observer): void {
   const { config, dataDirectory, durability } = settings;
   const { n, r, w } = config.quorum;
-  observer.log('info', 'node.started', `${config.id} serves ${formatAddress(running.address)}`, {
+  observer.log('info', 'node.started', `${config.id} serves ${formatAddress(runningNode.address)}`, {
     cluster: config.clusterName,
     ...(settings.sentinel && { sentinel: formatAddress(settings.sentinel.listen) }),
     data: dataDirectory,
@@ -329,16 +329,16 @@ function logStartup(settings: ServeSettings, running: RunningNode, observer: Obs
     n,
     r,
     w,
-    incarnation: running.node.incarnation,
-    keys: running.node.storage().keys,
+    incarnation: runningNode.node.incarnation,
+    keys: runningNode.node.storage().keys,
   });
-  const { record } = running.node.members;
+  const { record } = runningNode.node.members;
   const { nodesFile: path, listedNodes: nodes } = settings;
-  const difference = nodes && describeMemberMismatch({ path, nodes }, record);
-  if (difference !== undefined) observer.log('info', 'members.differ', difference);
+  const memberDiff = nodes && describeMemberMismatch({ path, nodes }, record);
+  if (memberDiff !== undefined) observer.log('info', 'members.differ', memberDiff);
   const settingsDiff = describeSettingsMismatch(path, config, record);
   if (settingsDiff !== undefined) observer.log('info', 'settings.differ', settingsDiff);
-  if (settings.workers === 1) printFirstSteps(settings, toLocalAddress(running.address));
+  if (settings.workers === 1) printFirstSteps(settings, toLocalAddress(runningNode.address));
 }
 
 /** Prints first steps for users of a standalone node. */
@@ -364,12 +364,12 @@ function printFirstSteps(
 /** Exits after a fatal storage error, when writes are no longer safe. Clients with pending requests get a reply first. */
 async function exitOnFatalError(
   reason: string,
-  running: RunningNode | undefined,
+  runningNode: RunningNode | undefined,
   observer: Observer,
 ): Promise<void> {
   observer.log('error', 'node.failed', `${reason}; exiting. Restart the node to recover its data from disk`);
   setTimeout(() => process.exit(exitCodes.failed), finalRepliesTimeoutMs);
-  await running?.drainRequests();
+  await runningNode?.drainRequests();
   process.exit(exitCodes.failed);
 }
 

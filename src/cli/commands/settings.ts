@@ -32,7 +32,7 @@ export const settingsCommand = withExamples(
     .option(
       '--caches <list>',
       "size limits as prefix=size; above a limit, the least recently used keys are evicted (deleted); '' for none",
-      parseSizes,
+      parseCacheSizes,
     )
     .option(
       '--home <list>',
@@ -66,17 +66,17 @@ async function settings({
   const admin = await createAdminClient(options);
   const before = await admin.request('GET /cluster');
   const changes = { siblings, groups, homes };
-  const isChanged = Object.values(changes).some((value) => value !== undefined);
+  const hasNonCacheChanges = Object.values(changes).some((value) => value !== undefined);
   if (caches !== undefined) {
     printLine(formatCaches(await admin.request('POST /cluster/settings', { caches })));
     for (const warning of [...cachePrefixWarnings(Object.keys(caches)), ...sizeWarnings(caches)])
       printDiagnostic(warning);
   }
-  if (!isChanged && caches === undefined) {
+  if (!hasNonCacheChanges && caches === undefined) {
     const cacheSummary = formatCaches(await admin.request('GET /debug/persist'));
     printLine([formatSettings(before), cacheSummary].filter((text) => text !== '').join('\n'));
   }
-  if (!isChanged) return;
+  if (!hasNonCacheChanges) return;
   const after = await admin.request('POST /cluster/settings', { ...changes, accept_loss: acceptLoss });
   printLine(formatSettings(after));
   const removalWarning = formatRemovedPrefixes(before, after);
@@ -96,7 +96,7 @@ export function cachePrefixWarnings(prefixes: readonly string[]): readonly strin
 }
 
 /** Parses `--caches`: `cache:=2GB,page:=500MB`, or a JSON object as in a nodes file. */
-function parseSizes(text: string): Readonly<Record<string, unknown>> {
+function parseCacheSizes(text: string): Readonly<Record<string, unknown>> {
   return parsePairs(
     text,
     (entry) =>

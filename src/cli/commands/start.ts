@@ -56,10 +56,10 @@ export const startCommand = withExamples(
 
 async function start(ids: readonly string[], options: StartOptions): Promise<void> {
   const createdFolders = await recreateFolders(ids, options);
-  const joining = options.join === true ? await joinAll(ids, options) : [];
+  const joinedIds = options.join === true ? await joinAll(ids, options) : [];
   const cluster = withRemovedMembers(await openLocalCluster(options), ids);
   cluster.settings.warnings.forEach(printDiagnostic);
-  if (joining.length === 0 && cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
+  if (joinedIds.length === 0 && cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
   rejectUnknownNodes(cluster, ids);
   const { started, alreadyRunning } = await bringUp(cluster, selectNodes(cluster, ids), options.wait).catch(
     async (error: unknown) => {
@@ -71,11 +71,11 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   );
   for (const { node, pid } of started) {
     const planHint = `. It owns nothing yet. To plan a rebalance: ${formatCommandLine('plan', ...cluster.cliArgs)}`;
-    printLine(`${formatNode(node)} started, pid ${pid}${joining.includes(node.id) ? planHint : ''}`);
+    printLine(`${formatNode(node)} started, pid ${pid}${joinedIds.includes(node.id) ? planHint : ''}`);
   }
   for (const node of alreadyRunning) printLine(`${formatNode(node)} is already running`);
   for (const { node } of started) await warnUnlessReady(node);
-  if (joining.length > 0) await waitForPeers(cluster);
+  if (joinedIds.length > 0) await waitForPeers(cluster);
 }
 
 /** Waits until the nodes see each other as up. The user's next command is `apply`, which assigns data only to members that are up. */
@@ -131,14 +131,14 @@ async function recreateFolders(ids: readonly string[], options: ClusterLocation)
 
 /** Joins the nodes that are not members yet, and returns their ids. They join one at a time, so that each gets a different port. */
 async function joinAll(ids: readonly string[], options: StartOptions): Promise<readonly string[]> {
-  const joining: string[] = [];
+  const joinedIds: string[] = [];
   for (const id of new Set(ids)) {
     const cluster = await openLocalCluster(options);
     if (cluster.settings.nodes.some((node) => node.id === id)) continue;
     await joinLocalNode(cluster, id, options);
-    joining.push(id);
+    joinedIds.push(id);
   }
-  return joining;
+  return joinedIds;
 }
 
 /** Warns if the node is running but cannot reach a quorum. The command does not fail, since the cause is that the node's peers are down. */

@@ -138,8 +138,8 @@ async function fetchRow(node: InspectedNode): Promise<Row> {
       safeToStop === undefined || safeToStop === 'unknown' ? emptyCell : safeToStop.spare ? 'yes' : 'no',
     ],
     warnings: [
-      ...formatWarnings(node, health),
-      ...(up ? formatWarnings(node, readiness) : []),
+      ...probeWarnings(node, health),
+      ...(up ? probeWarnings(node, readiness) : []),
       ...loadWarnings(peers?.id ?? node.name, load),
       ...certificateWarnings(peers?.id ?? node.name, peers, Date.now()),
       ...repairWarnings(peers?.id ?? node.name, antiEntropy, floor),
@@ -158,6 +158,6 @@ async function fetchRow(node: InspectedNode): Promise<Row> {
   };
 }
 
-function formatWarnings(node: InspectedNode, result: ProbeResult): readonly string[] {
+function probeWarnings(node: InspectedNode, result: ProbeResult): readonly string[] {
   return result.kind === 'ok' ? [] : [`${node.name}: ${result.message}`];
 }

@@ -90,8 +90,8 @@ async function add(rawName: string, options: AddOptions): Promise<void> {
     if (!users.has(name) || options.replace === true) return;
     throw new CommandFailure(`${path} already has a user ${name}: pass --replace, or choose another name.`);
   };
-  const stored = await readUsers(nodesFile);
-  rejectDuplicate(stored);
+  const usersFile = await readUsers(nodesFile);
+  rejectDuplicate(usersFile);
   const token = options.token === true ? generateToken() : undefined;
   const secret = await createSecret(name, options, token);
   const user: StoredUser = {
@@ -108,7 +108,7 @@ async function add(rawName: string, options: AddOptions): Promise<void> {
   });
   if (token !== undefined) printLine(token);
   printDiagnostic(
-    `${name} was saved to ${stored.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
+    `${name} was saved to ${usersFile.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
   );
   if (![...users.values()].some((other) => other.admin === true)) {
     const fileArgs = nodesFile === defaultConfigPath ? [] : ['--into', nodesFile];

@@ -19,7 +19,7 @@ const restartKeyCount = 100;
 export interface DemoScenario {
   readonly title: string;
   /** False if the scenario needs a cluster with hinted handoff turned off. */
-  readonly hints?: false;
+  readonly hintedHandoff?: false;
   /** Runs the steps. Resolves to false as soon as a step fails. */
   readonly run: (cluster: TemporaryCluster, steps: StepRunner) => Promise<boolean>;
 }
@@ -34,7 +34,7 @@ export const scenarios: readonly DemoScenario[] = [
   { title: '4. A restart keeps the data, after a clean stop and after a power cut', run: runRestart },
   {
     title: `5. The same ${missedWrites} writes with hints switched off: anti-entropy alone`,
-    hints: false,
+    hintedHandoff: false,
     run: runCatchUpWithoutHints,
   },
 ];

@@ -22,12 +22,12 @@ const dayMs = 86_400_000;
 const backdatingMs = 3_600_000;
 
 /** A certificate and its private key, as PEM. */
-export interface KeyPair {
+export interface CertAndKey {
   readonly cert: string;
   readonly key: string;
 }
 
-export async function createAuthority(clusterName: string): Promise<KeyPair> {
+export async function createCa(clusterName: string): Promise<CertAndKey> {
   const key = generateKey();
   // The `O` field keeps the CA's subject distinct from a node's subject, even if the node has the same name as the cluster.
   // `OU` tells a cluster's CAs apart while one replaces another.
@@ -41,10 +41,10 @@ export async function createAuthority(clusterName: string): Promise<KeyPair> {
 
 /** Generates a key and issues a node certificate for both server and client use. `names` are its host names and IP addresses. */
 export async function issueCertificate(
-  authority: KeyPair,
+  ca: CertAndKey,
   id: string,
   names: readonly string[],
-): Promise<KeyPair> {
+): Promise<CertAndKey> {
   const key = generateKey();
   const altNames = [...new Set(names)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`);
   const config = buildConfig(`CN = ${id}`, [
@@ -54,9 +54,9 @@ export async function issueCertificate(
     'authorityKeyIdentifier = keyid',
     `subjectAltName = ${altNames.join(', ')}`,
   ]);
-  const files = { key, config, 'ca.crt': authority.cert, 'ca.key': authority.key };
-  const endMs = Math.min(Date.now() + certificateValidityDays * dayMs, certificateExpiryMs(authority.cert));
-  const cert = await sign(files, '-cert ca.crt -keyfile ca.key', endMs);
+  const files = { key, config, 'ca.crt': ca.cert, 'ca.key': ca.key };
+  const notAfterMs = Math.min(Date.now() + certificateValidityDays * dayMs, certificateExpiryMs(ca.cert));
+  const cert = await sign(files, '-cert ca.crt -keyfile ca.key', notAfterMs);
   return { cert, key };
 }
 
@@ -104,11 +104,15 @@ function buildConfig(subject: string, extensions: readonly string[]): string {
 }
 
 /** Signs a request for `files.key`. Before OpenSSL 3.4, only the command `ca` can set the start of a certificate. */
-function sign(files: Readonly<Record<string, string>>, signer: string, endMs: number): Promise<string> {
-  const validity = `-startdate ${formatTime(Date.now() - backdatingMs)} -enddate ${formatTime(endMs)}`;
+function sign(
+  files: Readonly<Record<string, string>>,
+  signerArgs: string,
+  notAfterMs: number,
+): Promise<string> {
+  const validity = `-startdate ${formatTime(Date.now() - backdatingMs)} -enddate ${formatTime(notAfterMs)}`;
   return openssl({ ...files, index: '', serial: `40${randomBytes(15).toString('hex')}\n` }, [
     'req -new -config config -key key -out request',
-    `ca -batch -notext -config config -extensions added -md sha256 -in request ${signer} ${validity}`,
+    `ca -batch -notext -config config -extensions added -md sha256 -in request ${signerArgs} ${validity}`,
   ]);
 }
 

@@ -10,7 +10,7 @@ import { hashToken } from '../../frontends/access/password-hash.ts';
 import { findCredentialProblems } from '../../platform/tls/peer-certificate.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { subjectAltNames, splitCertificates } from './certificate-authority.ts';
-import { addMachines, createCluster, renewCertificates, replaceAuthority } from './cluster-folder.ts';
+import { addMachines, createCluster, renewCertificates, replaceCa } from './cluster-folder.ts';
 import { parseMachines } from './machines.ts';
 
 const skip = withoutPosix || withoutProgram('openssl');
@@ -175,7 +175,7 @@ test(
       /not the key of any certificate.*#replace-the-ca/,
     );
     rmSync(join(folder, 'ca.key'));
-    await replaceAuthority(folder);
+    await replaceCa(folder);
     const [fresh = '', ...others] = splitCertificates(read('a/ca.crt'));
     assert.deepEqual(others, [former]);
     writeFileSync(join(folder, 'ca.crt'), former + fresh);
@@ -189,5 +189,5 @@ test('a certificate does not outlive its CA', { skip }, async (context) => {
   const { folder, read } = await shop(context);
   const endMs = Date.parse(new X509Certificate(read('ca.crt')).validTo);
   context.mock.method(Date, 'now', () => endMs - 10 * 86_400_000);
-  assert.equal((await renewCertificates(folder, ['a'], [])).expiresMs, endMs);
+  assert.equal((await renewCertificates(folder, ['a'], [])).expiresAtMs, endMs);
 });

@@ -24,12 +24,12 @@ import { parseJson, readJsonText } from '../../program/json/json-file.ts';
 import { formatInlineJson, withMember } from '../../program/json/json-member.ts';
 import { describeCause } from '../../program/system-error.ts';
 import {
-  createAuthority,
+  createCa,
   certificateExpiryMs,
   issueCertificate,
   subjectAltNames,
   splitCertificates,
-  type KeyPair,
+  type CertAndKey,
 } from './certificate-authority.ts';
 import type { Machine } from './machines.ts';
 
@@ -60,7 +60,7 @@ export async function createCluster(
 ): Promise<void> {
   const nodesText = formatNodesFile(clusterName, machines);
   parseNodesFile(nodesText, 'nodes.json');
-  const authority = await createAuthority(clusterName);
+  const ca = await createCa(clusterName);
   const [admin, app, monitor] = [generateToken(), generateToken(), generateToken()];
   const users = {
     admin: { token: hashToken(admin), admin: true },
@@ -72,21 +72,18 @@ export async function createCluster(
     'users.json': formatObject(
       Object.entries(users).map(([name, user]) => `"${name}": ${formatInlineJson(user)}`),
     ),
-    'ca.crt': authority.cert,
+    'ca.crt': ca.cert,
     'admin.env': `${credentialsVariable}=admin:${admin}\n`,
   };
   const files = {
     ...shared,
-    'ca.key': authority.key,
+    'ca.key': ca.key,
     'app.token': `${app}\n`,
     'monitor.token': `${monitor}\n`,
   };
   for (const machine of machines)
-    Object.assign(
-      files,
-      await createMachineFiles(machine, { shared, authority, hosts, allMachines: machines }),
-    );
-  await create(folder, files);
+    Object.assign(files, await createMachineFiles(machine, { shared, ca, hosts, allMachines: machines }));
+  await createFiles(folder, files);
 }
 
 /** Writes a folder for each machine that will join the running cluster. The machine may be new, or a known machine with an empty disk. */
@@ -95,7 +92,7 @@ export async function addMachines(
   machines: readonly Machine[],
   hosts: readonly string[],
 ): Promise<void> {
-  const authority = await readAuthority(folder);
+  const ca = await readCa(folder);
   const nodesPath = join(folder, 'nodes.json');
   const nodesText = await readJsonText(nodesPath, '');
   const listedMachines = parseMachinesFromFile(nodesText, nodesPath);
@@ -106,25 +103,28 @@ export async function addMachines(
     'admin.env': await read(folder, 'admin.env'),
   };
   const sharedAltNames = await commonAltNames(folder, existingNames);
-  const allMachines = [...listedMachines, ...machines.filter((machine) => !isKnown(machine, listedMachines))];
+  const allMachines = [
+    ...listedMachines,
+    ...machines.filter((machine) => !checkListed(machine, listedMachines)),
+  ];
   const files = {};
   for (const machine of machines) {
     const joinAddress = listedMachines.find(({ name }) => name !== machine.name)?.address;
     if (joinAddress === undefined)
       throw new UsageFailure(`${nodesPath} has no other machine through which ${machine.name} could join.`);
-    const isListed = isKnown(machine, listedMachines);
+    const isListed = checkListed(machine, listedMachines);
     const machineNodesText = isListed ? nodesText : withMachine(nodesText, machine);
     parseNodesFile(machineNodesText, nodesPath);
     const options = {
       shared: { ...shared, 'nodes.json': machineNodesText },
-      authority,
+      ca,
       hosts: [...sharedAltNames, ...hosts],
       joinAddress,
       allMachines,
     };
     Object.assign(files, await createMachineFiles(machine, options));
   }
-  await create(folder, files);
+  await createFiles(folder, files);
 }
 
 /**
@@ -135,8 +135,8 @@ export async function renewCertificates(
   folder: string,
   names: readonly string[],
   hosts: readonly string[],
-): Promise<{ readonly machines: readonly Machine[]; readonly expiresMs: number }> {
-  const authority = await readAuthority(folder);
+): Promise<{ readonly machines: readonly Machine[]; readonly expiresAtMs: number }> {
+  const ca = await readCa(folder);
   const existingNames = await listMachines(folder);
   const unknownName = names.find((name) => !existingNames.includes(name));
   if (unknownName !== undefined || existingNames.length === 0) {
@@ -147,40 +147,40 @@ export async function renewCertificates(
   const selectedNames = names.length === 0 ? existingNames : [...new Set(names)];
   const files: Record<string, string> = {};
   const machines: Machine[] = [];
-  let expiresMs = Infinity;
+  let expiresAtMs = Infinity;
   for (const name of selectedNames) {
     const listedMachines = parseMachinesFromFile(
       await read(folder, `${name}/nodes.json`),
       join(folder, name, 'nodes.json'),
     );
     machines.push(...listedMachines.filter((machine) => machine.name === name));
-    const previousAltNames = subjectAltNames(await read(folder, `${keyPairPath(name)}.crt`));
-    const pair = await issueCertificate(authority, name, [...previousAltNames, ...hosts]);
-    expiresMs = Math.min(expiresMs, certificateExpiryMs(pair.cert));
-    Object.assign(files, keyPairFiles(name, pair));
+    const previousAltNames = subjectAltNames(await read(folder, `${certPathStem(name)}.crt`));
+    const pair = await issueCertificate(ca, name, [...previousAltNames, ...hosts]);
+    expiresAtMs = Math.min(expiresAtMs, certificateExpiryMs(pair.cert));
+    Object.assign(files, certFiles(name, pair));
   }
-  await replace(folder, files);
-  return { machines, expiresMs };
+  await replaceFiles(folder, files);
+  return { machines, expiresAtMs };
 }
 
 /**
  * Creates a new CA, which needs no `ca.key`. Every `ca.crt` in the folder then has the new CA first, followed by the former CAs that have
  * not expired, so that nodes and clients can accept both while the certificates are renewed.
  */
-export async function replaceAuthority(folder: string): Promise<void> {
+export async function replaceCa(folder: string): Promise<void> {
   const previousCerts = splitCertificates(await read(folder, 'ca.crt')).filter(
     (cert) => certificateExpiryMs(cert) > Date.now(),
   );
   const nodesPath = join(folder, 'nodes.json');
   const { config } = parseNodesFile(await readJsonText(nodesPath, ''), nodesPath);
-  const { cert, key } = await createAuthority(config.clusterName);
+  const { cert, key } = await createCa(config.clusterName);
   const paths = ['ca.crt', ...(await listMachines(folder)).map((name) => `${name}/ca.crt`)];
   const caBundle = [cert, ...previousCerts].join('');
-  await replace(folder, { ...Object.fromEntries(paths.map((path) => [path, caBundle])), 'ca.key': key });
+  await replaceFiles(folder, { ...Object.fromEntries(paths.map((path) => [path, caBundle])), 'ca.key': key });
 }
 
 /** Writes `files`, and moves those that they replace to a subfolder. */
-async function replace(folder: string, files: Files): Promise<void> {
+async function replaceFiles(folder: string, files: Files): Promise<void> {
   const retiredFolder = join(folder, `retired.${new Date().toISOString().replaceAll(':', '')}`);
   for (const path of Object.keys(files)) {
     await mkdir(dirname(join(retiredFolder, path)), { recursive: true, mode: 0o700 });
@@ -193,14 +193,14 @@ async function createMachineFiles(
   { name, address }: Machine,
   options: {
     readonly shared: SharedFiles;
-    readonly authority: KeyPair;
+    readonly ca: CertAndKey;
     readonly hosts: readonly string[];
     readonly joinAddress?: Address;
     /** All machines of the cluster, this one included. */
     readonly allMachines: readonly Machine[];
   },
 ): Promise<Files> {
-  const { shared, authority, hosts, joinAddress, allMachines } = options;
+  const { shared, ca, hosts, joinAddress, allMachines } = options;
   const isHostName = isIP(address.host) === 0;
   const sentinel = formatAddress({
     host: address.host,
@@ -222,7 +222,7 @@ async function createMachineFiles(
     );
   const machineConfig = {
     ...shared,
-    ...(collidesWithAuthority(name) && {
+    ...(collidesWithCa(name) && {
       'nodes.json': shared['nodes.json'].replaceAll(/\{id\}(?=\.(?:crt|key)")/g, '{id}.node'),
     }),
     'mini-dynamo.service': unit,
@@ -233,7 +233,7 @@ async function createMachineFiles(
   };
   return {
     ...Object.fromEntries(Object.entries(machineConfig).map(([file, text]) => [`${name}/${file}`, text])),
-    ...keyPairFiles(name, await issueCertificate(authority, name, [name, address.host, ...hosts])),
+    ...certFiles(name, await issueCertificate(ca, name, [name, address.host, ...hosts])),
   };
 }
 
@@ -253,17 +253,17 @@ function chooseSentinelPorts(machines: readonly Machine[]): ReadonlyMap<string, 
   );
 }
 
-function keyPairFiles(name: string, { cert, key }: KeyPair): Files {
-  return { [`${keyPairPath(name)}.crt`]: cert, [`${keyPairPath(name)}.key`]: key };
+function certFiles(name: string, { cert, key }: CertAndKey): Files {
+  return { [`${certPathStem(name)}.crt`]: cert, [`${certPathStem(name)}.key`]: key };
 }
 
 /** The path of a machine's certificate and key, without their endings. */
-function keyPairPath(name: string): string {
-  return `${name}/${name}${collidesWithAuthority(name) ? '.node' : ''}`;
+function certPathStem(name: string): string {
+  return `${name}/${name}${collidesWithCa(name) ? '.node' : ''}`;
 }
 
 /** Whether `<name>.crt` is `ca.crt`, also on a file system that ignores case. */
-function collidesWithAuthority(name: string): boolean {
+function collidesWithCa(name: string): boolean {
   return name.toLowerCase() === 'ca';
 }
 
@@ -314,7 +314,7 @@ function formatList(entries: readonly unknown[]): string {
  * Whether the nodes file lists the machine. Throws `UsageFailure` if the file gives the machine a different address, because the other
  * machines would keep connecting to the old address.
  */
-function isKnown({ name, address }: Machine, listedMachines: readonly Machine[]): boolean {
+function checkListed({ name, address }: Machine, listedMachines: readonly Machine[]): boolean {
   const listedMachine = listedMachines.find((other) => other.name === name);
   if (listedMachine === undefined || formatAddress(listedMachine.address) === formatAddress(address))
     return listedMachine !== undefined;
@@ -327,21 +327,21 @@ function isKnown({ name, address }: Machine, listedMachines: readonly Machine[])
 /** The names of the machines that have a folder. */
 async function listMachines(folder: string): Promise<readonly string[]> {
   return (await readdir(folder))
-    .filter((name) => existsSync(join(folder, `${keyPairPath(name)}.crt`)))
+    .filter((name) => existsSync(join(folder, `${certPathStem(name)}.crt`)))
     .toSorted();
 }
 
 /** The subject alternative names that appear in every machine's certificate, such as a load balancer's host name. */
 async function commonAltNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
   const names = await Promise.all(
-    machines.map(async (name) => subjectAltNames(await read(folder, `${keyPairPath(name)}.crt`))),
+    machines.map(async (name) => subjectAltNames(await read(folder, `${certPathStem(name)}.crt`))),
   );
   const [first = [], ...others] = names;
   return others.length === 0 ? [] : first.filter((name) => others.every((list) => list.includes(name)));
 }
 
 /** Reads `ca.key`, and the certificate in `ca.crt` that belongs to it. */
-async function readAuthority(folder: string): Promise<KeyPair> {
+async function readCa(folder: string): Promise<CertAndKey> {
   const remedy = 'replace the CA (docs/operations/runbooks.md#replace-the-ca)';
   if (!existsSync(join(folder, 'ca.key'))) {
     throw new UsageFailure(
@@ -382,7 +382,7 @@ async function read(folder: string, path: string): Promise<string> {
 }
 
 /** Writes `files` with owner-only permissions. Throws `UsageFailure` before writing anything if a file or machine folder already exists. */
-async function create(folder: string, files: Files): Promise<void> {
+async function createFiles(folder: string, files: Files): Promise<void> {
   const existingPath = Object.keys(files)
     .map((path) => join(folder, path.split('/')[0] ?? ''))
     .find((path) => existsSync(path));

@@ -34,8 +34,9 @@ function formatState(reports: RegionsPage['others'], localRegion: string, home: 
   }
   if (problem !== undefined) return `${role}; replication is blocked: ${problem}`;
   const lagsMs = reports.flatMap((report) => (isHome ? report.behind_ms : report.lag_ms) ?? []);
-  const isSynced = lagsMs.length > 0 && !lagsMs.includes(-1) && reports.every((report) => report.has_all);
-  const lagText = isSynced
+  const isInitialSyncDone =
+    lagsMs.length > 0 && !lagsMs.includes(-1) && reports.every((report) => report.has_all);
+  const lagText = isInitialSyncDone
     ? `at most ${formatDuration(Math.max(...lagsMs) + 999)} behind`
     : 'in its initial sync';
   const partitions = Math.max(

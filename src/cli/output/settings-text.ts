@@ -9,13 +9,13 @@ type Prefix = ClusterSettingsPage['settings']['siblings'][number];
 
 /** Describes the settings, and whether they were set cluster-wide or come from the nodes files. */
 export function formatSettings(page: ClusterSettingsPage): string {
-  const siblings = `${formatSiblings(page)}, ${isClusterWide(page) ? clusterWideText : 'as set in the nodes files'}.`;
+  const siblings = `${formatSiblings(page)}, ${hasClusterWideSiblings(page) ? clusterWideText : 'as set in the nodes files'}.`;
   return [siblings, ...formatGroups(page), ...page.homes.map(formatHome)].join('\n');
 }
 
 /** Describes the settings that were set cluster-wide; empty if all settings come from the nodes files. */
 export function formatClusterWideSettings(page: ClusterSettingsPage): string {
-  return isClusterWide(page) ? `${formatSiblings(page)}, ${clusterWideText}.` : '';
+  return hasClusterWideSiblings(page) ? `${formatSiblings(page)}, ${clusterWideText}.` : '';
 }
 
 /** Explains what happens to keys whose prefix was removed from the `siblings` setting; empty if no prefix was removed. */
@@ -46,7 +46,7 @@ export function formatCaches({ caches }: Pick<RouteReply<'GET /debug/persist'>, 
 
 const clusterWideText = 'according to the cluster-wide setting, which overrides the nodes files';
 
-function isClusterWide({ settings_agreed: clusterWide }: ClusterSettingsPage): boolean {
+function hasClusterWideSiblings({ settings_agreed: clusterWide }: ClusterSettingsPage): boolean {
   return clusterWide.includes('siblings');
 }
 
@@ -72,11 +72,11 @@ function formatGroups({ settings: { groups }, groups_taking_in: migrating }: Clu
   ];
 }
 
-function formatHome({ prefix, home, is_open: isOpen }: ClusterSettingsPage['homes'][number]): string {
+function formatHome({ prefix, home, is_open: isMoveDone }: ClusterSettingsPage['homes'][number]): string {
   const keys = prefix === '' ? 'All other keys' : `Keys under ${prefix}`;
   if (home === anyRegion)
-    return `${keys} ${isOpen ? 'are active-active: every region accepts their writes' : 'are becoming active-active'}.`;
-  return `${keys} ${isOpen ? 'have the home region' : 'are moving to the home region'} ${home}.`;
+    return `${keys} ${isMoveDone ? 'are active-active: every region accepts their writes' : 'are becoming active-active'}.`;
+  return `${keys} ${isMoveDone ? 'have the home region' : 'are moving to the home region'} ${home}.`;
 }
 
 function prefixOf(prefix: Prefix): string {

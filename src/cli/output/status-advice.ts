@@ -54,13 +54,13 @@ export function statusAdvice(
           ...repairAdvice(member, command),
         ]);
   const advice = [...new Set([...unreachable, ...perMember, ...repair])];
-  if (advice.length > 0 || !members.some(isBlocked)) return advice;
+  if (advice.length > 0 || !members.some(hasBlockers)) return advice;
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
   ];
 }
 
-function isBlocked({ floor, safeToStop }: MemberState): boolean {
+function hasBlockers({ floor, safeToStop }: MemberState): boolean {
   return safeToStop?.spare === false || floor?.partitions.some(({ reason }) => reason !== '') === true;
 }
 
@@ -150,13 +150,13 @@ function repairAdvice({ id, antiEntropy, hints }: MemberState, command: CommandF
   const isOutOfSync =
     antiEntropy !== undefined &&
     (!antiEntropy.evidence.complete || antiEntropy.owners.some(({ level: isInSync }) => !isInSync));
-  const lead =
+  const leadIn =
     antiEntropy?.enabled === false
       ? `Anti-entropy is off at ${id}, so repair the replicas`
       : 'Anti-entropy brings the replicas in sync. To repair them';
   const pendingHandoffs = (antiEntropy?.foreign?.records ?? 0) + (antiEntropy?.foreign?.hints ?? 0);
   return [
-    ...(isOutOfSync ? [`${lead} now: ${command('repair')}`] : []),
+    ...(isOutOfSync ? [`${leadIn} now: ${command('repair')}`] : []),
     ...(pendingHandoffs > 0
       ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
       : []),

@@ -33,7 +33,7 @@ export function formatWhy(report: WhyReply): string {
   const heading = ['NODE', 'ROLE', 'HOLDS', 'VERSION', 'SIZE', 'CHECKSUM', 'SOURCE'];
   lines.push('', formatTable([heading, ...relevant.map(formatRow)]));
   for (const hint of hints) {
-    lines.push(`hint: ${hint.holder} keeps ${describe(hint)} for ${hint.target} (${formatDot(hint)})`);
+    lines.push(`hint: ${hint.holder} keeps ${describeCopy(hint)} for ${hint.target} (${formatDot(hint)})`);
   }
   lines.push(...formatSiblings(report), '', summarizeWhy(report));
   return lines.join('\n');
@@ -47,7 +47,7 @@ function formatSiblings({ nodes }: WhyReply): string[] {
     for (const sibling of copy?.siblings ?? []) {
       const name = formatDot(sibling);
       replicasByDot.set(name, [...(replicasByDot.get(name) ?? []), id]);
-      const expiryText = sibling.expires_at_ms === undefined ? '' : `, ${describe(sibling)}`;
+      const expiryText = sibling.expires_at_ms === undefined ? '' : `, ${describeCopy(sibling)}`;
       const time = new Date(sibling.ts).toISOString();
       const size = formatBytes(sibling.bytes);
       lines.set(
@@ -74,7 +74,7 @@ function formatRow(node: Node): readonly string[] {
   return [
     id,
     role,
-    `${describe(copy)}, ${age}${note}`,
+    `${describeCopy(copy)}, ${age}${note}`,
     formatDot(copy),
     formatBytes(copy.bytes),
     copy.checksum,
@@ -82,7 +82,7 @@ function formatRow(node: Node): readonly string[] {
   ];
 }
 
-function describe(copy: Copy): string {
+function describeCopy(copy: Copy): string {
   if (copy.deleted) return 'tombstone';
   if (copy.siblings !== undefined && copy.siblings.length > 1) return `${copy.siblings.length} siblings`;
   if (copy.expires_at_ms === undefined) return 'value';

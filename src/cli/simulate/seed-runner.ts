@@ -61,7 +61,7 @@ export class SeedRunner {
   run(task: SeedTask, onReport: (report: SeedReport) => void): Promise<void> {
     const worker = (this.#worker ??= new Worker(workerFile));
     return new Promise((resolve) => {
-      let current = task.from;
+      let currentSeed = task.from;
       let timer: NodeJS.Timeout | undefined;
       const settle = (): void => {
         clearTimeout(timer);
@@ -72,7 +72,7 @@ export class SeedRunner {
         settle();
         this.#worker = undefined;
         void worker.terminate();
-        onReport({ ...createAbortedReport(current, message), ...details });
+        onReport({ ...createAbortedReport(currentSeed, message), ...details });
       };
       const restartTimer = (): void => {
         clearTimeout(timer);
@@ -82,7 +82,7 @@ export class SeedRunner {
       };
       const onMessage = (message: SeedMessage): void => {
         if (message.kind === 'done') return settle();
-        current = message.report.seed + 1;
+        currentSeed = message.report.seed + 1;
         restartTimer();
         onReport(message.report);
       };

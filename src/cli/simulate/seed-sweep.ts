@@ -67,29 +67,30 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
     coverage: new Coverage(),
   };
   const hashes = new Map<number, string>();
-  const end = options.from + options.seeds;
+  const endSeed = options.from + options.seeds;
   const coverageEnd = options.from + Math.max(options.seeds, coverageSeedsMax);
-  let next = options.from;
+  let nextSeed = options.from;
   let failure: SeedReport | undefined;
   const onReport = (report: SeedReport): void => {
-    add(totals, report);
-    if (report.seed < end) hashes.set(report.seed, report.traceHash);
+    addToTotals(totals, report);
+    if (report.seed < endSeed) hashes.set(report.seed, report.traceHash);
     const checked = checkDeterminism(report);
     if (checked.violations.length > 0 && report.seed < (failure?.seed ?? Infinity)) failure = checked;
     options.onProgress?.(totals);
   };
   const blockSeeds = Math.min(blockSeedsMax, Math.ceil(options.seeds / (4 * options.jobs)));
   const needsCoverage = (): boolean =>
-    next < coverageEnd && options.requiredCounters?.some((name) => totals.coverage.read(name) === 0) === true;
+    nextSeed < coverageEnd &&
+    options.requiredCounters?.some((name) => totals.coverage.read(name) === 0) === true;
   const runBlocks = async (runner: Pick<SeedRunner, 'run'>): Promise<void> => {
     while (
       failure === undefined &&
-      (next < end || needsCoverage()) &&
+      (nextSeed < endSeed || needsCoverage()) &&
       performance.now() < options.deadlineMs
     ) {
-      const from = next;
-      const count = Math.min(blockSeeds, Math.max(end - from, 1));
-      next += count;
+      const from = nextSeed;
+      const count = Math.min(blockSeeds, Math.max(endSeed - from, 1));
+      nextSeed += count;
       await runner.run({ from, count, plan: options.plan, twiceOneIn: options.rerunEvery }, onReport);
     }
   };
@@ -101,7 +102,7 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
   return { totals, failure, digest: computeDigest(hashes) };
 }
 
-function add(totals: SweepTotals, report: SeedReport): void {
+function addToTotals(totals: SweepTotals, report: SeedReport): void {
   totals.seeds += 1;
   totals.operations += report.operations;
   totals.acknowledged += report.acknowledged;

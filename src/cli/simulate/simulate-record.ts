@@ -21,14 +21,14 @@ export interface RecordedSeed {
 
 /** Runs the seed and writes each event to `path`, using synchronous I/O during the run. Resolves to the number of lines written. */
 export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Promise<number> {
-  const file = openForWriting(path);
+  const fd = openForWriting(path);
   try {
     let lines = 0;
     let chunk = '';
     let failure: unknown;
     const flush = (): void => {
       try {
-        if (failure === undefined) writeSync(file, chunk);
+        if (failure === undefined) writeSync(fd, chunk);
       } catch (error) {
         // Keep the error, and throw it after the run. An exception thrown here would be attributed to the simulated node that emitted the
         // event.
@@ -46,25 +46,25 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
     if (failure !== undefined) throw writeFailure(path, failure);
     return lines;
   } finally {
-    closeSync(file);
+    closeSync(fd);
   }
 }
 
 /** Runs the seed and writes all client requests and replies to `path`. Resolves to the number of operations. */
 export async function writeHistory(path: string, { seed, plan }: RecordedSeed): Promise<number> {
-  const file = openForWriting(path);
+  const fd = openForWriting(path);
   try {
     const history = new History();
     await inMacrotask(() => runSeed(seed, { plan, history }));
     const text = formatHistoryJson(history.operations);
     try {
-      writeFileSync(file, text);
+      writeFileSync(fd, text);
     } catch (error) {
       throw writeFailure(path, error);
     }
     return history.operations.length;
   } finally {
-    closeSync(file);
+    closeSync(fd);
   }
 }
 

@@ -94,7 +94,7 @@ export function keyPath(key: Uint8Array): string {
 export function requestNode(address: Address, options: NodeRequest): Promise<NodeReply> {
   const { authorization = getAuthorizationHeader() ?? '', ...headers } = options.headers ?? {};
   return new Promise((resolve) => {
-    let connected = false;
+    let isConnected = false;
     const { request, options: tlsOptions } = chooseHttpClient(address);
     const outgoing = request({
       ...tlsOptions,
@@ -120,13 +120,13 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       resolve(reply);
     }
     function fail(message: string): void {
-      finish({ kind: connected ? 'unanswered' : 'unreachable', message });
+      finish({ kind: isConnected ? 'unanswered' : 'unreachable', message });
     }
 
     outgoing.on('socket', (socket) => {
       const connectEvent = address.tls === undefined ? 'connect' : 'secureConnect';
-      if (!socket.connecting) connected = true;
-      else socket.once(connectEvent, () => (connected = true));
+      if (!socket.connecting) isConnected = true;
+      else socket.once(connectEvent, () => (isConnected = true));
     });
     outgoing.on('error', (error) => fail(error.message));
     outgoing.on('response', (incoming) => {

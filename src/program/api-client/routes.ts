@@ -23,9 +23,9 @@ const replySchemas = {
 
 export type RouteName = keyof typeof replySchemas;
 export type RouteReply<Name extends RouteName> = z.infer<(typeof replySchemas)[Name]>;
-export const routes: { readonly [Name in RouteName]: z.ZodType<RouteReply<Name>> } = replySchemas;
+export const routeSchemas: { readonly [Name in RouteName]: z.ZodType<RouteReply<Name>> } = replySchemas;
 
-const jobs = {
+const jobSchemas = {
   backup: z.object({
     id: z.string().refine(isNodeId),
     copy: z.string(),
@@ -57,6 +57,6 @@ const jobs = {
   }),
 } as const;
 
-export type JobName = keyof typeof jobs;
-export type JobReport<Name extends JobName> = z.infer<(typeof jobs)[Name]>;
-export const reportSchemas: { readonly [Name in JobName]: z.ZodType<JobReport<Name>> } = jobs;
+export type JobName = keyof typeof jobSchemas;
+export type JobReport<Name extends JobName> = z.infer<(typeof jobSchemas)[Name]>;
+export const reportSchemas: { readonly [Name in JobName]: z.ZodType<JobReport<Name>> } = jobSchemas;

@@ -5,7 +5,7 @@ import { CommandFailure } from '../command-failure.ts';
 import type { InspectedNode } from './health-check.ts';
 import { requestNode, type NodeRequest } from './node-client.ts';
 import { throwIfAuthFailed, formatErrorReply, unrecognizedReplyMessage, parseReply } from './reply-fields.ts';
-import { routes, type RouteReply, type RouteName } from './routes.ts';
+import { routeSchemas, type RouteReply, type RouteName } from './routes.ts';
 
 /** The timeout for GET requests. It is generous, so that a slow node on a busy machine is not reported as unhealthy. */
 const getTimeoutMs = 5_000;
@@ -48,7 +48,7 @@ export async function tryCallRoute<Name extends RouteName>(
   if (reply.kind !== 'answered') return reply;
   const { status } = reply;
   if (status >= 300) return { kind: 'refused', status, message: formatErrorReply(status, reply.body) };
-  const value = parseReply(reply.body, routes[route]);
+  const value = parseReply(reply.body, routeSchemas[route]);
   return value === undefined
     ? { kind: 'refused', status, message: unrecognizedReplyMessage }
     : { kind: 'ok', value };

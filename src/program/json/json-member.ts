@@ -39,9 +39,9 @@ export function withoutMember(json: string, name: string): string {
     return match === null ? undefined : end + match[0].length - 1;
   };
   const previous = members[index - 1];
-  const comma = findCommaAfter(member) ?? (previous && findCommaAfter(previous));
-  const rest = comma === undefined ? json : json.slice(0, comma) + json.slice(comma + 1);
-  const shift = comma !== undefined && comma < member.start ? 1 : 0;
+  const commaIndex = findCommaAfter(member) ?? (previous && findCommaAfter(previous));
+  const rest = commaIndex === undefined ? json : json.slice(0, commaIndex) + json.slice(commaIndex + 1);
+  const shift = commaIndex !== undefined && commaIndex < member.start ? 1 : 0;
   const before = rest.slice(0, member.start - shift).replace(/[ \t]+$/, '');
   const after = rest.slice(member.end - shift);
   if (!before.endsWith('\n')) return before + after;

@@ -3,7 +3,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { heapFlags } from '../../../src/program/process-flags.ts';
+import { fixedSemiSpaceFlags } from '../../../src/program/process-flags.ts';
 import type { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
 import { replyPrefix, type ProcessUsage } from './usage-probe.ts';
@@ -25,7 +25,7 @@ export class ProbedNode {
     this.#id = id;
     this.#folder = cluster.dataDirectory(id);
     const serve = ['serve', '--id', id, '--config', cluster.local.configPath, '--data-dir', this.#folder];
-    const nodeOptions = [...heapFlags, '--expose-gc', '--import', probePath];
+    const nodeOptions = [...fixedSemiSpaceFlags, '--expose-gc', '--import', probePath];
     this.#command = startCommand(serve, { nodeOptions, boundMs: weekMs });
     const { stdout } = this.#command.child;
     if (stdout === null) throw new Error('expected the output of the node to be a pipe');
