@@ -27,7 +27,7 @@ import { ExpiredFieldFilter, type ExportedPart } from './expired-field-filter.ts
 import type { KeyVersion } from './version-writer.ts';
 
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
-const accept = [...kindByContentType.keys(), '*/*'].join(', ');
+const acceptHeader = [...kindByContentType.keys(), '*/*'].join(', ');
 const defaultContentType = 'application/octet-stream';
 const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
 /** The cursor of the first page. */
@@ -72,7 +72,7 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
       await forEachConcurrently(page.keys, async (fields) => {
         const key = parseKeyFields(fields);
         try {
-          if (await writeKey(client, key, write)) keyCount++;
+          if (await exportKey(client, key, write)) keyCount++;
         } catch (error) {
           if (!(error instanceof KeyRefusedError) && !(error instanceof StoreError)) throw error;
           onRefused(key, error.message);
@@ -129,7 +129,7 @@ const attemptsMax = 5;
  * Exports a key as one line, or a large collection as several. Returns false if the key no longer exists. If a collection changes between
  * two parts, its export restarts with the new version. On import, the later lines replace the earlier ones.
  */
-async function writeKey(
+async function exportKey(
   client: RetryingClient,
   key: Uint8Array,
   write: ExportOptions['write'],
@@ -177,7 +177,7 @@ async function readPart(
   const headers = { range: `items=${firstIndex}-`, ...(etag === undefined ? {} : { 'if-match': etag }) };
   const read = (type: string): Promise<HttpReply> =>
     client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
-  const reply = await read(accept);
+  const reply = await read(acceptHeader);
   // Status 300 means that the key has siblings. They are exported as one line, with the metadata that replicas need to merge them.
   return reply.status === 300 ? await read(siblingsContentType) : reply;
 }

@@ -103,7 +103,7 @@ test('all elements of a collection are imported except oversized ones, in one pa
   const items = ['a', 'b', 'x'.repeat(700_000), 'c', 'd'];
   const partOf = (firstIndex: number, part: readonly string[]): ImportEntry => ({
     ...{ number: firstIndex + 1, bytes: 0, name: () => `Part ${firstIndex}` },
-    read: () => ({ key: Buffer.from('l'), ...encodeCollection(new List(part), Infinity), firstIndex }),
+    parse: () => ({ key: Buffer.from('l'), ...encodeCollection(new List(part), Infinity), firstIndex }),
   });
   using client = new RetryingClient({ host: '127.0.0.1', port: harness.port });
   const missing = /^Part \d: 1 element was skipped: .*600000 bytes/;

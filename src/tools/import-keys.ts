@@ -10,7 +10,7 @@ import type { LongTask } from './long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
 import {
   concurrentModificationMessage,
-  checkRefusals,
+  throwIfMostRefused,
   ElementsSkippedError,
   zeroCounts,
   totalCount,
@@ -36,7 +36,7 @@ export interface ImportEntry {
   /** The name of the entry in messages, such as `Line 7`. */
   readonly name: () => string;
   /** Parses the entry. Throws `StoreError` if it is invalid or unsupported. */
-  readonly read: () => KeyVersion | ExecutableEntry;
+  readonly parse: () => KeyVersion | ExecutableEntry;
 }
 
 /** An entry that is executed instead of being written as a value, such as a Redis command. */
@@ -85,8 +85,8 @@ export async function importKeys(options: ImportOptions): Promise<ImportResult> 
   // If reading the input failed, the entries read so far are still written.
   await run.flush().catch(recordFailure);
   const [failure] = failures;
-  if (failure !== undefined) return { counts: run.counts, next: run.next, failure };
-  return { counts: run.counts, next: options.task.isInterrupted ? run.next : undefined };
+  if (failure !== undefined) return { counts: run.counts, next: run.nextEntryNumber, failure };
+  return { counts: run.counts, next: options.task.isInterrupted ? run.nextEntryNumber : undefined };
 }
 
 async function addEntries(run: ImportRun, { entries, from, task }: ImportOptions): Promise<void> {
@@ -100,7 +100,7 @@ async function addEntries(run: ImportRun, { entries, from, task }: ImportOptions
 /** Converts JSON lines in the export format to import entries. */
 export async function* toImportEntries(lines: AsyncIterable<InputLine>): AsyncGenerator<ImportEntry> {
   for await (const { number, bytes } of lines) {
-    yield { number, bytes: bytes.length, name: () => `Line ${number}`, read: () => parseLine(bytes) };
+    yield { number, bytes: bytes.length, name: () => `Line ${number}`, parse: () => parseLine(bytes) };
   }
 }
 
@@ -112,7 +112,7 @@ interface ParsedEntry extends Pick<ImportEntry, 'number' | 'name'> {
 class ImportRun {
   readonly counts: Record<ImportOutcome | 'refused', number> = { ...zeroCounts, refused: 0 };
   /** The number of the entry to resume from. All earlier entries have been processed. */
-  next: number;
+  nextEntryNumber: number;
   readonly #options: ImportOptions;
   #batch: ParsedEntry[] = [];
   #batchBytes = 0;
@@ -127,12 +127,12 @@ class ImportRun {
 
   constructor(options: ImportOptions) {
     this.#options = options;
-    this.next = options.from;
+    this.nextEntryNumber = options.from;
   }
 
   async add(entry: ImportEntry): Promise<void> {
     const { number, bytes, name } = entry;
-    const write = this.#read(entry);
+    const write = this.#tryParse(entry);
     // Entries for the same key must be written in order, so they go into separate batches.
     const keyHash = write instanceof StoreError ? undefined : write.key && hashKey(write.key);
     const isBarrier = !(write instanceof StoreError) && keyHash === undefined;
@@ -157,7 +157,7 @@ class ImportRun {
       onError(name(), error.message);
       if (skipErrors === true || (isRedisFormat === true && write instanceof StoreError)) return;
       const { refused: _, ...accepted } = this.counts;
-      checkRefusals(
+      throwIfMostRefused(
         'entries cannot be imported',
         ++this.#unexpectedErrors,
         totalCount(accepted) + otherEntryCount,
@@ -181,7 +181,7 @@ class ImportRun {
     } finally {
       const last = batch.at(-1);
       const firstUnfinished = batch.find(({ number }) => !finishedNumbers.has(number));
-      if (last !== undefined) this.next = firstUnfinished?.number ?? last.number + 1;
+      if (last !== undefined) this.nextEntryNumber = firstUnfinished?.number ?? last.number + 1;
     }
     const { task, progress } = this.#options;
     task.progress(
@@ -232,9 +232,9 @@ class ImportRun {
     }
   }
 
-  #read({ read }: ImportEntry): ParsedEntry['write'] {
+  #tryParse({ parse }: ImportEntry): ParsedEntry['write'] {
     try {
-      const write = read();
+      const write = parse();
       return this.#options.overwrite && !('run' in write) ? { ...write, version: undefined } : write;
     } catch (error) {
       if (error instanceof StoreError) return error;

@@ -8,7 +8,7 @@ import type { InputLine } from './line-reader.ts';
 
 const leadingSpace = /^\s*/;
 const loneBracket = /^\s*[[\]],?\s*$/;
-const openObject = /^\s*\{\s*$/;
+const loneOpenBrace = /^\s*\{\s*$/;
 const trailingComma = /,\s*$/;
 const firstBracket = /^\s*\[\s*(?=\{)/;
 const lastBracket = /(?<=\})\s*\]\s*$/;
@@ -46,7 +46,7 @@ export async function* splitJsonEntries(
       if (text.replace(trailingComma, '').trimEnd() !== openEntry.closingLine) continue;
       yield { number: openEntry.number, bytes: withoutComma(Buffer.concat(openEntry.parts)) };
       openEntry = undefined;
-    } else if (openObject.test(text)) {
+    } else if (loneOpenBrace.test(text)) {
       openEntry = {
         number,
         closingLine: `${leadingSpace.exec(text)?.[0] ?? ''}}`,

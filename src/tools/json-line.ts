@@ -33,9 +33,9 @@ import type { KeyVersion } from './version-writer.ts';
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const quoteOrEscape = /\\.|"/gs;
 const colon = /\s*:/y;
-const kinds = { hash: 'hash', set: 'set', sorted_set: 'zset', list: 'list', stream: 'stream' } as const;
+const kindByField = { hash: 'hash', set: 'set', sorted_set: 'zset', list: 'list', stream: 'stream' } as const;
 const fieldNames = [
-  ...['key', 'key_base64', 'value', 'value_base64', ...Object.keys(kinds)],
+  ...['key', 'key_base64', 'value', 'value_base64', ...Object.keys(kindByField)],
   ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version', 'first'],
 ];
 
@@ -47,12 +47,12 @@ export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): 
   const fields = [
     JSON.stringify(toKeyFields(entry.key)).slice(1, -1),
     collection === undefined ? valueField(value) : collectionField(collection),
-    ...(collection !== undefined || contentType === '' ? [] : [field('content_type', contentType)]),
-    ...(keyExpiryMs === 0 ? [] : [field('expires_at_ms', keyExpiryMs)]),
+    ...(collection !== undefined || contentType === '' ? [] : [formatField('content_type', contentType)]),
+    ...(keyExpiryMs === 0 ? [] : [formatField('expires_at_ms', keyExpiryMs)]),
     ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesToJson(hash)}`] : []),
-    ...(keyExpiryMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
-    ...(version === undefined ? [] : [field('version', version)]),
-    ...(firstIndex === 0 ? [] : [field('first', firstIndex)]),
+    ...(keyExpiryMs === expiresAtMs ? [] : [formatField('last_field_expires_at_ms', expiresAtMs)]),
+    ...(version === undefined ? [] : [formatField('version', version)]),
+    ...(firstIndex === 0 ? [] : [formatField('first', firstIndex)]),
   ];
   return `{${fields.join(',')}}\n`;
 }
@@ -108,11 +108,13 @@ function parseContent(
   fields: ReadonlyMap<string, unknown>,
   stringField: (name: string) => string | undefined,
 ): { readonly value: Uint8Array; readonly contentType: string } {
-  const presentFields = ['value', 'value_base64', ...Object.keys(kinds)].filter((name) => fields.has(name));
+  const presentFields = ['value', 'value_base64', ...Object.keys(kindByField)].filter((name) =>
+    fields.has(name),
+  );
   const [name] = presentFields;
   if (name === undefined || presentFields.length > 1) {
     throw invalidEntry(
-      `the entry must have exactly one of value, value_base64, ${Object.keys(kinds).join(', ')}`,
+      `the entry must have exactly one of value, value_base64, ${Object.keys(kindByField).join(', ')}`,
     );
   }
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
@@ -127,7 +129,7 @@ function parseContent(
     if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
     throw invalidEntry('value contains an unpaired surrogate; use value_base64');
   }
-  const collection = parseCollection(kinds[name as keyof typeof kinds], fields.get(name));
+  const collection = parseCollection(kindByField[name as keyof typeof kindByField], fields.get(name));
   if (collection === undefined)
     throw invalidEntry(`${name} is empty, or not in the JSON form of the HTTP API`);
   if (collection.kind === 'hash' && expiries !== undefined) setExpiries(collection, expiries);
@@ -206,7 +208,7 @@ function parseHashInOrder(json: string): ReadonlyMap<string, unknown> {
   return new Map(Object.entries(hash as object).map(([name, value]) => [name.slice(1), value]));
 }
 
-function field(name: string, value: string | number): string {
+function formatField(name: string, value: string | number): string {
   return `${JSON.stringify(name)}:${JSON.stringify(value)}`;
 }
 
@@ -221,7 +223,7 @@ function valueField(value: Uint8Array): string {
   } catch {
     // The value is not UTF-8.
   }
-  return field('value_base64', Buffer.from(value).toString('base64'));
+  return formatField('value_base64', Buffer.from(value).toString('base64'));
 }
 
 function collectionField(collection: Collection): string {

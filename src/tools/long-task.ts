@@ -6,7 +6,7 @@ import { formatCommandLine } from '../program/command-line.ts';
 
 const logIntervalMs = 2_000;
 const ttyIntervalMs = 200;
-const barCells = 20;
+const barWidth = 20;
 
 export class LongTask {
   /** Whether Ctrl+C was pressed. The task then finishes the work in flight and stops. */
@@ -40,8 +40,8 @@ export class LongTask {
 
 function renderBar(fraction: number): string {
   if (!process.stderr.isTTY) return '';
-  const filledCells = Math.floor(barCells * fraction);
-  return `${'█'.repeat(filledCells)}${'░'.repeat(barCells - filledCells)} `;
+  const filledWidth = Math.floor(barWidth * fraction);
+  return `${'█'.repeat(filledWidth)}${'░'.repeat(barWidth - filledWidth)} `;
 }
 
 /** Formats the estimated time remaining; empty if there is no estimate yet. */

@@ -204,7 +204,7 @@ async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boole
 }
 
 /** Throws `CommandFailure` if many keys have been rejected and they outnumber the other keys. The cause then probably affects all keys. */
-export function checkRefusals(message: string, refusedCount: number, otherCount: number): void {
+export function throwIfMostRefused(message: string, refusedCount: number, otherCount: number): void {
   if (refusedCount < programLimits.importErrorsMax || refusedCount <= otherCount) return;
   throw new CommandFailure(`${refusedCount} ${message}; the rest were not attempted.`);
 }

@@ -57,8 +57,8 @@ export type BackupManifest = Omit<z.infer<typeof manifestSchema>, 'format' | 'pr
 
 /** The partitioner of the backed-up cluster, from the marker in its stores. */
 export function findPartitioner({ nodes }: Pick<BackupManifest, 'nodes'>): PartitionerName {
-  const isMarked = nodes.some(({ files }) => files.some(({ path }) => path === partitionerMarkerPath));
-  return isMarked ? 'redis-slots' : 'murmur3';
+  const hasSlotsMarker = nodes.some(({ files }) => files.some(({ path }) => path === partitionerMarkerPath));
+  return hasSlotsMarker ? 'redis-slots' : 'murmur3';
 }
 
 /** The members whose stores are not in a backup. */

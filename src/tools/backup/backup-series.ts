@@ -146,10 +146,10 @@ async function reasonToKeep(folder: string, current: ClusterIdentity): Promise<s
       : `it has the cluster id ${other.id}: it is of another cluster, or from before a restore`;
   }
   // A cluster below compatibility level 5 has no id, and must still be able to prune its backups.
-  const isSimilar =
+  const looksLikeSameCluster =
     other.placementFingerprint === current.placementFingerprint &&
     other.members.some((member) => current.members.includes(member));
-  return current.id === undefined && isSimilar
+  return current.id === undefined && looksLikeSameCluster
     ? undefined
     : 'it has no cluster id, so it may be of another cluster';
 }

@@ -2,7 +2,7 @@
  * Coordinates a consistent cut across the backups of several nodes: all copies end at a moment when no multi-key transaction is committing.
  * The server side is in frontends/http/admin/consistent-cut.ts.
  *
- * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `mark` (set the point at which each copy ends) and
+ * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `markCut` (set the point at which each copy ends) and
  * `release` (resume commits). Transactions therefore wait for only two round trips, on connections that are already open. If no `release`
  * arrives, a node resumes commits after a timeout. The timeout is derived from the round-trip time, and doubles after each failed attempt.
  */
@@ -34,7 +34,7 @@ export class ConsistentCutCoordinator implements Disposable {
    * Sets a common end point for all copies. Returns false if `isAnyCopyFinished` reports that a copy has already finished. Throws `CommandFailure` if
    * a node does not respond, or if every attempt times out.
    */
-  async mark(isAnyCopyFinished: () => boolean): Promise<boolean> {
+  async markCut(isAnyCopyFinished: () => boolean): Promise<boolean> {
     for (let areAllReady = false; !areAllReady;) {
       const replies = await this.#broadcast('meet');
       // compat(0.1.0): a node that replies 404 predates this route. Its cluster has no multi-key transactions, so no common end point is
@@ -46,11 +46,11 @@ export class ConsistentCutCoordinator implements Disposable {
     }
     // Measure the round-trip time with a separate request, because the first requests may have included connection setup.
     const startMs = performance.now();
-    await this.#confirm('meet');
+    await this.#runStep('meet');
     let holdMs = clientLimits.commitPauseMsDefault + 3 * Math.ceil(performance.now() - startMs);
     for (let attempt = 0; attempt < attemptsMax; attempt++, holdMs *= 2) {
-      const areMarked = (await this.#confirm('hold', holdMs)) && (await this.#confirm('mark'));
-      if ((await this.#confirm('release')) && areMarked) return true;
+      const areMarked = (await this.#runStep('hold', holdMs)) && (await this.#runStep('mark'));
+      if ((await this.#runStep('release')) && areMarked) return true;
       if (isAnyCopyFinished()) return false;
       // Let the paused transactions commit before the next attempt.
       await sleep(clientLimits.commitPauseMsDefault);
@@ -60,7 +60,7 @@ export class ConsistentCutCoordinator implements Disposable {
     );
   }
 
-  /** Lets the nodes finish their copies. If `mark` has set an end point, the copies end there. */
+  /** Lets the nodes finish their copies. If `markCut` has set an end point, the copies end there. */
   async finish(): Promise<void> {
     await Promise.all([this.#broadcast('release'), this.#broadcast('finish')]);
   }
@@ -73,7 +73,7 @@ export class ConsistentCutCoordinator implements Disposable {
    * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the unanswered request
    * could still arrive after `release` and change the end point of that node's copy.
    */
-  async #confirm(step: CutRequest, holdMs?: number): Promise<boolean> {
+  async #runStep(step: CutRequest, holdMs?: number): Promise<boolean> {
     const replies = await this.#broadcast(step, holdMs);
     return replies.map(({ node, result }) => unwrapOutcome(node, result).is).every(Boolean);
   }

@@ -19,7 +19,7 @@ import type { LongTask } from '../long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
 import {
-  checkRefusals,
+  throwIfMostRefused,
   zeroCounts,
   totalCount,
   writeParts,
@@ -30,7 +30,7 @@ import {
 const batchRecordsMax = 1_000;
 const batchBytesMax = 4 * 1024 * 1024;
 
-export interface MergeOptions {
+export interface MergeBackupOptions {
   readonly folder: string;
   readonly manifest: BackupManifest;
   readonly client: RetryingClient;
@@ -41,7 +41,7 @@ export interface MergeOptions {
   readonly overwrite: boolean;
 }
 
-export interface MergeResult {
+export interface MergeBackupResult {
   readonly counts: Readonly<Record<ImportOutcome, number>>;
   /** The keys that the cluster rejected. */
   readonly refused: RefusedKeys;
@@ -52,7 +52,7 @@ export interface MergeResult {
 }
 
 /** Verifies the backup, then merges it. If the backup is corrupt, throws `CommandFailure` before anything is written. */
-export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
+export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBackupResult> {
   const { folder, manifest, client, task, from, overwrite } = options;
   await verifyFiles(folder, manifest.nodes, task);
   const folders = manifest.nodes.map(({ id }) => join(folder, id));
@@ -111,7 +111,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     for await (const batch of readBatches(records, from)) {
       await forEachConcurrently(batch.records, writeRecord);
       next = batch.next;
-      checkRefusals('keys cannot be written', refused.count, totalCount(counts));
+      throwIfMostRefused('keys cannot be written', refused.count, totalCount(counts));
       task.progress(
         next / partitions,
         () => `${counts.written} written, ${counts.newer} newer in the cluster`,

@@ -100,9 +100,9 @@ export async function takeBackup({
 async function lockFolder(folder: string): Promise<void> {
   await removeInterruptedBackup(folder);
   await mkdir(folder, { recursive: true });
-  const isLocked = await beginManifest(folder);
-  if (isLocked && (await readdir(folder)).length === 1) return;
-  if (isLocked) await abortManifest(folder);
+  const didLock = await beginManifest(folder);
+  if (didLock && (await readdir(folder)).length === 1) return;
+  if (didLock) await abortManifest(folder);
   throw new PermanentFailure(`${folder} is not empty. Choose a new folder for the backup.`);
 }
 
@@ -132,7 +132,7 @@ async function copyNodes(
   );
   using coordinator = new ConsistentCutCoordinator(nodes.length > 1 ? jobs.map(({ node }) => node) : []);
   const markPromise =
-    jobs.length < nodes.length ? Promise.resolve(false) : coordinator.mark(() => isAnyCopyFinished);
+    jobs.length < nodes.length ? Promise.resolve(false) : coordinator.markCut(() => isAnyCopyFinished);
   const [markResult] = await Promise.allSettled([markPromise]);
   await Promise.allSettled([coordinator.finish()]);
   const copyResults = await copiesFinished;

@@ -45,7 +45,7 @@ const elementPositions: ReadonlyMap<string, readonly [kind: Kind, first: number,
 
 const fieldCommands = /^h(?:p?expire(?:at)?|persist|setex|getex|getdel)$/;
 
-const commands = {
+const commandsByKind = {
   hash: { read: 'HMGET', put: 'HSET', remove: 'HDEL' },
   set: { read: 'SMISMEMBER', put: 'SADD', remove: 'SREM' },
   zset: { read: 'ZMSCORE', put: 'ZADD', remove: 'ZREM' },
@@ -68,12 +68,15 @@ export function findChangedElements(args: readonly Buffer[]): ChangedElements | 
 /** The fields after `FIELDS <count>` in a command; each field takes `step` arguments. */
 function findChangedFields(args: readonly Buffer[], step: number): ChangedElements | undefined {
   const fieldsIndex = args.findIndex((arg, index) => index > 1 && /^fields$/i.test(String(arg)));
-  const fieldTokens = args.slice(fieldsIndex + 2, fieldsIndex + 2 + step * Number(args[fieldsIndex + 1]));
+  const fieldAndValueArgs = args.slice(
+    fieldsIndex + 2,
+    fieldsIndex + 2 + step * Number(args[fieldsIndex + 1]),
+  );
   return fieldsIndex < 0
     ? undefined
     : toChangedElements(
         'hash',
-        fieldTokens.filter((_, index) => index % step === 0),
+        fieldAndValueArgs.filter((_, index) => index % step === 0),
       );
 }
 
@@ -107,7 +110,7 @@ export async function copyElements(
   { database, key }: RedisKey,
   { kind, names }: ChangedElements,
 ): Promise<boolean> {
-  const { read, put, remove } = commands[kind];
+  const { read, put, remove } = commandsByKind[kind];
   const client = await server.get(database);
   const allNames = [...names.values()];
   for (let start = 0; start < allNames.length; start += batchSize) {

@@ -15,7 +15,7 @@ import { parseReply } from '../../program/api-client/reply-fields.ts';
 import { forEachConcurrently, KeyRefusedError } from '../retrying-client.ts';
 import { writeVersion } from '../version-writer.ts';
 import type { NodeClients } from './node-clients.ts';
-import { isStorable, toStoreKey, type RedisKey } from './store-keys.ts';
+import { isStorable, toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 const checkpointSchema = z.object({
   /** The replication id to which the offset belongs. */
@@ -50,7 +50,7 @@ const unsavedMsMax = 10_000;
 export class CheckpointStore {
   readonly #key: Buffer;
   readonly #node: NodeClients;
-  #version: Dot | undefined;
+  #checkpointVersion: Dot | undefined;
 
   constructor(node: NodeClients, server: Address) {
     this.#node = node;
@@ -61,7 +61,7 @@ export class CheckpointStore {
     const request = { method: 'GET', path: keyPath(this.#key) };
     const { status, headers, body } = await this.#node.withFailover(({ client }) => client.send(request));
     if (status !== 200) return undefined;
-    this.#version = parseLatestEntityTag(headers.etag ?? '');
+    this.#checkpointVersion = parseLatestEntityTag(headers.etag ?? '');
     return parseReply(body, checkpointSchema);
   }
 
@@ -85,17 +85,17 @@ export class CheckpointStore {
    * Checks the given keys in the cluster. Returns the keys that are missing, and the keys that other clients have written since the
    * position was saved.
    */
-  async findChanges(
+  async findDivergedKeys(
     keys: readonly RedisKey[],
     { isEnd: isCleanStop = false }: Pick<FollowerCheckpoint, 'isEnd'> = {},
   ): Promise<{ readonly missing: readonly RedisKey[]; readonly overwritten: readonly RedisKey[] }> {
     const missing: RedisKey[] = [];
     const overwritten: RedisKey[] = [];
-    const { actor = '', counter = 0, wallMs = 0 } = this.#version ?? {};
+    const { actor = '', counter = 0, wallMs = 0 } = this.#checkpointVersion ?? {};
     const lastOwnWrite = { actor, counter, wallMs: wallMs + (isCleanStop ? 0 : unsavedMsMax) };
     const storableKeys = keys.filter((key) => isStorable(key));
     await forEachConcurrently(storableKeys, async (key) => {
-      const request = { method: 'HEAD', path: keyPath(toStoreKey(key)) };
+      const request = { method: 'HEAD', path: keyPath(toValidStoredKey(key)) };
       const { status, headers } = await this.#node.withFailover(({ client }) => client.send(request));
       const version = parseLatestEntityTag(headers.etag ?? '');
       if (status === 404) missing.push(key);

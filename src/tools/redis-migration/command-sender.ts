@@ -19,7 +19,7 @@ import { TruncatedInputError, type IncrementalReader } from './incremental-reade
 import { rewriteForReplay } from './rewrite-for-replay.ts';
 import { ConnectionLostError, type RedisClient, type RedisServer } from './redis-client.ts';
 import { readCommand, RedisError, type RedisReply, type Arg } from './resp.ts';
-import { formatKey, toStoreKey, type RedisKey } from './store-keys.ts';
+import { formatKey, toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 const retryTimeoutMsDefault = 60_000;
 const retryDelayMs = 500;
@@ -61,7 +61,7 @@ export function unreadableEntry(number: number, reason: string): ImportEntry {
     number,
     bytes: 0,
     name: () => 'The end of the input',
-    read: () => {
+    parse: () => {
       throw new StoreError('BAD_REQUEST', reason);
     },
   };
@@ -145,14 +145,14 @@ export class CommandSender implements Disposable {
       number,
       bytes: args.reduce((sum, arg) => sum + arg.length, 0),
       name: () => `${name.toUpperCase()} ${formatKey({ database, key: findDisplayKey(args) })}`,
-      read: () => this.#toExecutable(args, database),
+      parse: () => this.#toExecutable(args, database),
     };
   }
 
   #toExecutable(args: readonly Buffer[], database: number): ExecutableEntry {
     try {
       const command = lookupCommand(args);
-      const [first, ...others] = extractKeys(command, args).map((key) => toStoreKey({ database, key }));
+      const [first, ...others] = extractKeys(command, args).map((key) => toValidStoredKey({ database, key }));
       const isIdempotent = command.isIdempotent?.(args) === true;
       return {
         key: others.length === 0 ? first : undefined,
@@ -171,10 +171,10 @@ export class CommandSender implements Disposable {
     for (const deadlineMs = performance.now() + this.#retryTimeoutMs; ;) {
       const reply = await this.#call(args, database);
       if (!(reply instanceof Error)) return reply;
-      const isUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
-      if (isUnknown && !isIdempotent)
+      const isOutcomeUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
+      if (isOutcomeUnknown && !isIdempotent)
         throw new KeyRefusedError(`the command may or may not have been executed: ${reply.message}`);
-      if (!isUnknown && !transientError.test(reply.message)) throw new KeyRefusedError(reply.message);
+      if (!isOutcomeUnknown && !transientError.test(reply.message)) throw new KeyRefusedError(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
       if (performance.now() > deadlineMs) throw new CommandFailure(reply.message);
       await sleep(retryDelayMs);

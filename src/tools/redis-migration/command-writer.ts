@@ -30,7 +30,7 @@ export class CommandWriter {
    * The consumer groups and counters of each large stream that is being exported in parts. This metadata is kept until the stream's last
    * part arrives.
    */
-  readonly #streams = new Map<string, StreamContent>();
+  readonly #streamMetadata = new Map<string, StreamContent>();
 
   /**
    * Returns the commands that create a key, or a part of it. Keys that belong to no Redis database produce no commands, except for the key
@@ -57,9 +57,9 @@ export class CommandWriter {
       if (collection.kind === 'stream') {
         const content = toStreamContent(collection);
         const name = Buffer.from(key).toString('latin1');
-        const metadata = firstIndex === 0 ? content : (this.#streams.get(name) ?? content);
-        if (isLast) this.#streams.delete(name);
-        else this.#streams.set(name, { ...metadata, entries: [] });
+        const metadata = firstIndex === 0 ? content : (this.#streamMetadata.get(name) ?? content);
+        if (isLast) this.#streamMetadata.delete(name);
+        else this.#streamMetadata.set(name, { ...metadata, entries: [] });
         for (const { id, fields } of content.entries)
           commands.push(['XADD', key, formatStreamId(id), ...fields.map(toArg)]);
         if (isLast)

@@ -72,13 +72,13 @@ interface Mismatch {
 export async function compareStores(options: CompareOptions): Promise<Comparison> {
   const { server, cluster, task, onDifference, pausesMs = pausesMsDefault } = options;
   const stores = { source: new KeySource(server), cluster };
-  const sizes = await withRetries(() => stores.source.sizes());
+  const sizes = await withRetries(() => stores.source.keyCounts());
   const total = [...sizes.values()].reduce((sum, keys) => sum + keys, 1);
   let comparedCount = 0;
   let mismatches: Mismatch[] = [];
   const compare = async (key: RedisKey): Promise<void> => {
     const mismatch = { key, observedStates: [], difference: '' };
-    if (!(await isEqual(mismatch, stores))) mismatches.push(mismatch);
+    if (!(await compareAndRecord(mismatch, stores))) mismatches.push(mismatch);
     task.progress(Math.min(1, ++comparedCount / total), () => `${comparedCount} keys compared`);
   };
   const checkInterrupted = (): void => {
@@ -101,7 +101,7 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
     const remaining = mismatches;
     mismatches = [];
     await forEachConcurrently(remaining, async (mismatch) => {
-      if (!(await isEqual(mismatch, stores))) mismatches.push(mismatch);
+      if (!(await compareAndRecord(mismatch, stores))) mismatches.push(mismatch);
     });
   }
   const different = mismatches.filter(({ observedStates }) => observedStates.length <= pausesMs.length / 2);
@@ -111,7 +111,7 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
 }
 
 /** Whether the cluster's value matches the server's current value, or any value seen on the server since the first comparison. */
-async function isEqual(mismatch: Mismatch, { source, cluster }: Stores): Promise<boolean> {
+async function compareAndRecord(mismatch: Mismatch, { source, cluster }: Stores): Promise<boolean> {
   const { key, observedStates } = mismatch;
   try {
     const [expected, actual] = await Promise.all([

@@ -39,7 +39,7 @@ export interface CopierOptions {
 
 /** A database that needs a full scan, because any of its keys may have changed or the cluster may have extra keys (extra-keys.ts). */
 interface PendingScan {
-  readonly isChanged: boolean;
+  readonly needsRecopy: boolean;
   readonly position: StreamPosition;
   readonly queuedAtMs: number;
 }
@@ -72,16 +72,22 @@ export class Copier {
   }
 
   /**
-   * Marks databases for a full scan, which looks for extra keys in the cluster. With `isChanged`, all keys in these databases are also
+   * Marks databases for a full scan, which looks for extra keys in the cluster. With `needsRecopy`, all keys in these databases are also
    * copied again.
    */
-  scheduleScan(databases: Iterable<number>, { isChanged, position }: Omit<PendingScan, 'queuedAtMs'>): void {
+  scheduleScan(
+    databases: Iterable<number>,
+    { needsRecopy, position }: Omit<PendingScan, 'queuedAtMs'>,
+  ): void {
     for (const database of databases) {
       const existing = this.#pendingScans.get(database);
       const first = existing ?? { position, queuedAtMs: performance.now() };
-      this.#pendingScans.set(database, { ...first, isChanged: isChanged || existing?.isChanged === true });
+      this.#pendingScans.set(database, {
+        ...first,
+        needsRecopy: needsRecopy || existing?.needsRecopy === true,
+      });
     }
-    if (isChanged) this.#largeKeys = new Set();
+    if (needsRecopy) this.#largeKeys = new Set();
   }
 
   /** Copies keys until `stop` is called. Rejects on an error that is not retryable. */
@@ -95,7 +101,7 @@ export class Copier {
           await this.#runScans().catch((error: unknown) => void (this.failure = error));
       }
       while (this.#activeWorkers < concurrencyMax) {
-        const next = this.#next();
+        const next = this.#takeNext();
         if (next === undefined) break;
         void this.#runWorker(next);
       }
@@ -125,21 +131,21 @@ export class Copier {
     this.#isStopped = true;
   }
 
-  recordRefusal(name: string, reason: string): void {
-    if (this.refused.get(name) !== reason) printDiagnostic(`${formatKeyId(name)}: ${reason}`);
-    this.refused.set(name, reason);
+  recordRefusal(keyId: string, reason: string): void {
+    if (this.refused.get(keyId) !== reason) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
+    this.refused.set(keyId, reason);
   }
 
-  #next(): PendingKey | undefined {
-    const isWaiting =
+  #takeNext(): PendingKey | undefined {
+    const isBlocked =
       this.isPaused || this.#isStopped || this.failure !== undefined || this.#pendingScans.size > 0;
-    return isWaiting ? undefined : this.pending.take(performance.now());
+    return isBlocked ? undefined : this.pending.take(performance.now());
   }
 
   /** Copies pending keys one at a time, until none is ready. */
   async #runWorker(first: PendingKey): Promise<void> {
     this.#activeWorkers++;
-    for (let next: PendingKey | undefined = first; next !== undefined; next = this.#next()) {
+    for (let next: PendingKey | undefined = first; next !== undefined; next = this.#takeNext()) {
       const startedMs = performance.now();
       try {
         await this.#copy(next);
@@ -154,37 +160,37 @@ export class Copier {
   }
 
   async #copy(pending: PendingKey): Promise<void> {
-    const { name, key } = pending;
+    const { keyId, key } = pending;
     try {
       if (key === librariesKey) await this.#copyLibraries();
       else {
         await this.#copyKey(pending, key);
         this.copiedCount++;
       }
-      this.refused.delete(name);
+      this.refused.delete(keyId);
     } catch (error) {
       // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
       if (error instanceof KeyMovedError) return;
       // Unavailability is temporary, so retry the key instead of recording it as rejected.
       if (error instanceof KeyUnavailableError) throw new CommandFailure(error.message, { cause: error });
       if (!(error instanceof KeyRefusedError)) throw error;
-      this.recordRefusal(name, error.message);
+      this.recordRefusal(keyId, error.message);
     }
   }
 
   async #copyKey(pending: PendingKey, key: RedisKey): Promise<void> {
     const { server, source, node } = this.#options;
-    const { name, elements } = pending;
+    const { keyId, elements } = pending;
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
     // A database flush replaces `#largeKeys`. Capture the current set, so that a copy that started before the flush does not add its key to the
     // new set.
     const largeKeys = this.#largeKeys;
-    if (elements !== undefined && largeKeys.has(name)) {
+    if (elements !== undefined && largeKeys.has(keyId)) {
       const { sender } = node;
       if (await copyElements({ server, sender, mayRemove }, key, elements)) return;
     }
-    largeKeys.delete(name);
-    if ((await copyKey({ source, node, mayRemove }, key)) >= largeBytesMin) largeKeys.add(name);
+    largeKeys.delete(keyId);
+    if ((await copyKey({ source, node, mayRemove }, key)) >= largeBytesMin) largeKeys.add(keyId);
   }
 
   /**
@@ -211,11 +217,12 @@ export class Copier {
     const { server, source, extraKeys } = this.#options;
     const scans = new Map(this.#pendingScans);
     const position = this.oldestChange?.position ?? { offset: 0, database: 0 };
-    for (const database of (await source.sizes()).keys())
-      if (scans.get(database)?.isChanged === true)
+    for (const database of (await source.keyCounts()).keys())
+      if (scans.get(database)?.needsRecopy === true)
         for await (const keys of scanServerKeys(server, database))
           for (const key of keys) this.pending.add(key, position);
-    for (const key of await extraKeys.find(new Set(scans.keys()))) this.pending.add(key, position);
+    for (const key of await extraKeys.findKeysToDelete(new Set(scans.keys())))
+      this.pending.add(key, position);
     for (const [database, scan] of scans)
       if (this.#pendingScans.get(database) === scan) this.#pendingScans.delete(database);
   }

@@ -27,18 +27,18 @@ type Send = (database: number, ...args: readonly Arg[]) => Promise<RedisReply>;
 
 export class DeferredExpiries {
   /** Keys that may have a deferred expiry, indexed by `encodeKeyId`. */
-  readonly #keys = new Map<string, RedisKey>();
+  readonly #deferredKeys = new Map<string, RedisKey>();
   /** Keys that may have fields with a deferred expiry. */
-  readonly #hashes = new Map<string, RedisKey>();
+  readonly #deferredHashes = new Map<string, RedisKey>();
   #hasCommands = false;
 
   get isEmpty(): boolean {
-    return this.#keys.size + this.#hashes.size === 0;
+    return this.#deferredKeys.size + this.#deferredHashes.size === 0;
   }
 
   /** The expiry to store for a key from an RDB snapshot. The expiry is deferred only if an earlier pass over the file found AOF commands. */
   deferKeyExpiry(key: RedisKey, expiresAtMs: number): number {
-    return this.#hasCommands ? this.#defer(key, expiresAtMs) : expiresAtMs;
+    return this.#hasCommands ? this.#deferKey(key, expiresAtMs) : expiresAtMs;
   }
 
   /** Like `deferKeyExpiry`, for a hash field. */
@@ -53,7 +53,7 @@ export class DeferredExpiries {
     if (key === undefined) return args;
     const source = { database, key };
     const target = findDestination(args, source);
-    for (const trackedKeys of [this.#keys, this.#hashes])
+    for (const trackedKeys of [this.#deferredKeys, this.#deferredHashes])
       if (target !== undefined && trackedKeys.has(encodeKeyId(source))) track(trackedKeys, target);
     const expiryArg = findExpiryArg(args);
     if (expiryArg === undefined) return args;
@@ -61,7 +61,7 @@ export class DeferredExpiries {
     const deferredMs =
       expiryArg.isFieldExpiry === true
         ? this.#deferField(source, originalMs)
-        : this.#defer(source, originalMs);
+        : this.#deferKey(source, originalMs);
     return deferredMs === originalMs
       ? args
       : args.with(expiryArg.index, Buffer.from(String(deferredMs / expiryArg.unitMs)));
@@ -69,8 +69,8 @@ export class DeferredExpiries {
 
   /** Restores the original expiries of all keys, which deletes the keys that have expired. This is idempotent. */
   async restore(send: Send): Promise<void> {
-    await forEachConcurrently([...this.#hashes.values()], (key) => restoreFields(send, key));
-    await forEachConcurrently([...this.#keys.values()], async ({ database, key }) => {
+    await forEachConcurrently([...this.#deferredHashes.values()], (key) => restoreFields(send, key));
+    await forEachConcurrently([...this.#deferredKeys.values()], async ({ database, key }) => {
       const originalMs = Number(await send(database, 'PEXPIRETIME', key)) - deferralMs;
       if (isDeferrable(originalMs)) await send(database, 'PEXPIREAT', key, String(originalMs));
     });
@@ -80,15 +80,15 @@ export class DeferredExpiries {
    * Returns the expiry time to store. Once a key's expiry has been deferred, all expiries set on it afterwards are deferred too, so that `GT` and
    * `LT` compare two moved times.
    */
-  #defer(key: RedisKey, expiresAtMs: number): number {
+  #deferKey(key: RedisKey, expiresAtMs: number): number {
     if (!isDeferrable(expiresAtMs)) return expiresAtMs;
-    if (expiresAtMs < Date.now() + deferWithinMs) track(this.#keys, key);
-    return this.#keys.has(encodeKeyId(key)) ? expiresAtMs + deferralMs : expiresAtMs;
+    if (expiresAtMs < Date.now() + deferWithinMs) track(this.#deferredKeys, key);
+    return this.#deferredKeys.has(encodeKeyId(key)) ? expiresAtMs + deferralMs : expiresAtMs;
   }
 
   #deferField(key: RedisKey, expiresAtMs: number): number {
     if (!isDeferrable(expiresAtMs)) return expiresAtMs;
-    track(this.#hashes, key);
+    track(this.#deferredHashes, key);
     return expiresAtMs + deferralMs;
   }
 }

@@ -45,8 +45,8 @@ export class ExtraKeyFinder {
   }
 
   /** The number of extra keys that were found and left in the cluster. */
-  get count(): number {
-    return [...this.#counts.values()].reduce((sum, count) => sum + count, 0);
+  get retainedCount(): number {
+    return [...this.#counts.values()].reduce((sum, retainedCount) => sum + retainedCount, 0);
   }
 
   /**
@@ -56,7 +56,7 @@ export class ExtraKeyFinder {
    * `unreadBytes` is the size of the part of the replication stream that was missed. A delete command contains the name of its key. So if
    * the names of the extra keys total at most `unreadBytes`, missed deletes can explain them.
    */
-  async find(
+  async findKeysToDelete(
     databases: ReadonlySet<number>,
     {
       unreadBytes = 0,
@@ -80,7 +80,7 @@ export class ExtraKeyFinder {
       printDiagnostic(`${extraKeys.length} keys exist only in the cluster. Add --delete to remove them.`);
       return [];
     }
-    const serverKeyCount = countKeys(await source.sizes());
+    const serverKeyCount = countKeys(await source.keyCounts());
     const fractionMax = isFirstSync ? firstSyncFractionMax : unconfirmedFractionMax;
     const toleratedCount = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * fractionMax);
     if (acceptLoss || bytes <= unreadBytes || extraKeys.length <= toleratedCount) return extraKeys;

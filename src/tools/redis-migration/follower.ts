@@ -133,7 +133,7 @@ class Follower {
   #resumePosition: FollowerCheckpoint | undefined;
   /** The sampled keys that were missing from the cluster when the saved position was read. Undefined before that read. */
   #missingKeys: readonly RedisKey[] | undefined;
-  #settledOffset = new SettledOffsetTracker();
+  #settledTracker = new SettledOffsetTracker();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
   #isInitialSyncDone = false;
   /** The current replication connection. */
@@ -174,7 +174,7 @@ class Follower {
     backgroundTasks.catch(() => undefined);
     try {
       await Promise.race([backgroundTasks, this.#waitForInterrupt()]);
-      const isSynced = (await Promise.race([backgroundTasks, this.#finish()])) === true;
+      const isSynced = (await Promise.race([backgroundTasks, this.#drain()])) === true;
       const unresponsiveMs = this.#unresponsiveMs;
       const lost =
         isSynced && unresponsiveMs === 0 ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
@@ -186,7 +186,7 @@ class Follower {
       return {
         copiedCount: copier.copiedCount,
         refused,
-        extraCount: this.#extraKeys.count,
+        extraCount: this.#extraKeys.retainedCount,
         lost: (lost ?? []).map(formatKey),
         isSynced,
         unresponsiveMs,
@@ -207,7 +207,7 @@ class Follower {
   /**
    * Waits until the changes received so far have been copied. Returns false if the initial sync is incomplete or the connection is lost.
    */
-  async #finish(): Promise<boolean> {
+  async #drain(): Promise<boolean> {
     if (!this.#isInitialSyncDone) return false;
     if (this.#unresponsiveMs === 0)
       await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
@@ -226,7 +226,7 @@ class Follower {
     const filterLost = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
       await this.#waitUntilCaughtUp();
       const copied = keys.filter((key) => !copier.isPending(key) && !copier.refused.has(encodeKeyId(key)));
-      const { missing } = await this.#checkpoints.findChanges(copied);
+      const { missing } = await this.#checkpoints.findDivergedKeys(copied);
       const deletedOnServer = new Set(await this.#source.findMissing(missing));
       return missing.filter((key) => !deletedOnServer.has(key));
     };
@@ -284,7 +284,7 @@ class Follower {
   async #readCheckpoint(): Promise<void> {
     const position = await this.#checkpoints.read();
     const sample = position === undefined ? [] : await this.#sampleKeys();
-    const { missing, overwritten } = await this.#checkpoints.findChanges(sample, position);
+    const { missing, overwritten } = await this.#checkpoints.findDivergedKeys(sample, position);
     const [first] = overwritten;
     if (first !== undefined && this.#options.acceptLoss !== true) {
       throw new UnconfirmedLossError(
@@ -293,7 +293,7 @@ class Follower {
       );
     }
     if (first === undefined) this.#resumePosition = position;
-    this.#settledOffset = new SettledOffsetTracker(position?.settled);
+    this.#settledTracker = new SettledOffsetTracker(position?.settled);
     this.#serverKeyCount = position?.keys ?? 0;
     this.#missingKeys = missing;
   }
@@ -301,7 +301,7 @@ class Follower {
   /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
   async #sampleKeys(): Promise<readonly RedisKey[]> {
     const sample: RedisKey[] = [];
-    for (const database of (await this.#source.sizes()).keys())
+    for (const database of (await this.#source.keyCounts()).keys())
       for await (const keys of scanServerKeys(this.#clients.server, database)) {
         sample.push(...keys);
         if (keys.length > 0) break;
@@ -324,7 +324,7 @@ class Follower {
     }
     printDiagnostic('Resuming from the saved position.');
     for (const name of refused) copier.pending.add(decodeKeyId(name), this.#position);
-    if (hasExtra) copier.scheduleScan(allDatabases, { isChanged: false, position: this.#position });
+    if (hasExtra) copier.scheduleScan(allDatabases, { needsRecopy: false, position: this.#position });
     this.#startCopying();
     return true;
   }
@@ -337,7 +337,7 @@ class Follower {
     const resumePosition = this.#resumePosition;
     if (resumePosition !== undefined) {
       printDiagnostic('The server no longer has all changes since the saved position: starting a full sync.');
-      await this.#checkHistory(resumePosition, replication.state);
+      await this.#checkRollback(resumePosition, replication.state);
       await this.#checkKeyCount(resumePosition, replication.state);
     }
     this.#isInitialSyncDone = false;
@@ -347,17 +347,17 @@ class Follower {
     const start = { ...replication.position, database: 0 };
     this.#startReading(replication, start.database);
     const unreadBytes = resumePosition?.id === start.id ? start.offset - resumePosition.offset : 0;
-    const extraKeys = await this.#extraKeys.find(new Set(allDatabases), {
+    const extraKeys = await this.#extraKeys.findKeysToDelete(new Set(allDatabases), {
       unreadBytes,
       isFirstSync: resumePosition === undefined,
     });
     // The full sync is about to modify the cluster, which invalidates the saved position.
     this.#resumePosition = undefined;
     await this.#checkpoints.delete();
-    this.#settledOffset = new SettledOffsetTracker();
+    this.#settledTracker = new SettledOffsetTracker();
     this.#serverKeyCount = countKeys(replication.state.keys);
     for (const key of extraKeys) copier.pending.add(key, start);
-    await this.#load(snapshot);
+    await this.#loadSnapshot(snapshot);
     if (this.#options.task.isInterrupted) return;
     printDiagnostic(
       `Loaded the snapshot into the cluster (${copier.copiedCount} keys). Now following changes.`,
@@ -366,7 +366,7 @@ class Follower {
   }
 
   /** Throws `UnconfirmedLossError` if the server was rolled back, since a sync would overwrite newer values in the cluster. */
-  async #checkHistory(
+  async #checkRollback(
     resumePosition: FollowerCheckpoint,
     { runId, offsetsByReplicationId, hasSnapshotOnly }: ServerState,
   ): Promise<void> {
@@ -376,7 +376,7 @@ class Follower {
     } = resumePosition;
     // If the server restarted from a snapshot without this replication id, that snapshot predates the whole stream. Treat it as offset 0.
     const serverOffset = offsetsByReplicationId.get(id) ?? (wasRolledBack && hasSnapshotOnly ? 0 : Infinity);
-    const settledOffset = this.#settledOffset.offsetAt(performance.now());
+    const settledOffset = this.#settledTracker.offsetAt(performance.now());
     if (settledOffset <= serverOffset || this.#options.acceptLoss === true) return;
     // Record the rollback, so that the next run detects it too.
     await this.#checkpoints.write({ ...resumePosition, settled: settledOffset, wasSetBack: true });
@@ -410,7 +410,7 @@ class Follower {
     );
   }
 
-  async #load(snapshot: SpooledSnapshot): Promise<void> {
+  async #loadSnapshot(snapshot: SpooledSnapshot): Promise<void> {
     const { task } = this.#options;
     const { server, node } = this.#clients;
     const clockOffsets = {
@@ -461,7 +461,7 @@ class Follower {
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       printDiagnostic(`${error.message} Falling back to copying each key from the server.`);
-      this.#copier.scheduleScan(allDatabases, { isChanged: true, position: this.#position });
+      this.#copier.scheduleScan(allDatabases, { needsRecopy: true, position: this.#position });
     }
   }
 
@@ -473,14 +473,14 @@ class Follower {
   #startReading(replication: ReplicationClient, database: number): void {
     this.#replication = replication;
     this.#position = { ...replication.position, database };
-    this.#readTask = this.#read(replication).finally(() => {
+    this.#readTask = this.#readChanges(replication).finally(() => {
       if (this.#replication === replication) this.#replication = undefined;
     });
     // Avoid an unhandled rejection. Code that awaits `#readTask` still gets the error.
     this.#readTask.catch(() => undefined);
   }
 
-  async #read(replication: ReplicationClient): Promise<void> {
+  async #readChanges(replication: ReplicationClient): Promise<void> {
     const copier = this.#copier;
     const resolver = await CommandEffectResolver.create(this.#clients.server, this.#position.database);
     for (;;) {
@@ -491,11 +491,11 @@ class Follower {
       const previousPosition = this.#position;
       if (effect === 'libraries') copier.pending.add(librariesKey, previousPosition);
       else if ('databases' in effect)
-        copier.scheduleScan(effect.databases, { isChanged: true, position: previousPosition });
+        copier.scheduleScan(effect.databases, { needsRecopy: true, position: previousPosition });
       else for (const key of effect.keys) copier.pending.add(key, previousPosition, effect.elements);
       this.#position = { ...position, database: resolver.database };
       if (effect === 'libraries' || 'databases' in effect || effect.keys.length > 0)
-        this.#settledOffset.record(position.offset, performance.now());
+        this.#settledTracker.record(position.offset, performance.now());
     }
   }
 
@@ -522,7 +522,7 @@ class Follower {
     try {
       await this.#waitUntilCaughtUp();
       this.#caughtUpAtMs = atMs;
-      this.#serverKeyCount = countKeys(await this.#source.sizes());
+      this.#serverKeyCount = countKeys(await this.#source.keyCounts());
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
     }
@@ -553,13 +553,13 @@ class Follower {
   async #saveCheckpoint(isCleanStop: boolean): Promise<void> {
     if (!this.#canSave) return;
     const refused = [...this.#copier.refused.keys()];
-    const settledOffset = this.#settledOffset.offsetAt(performance.now());
+    const settledOffset = this.#settledTracker.offsetAt(performance.now());
     const position = {
       ...this.#copiedPosition,
       settled: settledOffset,
       keys: this.#serverKeyCount,
       refused,
-      hasExtra: this.#extraKeys.count > 0,
+      hasExtra: this.#extraKeys.retainedCount > 0,
       isEnd: isCleanStop,
     };
     try {

@@ -15,7 +15,7 @@ import { KeyMovedError } from './redis-client.ts';
 import type { RedisReply } from './resp.ts';
 import type { CommandSender } from './command-sender.ts';
 import { parseInfo } from './server-state.ts';
-import { toStoreKey, type RedisKey } from './store-keys.ts';
+import { toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 /** The reply to `PTTL` for a missing key. */
 const missingKeyTtl = -2;
@@ -30,7 +30,7 @@ export class KeySource {
   }
 
   /** The number of keys in each non-empty database. */
-  async sizes(): Promise<ReadonlyMap<number, number>> {
+  async keyCounts(): Promise<ReadonlyMap<number, number>> {
     return parseInfo(String(await (await this.#server.get(0)).callOrThrow('INFO', 'keyspace'))).keys;
   }
 
@@ -58,7 +58,7 @@ export class KeySource {
    * or `StoreError` if mini-dynamo does not support the value.
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
-    const storedKey = toStoreKey({ database, key });
+    const storedKey = toValidStoredKey({ database, key });
     const client = await this.#server.get(database).catch((error: unknown) => {
       if (error instanceof NoSuchDatabaseError) return undefined;
       throw error;
@@ -88,7 +88,7 @@ export async function copyKey(
   redisKey: RedisKey,
 ): Promise<number> {
   const { client, sender } = node;
-  const version = await withKeyRefusal(() => source.read(redisKey));
+  const version = await mapStoreErrors(() => source.read(redisKey));
   const { key, value, contentType = '', expiresAtMs = 0 } = version;
   if (value === undefined && !(await mayRemove())) return 0;
   if (value !== undefined && contentType === '') {
@@ -103,7 +103,7 @@ export async function copyKey(
   return outcome === 'expired' ? 0 : (value?.length ?? 0);
 }
 
-async function withKeyRefusal<Result>(work: () => Promise<Result>): Promise<Result> {
+async function mapStoreErrors<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (error) {

@@ -12,7 +12,7 @@ const positionOf = (offset: number): { readonly offset: number; readonly databas
 
 test('a key that changes during its copy waits as long as the copy took, while other keys continue', () => {
   const pending = new PendingKeys();
-  const next = (nowMs: number): string | undefined => pending.take(nowMs)?.name;
+  const next = (nowMs: number): string | undefined => pending.take(nowMs)?.keyId;
   pending.add(keyOf('list'), positionOf(1));
   const copied = pending.take(0);
   assert.ok(copied !== undefined);

@@ -14,7 +14,7 @@ export interface StreamPosition {
 }
 
 export interface PendingKey {
-  readonly name: string;
+  readonly keyId: string;
   readonly key: CopyTarget;
   /** The changed elements of a large collection; undefined if the whole key may have changed. */
   readonly elements: ChangedElements | undefined;
@@ -46,39 +46,40 @@ export class PendingKeys {
 
   /** Whether a key is queued or is being copied. */
   has(key: RedisKey): boolean {
-    const name = encodeKeyId(key);
-    return this.#queued.has(name) || this.#inFlight.has(name);
+    const keyId = encodeKeyId(key);
+    return this.#queued.has(keyId) || this.#inFlight.has(keyId);
   }
 
   /** Queues a changed key. If `elements` is omitted, the whole key will be copied. */
   add(key: CopyTarget, position: StreamPosition, elements?: ChangedElements): void {
-    this.#merge({ name: encodeKeyId(key), key, elements, position, queuedAtMs: performance.now() });
+    this.#merge({ keyId: encodeKeyId(key), key, elements, position, queuedAtMs: performance.now() });
   }
 
   /** Dequeues the next key that is ready to be copied. The caller must then call `markCopied` or `requeue`. */
   take(nowMs: number): PendingKey | undefined {
     for (const pending of this.#queued.values()) {
-      const { name } = pending;
-      if (this.#inFlight.has(name) || (this.#cooldownUntilMs.get(name) ?? 0) > nowMs) continue;
-      this.#queued.delete(name);
-      this.#cooldownUntilMs.delete(name);
-      this.#inFlight.set(name, pending);
+      const { keyId } = pending;
+      if (this.#inFlight.has(keyId) || (this.#cooldownUntilMs.get(keyId) ?? 0) > nowMs) continue;
+      this.#queued.delete(keyId);
+      this.#cooldownUntilMs.delete(keyId);
+      this.#inFlight.set(keyId, pending);
       return pending;
     }
     return undefined;
   }
 
   markCopied(
-    { name }: PendingKey,
+    { keyId }: PendingKey,
     { nowMs, durationMs }: { readonly nowMs: number; readonly durationMs: number },
   ): void {
-    this.#inFlight.delete(name);
-    if (this.#queued.has(name)) this.#cooldownUntilMs.set(name, nowMs + Math.max(durationMs, cooldownMsMin));
+    this.#inFlight.delete(keyId);
+    if (this.#queued.has(keyId))
+      this.#cooldownUntilMs.set(keyId, nowMs + Math.max(durationMs, cooldownMsMin));
   }
 
   /** Requeues a key whose copy failed. */
   requeue(pending: PendingKey): void {
-    this.#inFlight.delete(pending.name);
+    this.#inFlight.delete(pending.keyId);
     this.#merge(pending);
   }
 
@@ -89,11 +90,11 @@ export class PendingKeys {
   }
 
   #merge(pending: PendingKey): void {
-    const existing = this.#queued.get(pending.name);
+    const existing = this.#queued.get(pending.keyId);
     const elements =
       existing === undefined ? pending.elements : mergeChangedElements(existing.elements, pending.elements);
     const first =
       existing !== undefined && existing.position.offset < pending.position.offset ? existing : pending;
-    this.#queued.set(pending.name, { ...first, elements });
+    this.#queued.set(pending.keyId, { ...first, elements });
   }
 }

@@ -92,7 +92,7 @@ const opcodes = {
   database: 0xfe,
   end: 0xff,
 } as const;
-const typesMax = 0x7f;
+const typeCodeMax = 0x7f;
 
 /** Opcodes to skip, each with the layout of its payload (see skip-values.ts for the notation). */
 const skippedOpcodes = {
@@ -145,10 +145,10 @@ export async function* readSnapshot(
         expiresAtMs = Math.max(1, Number(await input.read(integerReader(8))));
       else if (code === opcodes.expirySeconds)
         expiresAtMs = Math.max(1, 1000 * Number(await input.read(integerReader(4))));
-      else if (code === opcodes.functions) yield { code: await input.read(readText) };
-      else if (code > typesMax) throw new RangeError(`unknown opcode ${code}`);
+      else if (code === opcodes.functions) yield { code: await input.read(readBuffer) };
+      else if (code > typeCodeMax) throw new RangeError(`unknown opcode ${code}`);
       else {
-        const snapshotKey = { database, key: await input.read(readText), expiresAtMs };
+        const snapshotKey = { database, key: await input.read(readBuffer), expiresAtMs };
         if (!isKnownType(code) && version > knownVersions[flavor])
           throw new UnknownValueTypeError(snapshotKey, code);
         yield* readValueEntries(input, code, snapshotKey, mapFieldExpiry);
@@ -174,7 +174,7 @@ function integerReader(length: number): (reader: DumpReader) => bigint {
   return (reader) => reader.integer(length);
 }
 
-function readText(reader: DumpReader): Buffer {
+function readBuffer(reader: DumpReader): Buffer {
   return Buffer.from(readString(reader, limits));
 }
 
@@ -241,7 +241,7 @@ async function* readValueEntries(
       yield { ...snapshotKey, stored: encodeCollection(stream, Infinity), firstIndex };
     }
   } else {
-    for await (const value of chunks(readText))
+    for await (const value of chunks(readBuffer))
       yield { ...snapshotKey, stored: { value, contentType: '' }, firstIndex: 0 };
   }
   const [reason] = skipReasons;

@@ -58,7 +58,7 @@ export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions):
       number,
       bytes: 0,
       name: () => 'Applying the deferred expiries',
-      read: () => ({ key: undefined, run }),
+      parse: () => ({ key: undefined, run }),
     };
   }
   if (corruption !== undefined) throw corruption;
@@ -115,7 +115,7 @@ function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: Comma
     number,
     bytes: code.length,
     name: () => `Function library ${code.toString('latin1', 0, nameBytesMax).replace(/[\r\n][^]*/, '')}`,
-    read: () => ({
+    parse: () => ({
       key: undefined,
       run: async () => void (await sender.runIdempotent(0, 'FUNCTION', 'LOAD', 'REPLACE', code)),
     }),
@@ -127,7 +127,7 @@ export function toImportEntry(entry: SnapshotEntry, number: number, sender: Comm
     number,
     bytes: 'stored' in entry ? entry.stored.value.length : 0,
     name: () => formatKey(entry),
-    read: () => {
+    parse: () => {
       const version = toKeyVersion(entry);
       const { key, value, contentType, expiresAtMs = 0 } = version;
       const hasExpired = expiresAtMs !== 0 && expiresAtMs <= Date.now();

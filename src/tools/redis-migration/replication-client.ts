@@ -27,7 +27,7 @@ export interface ReplicatedCommand {
  * The version that this client reports to the server, set to the highest possible value. Valkey refuses to send a snapshot to a replica
  * whose version is too old for the data types in it. Unsupported values are detected later, when the snapshot is parsed.
  */
-const latestVersion = '255.255.255';
+const advertisedVersion = '255.255.255';
 const ackIntervalMs = 1_000;
 /** The length of the EOF marker that follows a snapshot whose size is not known in advance (diskless sync). */
 export const eofMarkerBytes = 40;
@@ -41,9 +41,9 @@ export class ReplicationClient implements Disposable {
   /** The state of the server just before `PSYNC`. */
   readonly state: ServerState;
   readonly #client: RedisClient;
-  readonly #offset: number;
-  /** The number of bytes that had been read from this connection when the stream was at the replication offset `#offset`. */
-  #bytesAtOffset = 0;
+  readonly #startOffset: number;
+  /** The number of bytes that had been read from this connection when the stream was at the replication offset `#startOffset`. */
+  #bytesAtStart = 0;
   #timer: NodeJS.Timeout | undefined;
 
   private constructor(
@@ -51,7 +51,7 @@ export class ReplicationClient implements Disposable {
     { id, offset }: ReplicationPosition,
     { isPartialResync, state }: Pick<ReplicationClient, 'isPartialResync' | 'state'>,
   ) {
-    [this.#client, this.id, this.#offset] = [client, id, offset];
+    [this.#client, this.id, this.#startOffset] = [client, id, offset];
     [this.isPartialResync, this.state] = [isPartialResync, state];
     if (isPartialResync) this.#startAcknowledging();
   }
@@ -70,7 +70,7 @@ export class ReplicationClient implements Disposable {
     try {
       const state = parseInfo(String(await client.callOrThrow('INFO')));
       // Ignore the reply: Redis rejects the `version` option, but only after it has applied the other options.
-      await client.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', latestVersion);
+      await client.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', advertisedVersion);
       client.send('PSYNC', from?.id ?? '?', String(from === undefined ? -1 : from.offset + 1));
       const [kind, id = from?.id ?? '', offset] = (await readReplyLine(client)).split(' ');
       if (kind === '+FULLRESYNC')
@@ -89,7 +89,7 @@ export class ReplicationClient implements Disposable {
   }
 
   get position(): ReplicationPosition {
-    return { id: this.id, offset: this.#offset + this.#client.input.position - this.#bytesAtOffset };
+    return { id: this.id, offset: this.#startOffset + this.#client.input.position - this.#bytesAtStart };
   }
 
   /**
@@ -128,7 +128,7 @@ export class ReplicationClient implements Disposable {
   }
 
   #startAcknowledging(): void {
-    this.#bytesAtOffset = this.#client.input.position;
+    this.#bytesAtStart = this.#client.input.position;
     this.#acknowledge();
     this.#timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
   }

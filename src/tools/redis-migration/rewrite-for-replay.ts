@@ -42,9 +42,9 @@ function withoutStreamOptions(args: Args): Args {
       count++;
     options.push(args.slice(position, position + count));
   }
-  const isRewritten = options.some(([, sign]) => toKeyword(sign) === '=');
+  const isExactTrim = options.some(([, sign]) => toKeyword(sign) === '=');
   const supported = options.filter(
-    ([name]) => !toKeyword(name).startsWith('idmp') && !(isRewritten && toKeyword(name) === 'limit'),
+    ([name]) => !toKeyword(name).startsWith('idmp') && !(isExactTrim && toKeyword(name) === 'limit'),
   );
   return [...args.slice(0, 2), ...supported.flat(), ...args.slice(position)];
 }

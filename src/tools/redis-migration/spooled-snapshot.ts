@@ -11,7 +11,7 @@ import { formatBytes } from '../../program/terminal.ts';
 import type { LongTask } from '../long-task.ts';
 import type { ReplicationClient } from './replication-client.ts';
 
-const readBytes = 256 * 1024;
+const chunkBytes = 256 * 1024;
 
 export class SpooledSnapshot implements AsyncDisposable {
   readonly #file: FileHandle;
@@ -50,9 +50,9 @@ export class SpooledSnapshot implements AsyncDisposable {
     this.#bytesRead = 0;
     while (this.#bytesRead < this.#bytes) {
       const { buffer, bytesRead } = await this.#file.read(
-        Buffer.alloc(readBytes),
+        Buffer.alloc(chunkBytes),
         0,
-        readBytes,
+        chunkBytes,
         this.#bytesRead,
       );
       if (bytesRead === 0) return;

@@ -29,22 +29,23 @@ export function formatKey({ database, key }: RedisKey): string {
 }
 
 /** Returns the key under which a Redis key is stored. Throws `StoreError` if the key is invalid in mini-dynamo. */
-export function toStoreKey({ database, key }: RedisKey): Buffer {
+export function toValidStoredKey({ database, key }: RedisKey): Buffer {
   const target = databases[database];
-  if (target === undefined) throw invalidKey(`only databases 0 to ${databases.length - 1} are supported`);
+  if (target === undefined)
+    throw unstorableError(`only databases 0 to ${databases.length - 1} are supported`);
   const storedKey = toStoredKey(target, key);
   if (storedKey.length > limits.keyBytesMax)
-    throw invalidKey(`the key has ${storedKey.length} bytes; the maximum is ${limits.keyBytesMax}`);
-  if (key.length === 0) throw invalidKey('the key is empty');
+    throw unstorableError(`the key has ${storedKey.length} bytes; the maximum is ${limits.keyBytesMax}`);
+  if (key.length === 0) throw unstorableError('the key is empty');
   if (target === defaultDatabase && toKeyName(target, key) === undefined)
-    throw invalidKey('the key has a reserved prefix, which cannot be used in database 0');
+    throw unstorableError('the key has a reserved prefix, which cannot be used in database 0');
   return storedKey;
 }
 
 /** Whether a Redis key is valid in mini-dynamo. */
 export function isStorable(key: RedisKey): boolean {
   try {
-    return toStoreKey(key).length > 0;
+    return toValidStoredKey(key).length > 0;
   } catch (error) {
     if (error instanceof StoreError) return false;
     throw error;
@@ -53,8 +54,8 @@ export function isStorable(key: RedisKey): boolean {
 
 /** Converts a snapshot entry to a write. Throws `StoreError` if mini-dynamo cannot store the entry. */
 export function toKeyVersion(entry: SnapshotEntry): KeyVersion {
-  const key = toStoreKey(entry);
-  if ('reason' in entry) throw invalidKey(entry.reason);
+  const key = toValidStoredKey(entry);
+  if ('reason' in entry) throw unstorableError(entry.reason);
   const { stored, firstIndex, expiresAtMs, lastFieldExpiryMs } = entry;
   const content = { ...stored, expiresAtMs };
   return {
@@ -64,7 +65,7 @@ export function toKeyVersion(entry: SnapshotEntry): KeyVersion {
   };
 }
 
-function invalidKey(reason: string): StoreError {
+function unstorableError(reason: string): StoreError {
   return new StoreError('BAD_REQUEST', reason);
 }
 
@@ -79,14 +80,14 @@ export function encodeKeyId(target: CopyTarget): string {
     : `${target.database}/${Buffer.from(target.key).toString('latin1')}`;
 }
 
-export function decodeKeyId(name: string): CopyTarget {
-  if (name === librariesKey) return librariesKey;
-  const slash = name.indexOf('/');
-  return { database: Number(name.slice(0, slash)), key: Buffer.from(name.slice(slash + 1), 'latin1') };
+export function decodeKeyId(keyId: string): CopyTarget {
+  if (keyId === librariesKey) return librariesKey;
+  const slash = keyId.indexOf('/');
+  return { database: Number(keyId.slice(0, slash)), key: Buffer.from(keyId.slice(slash + 1), 'latin1') };
 }
 
 /** Formats a result of `encodeKeyId` for messages. */
-export function formatKeyId(name: string): string {
-  const key = decodeKeyId(name);
+export function formatKeyId(keyId: string): string {
+  const key = decodeKeyId(keyId);
   return key === librariesKey ? 'Function libraries' : formatKey(key);
 }
