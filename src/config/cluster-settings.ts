@@ -78,7 +78,7 @@ export interface ClusterSettings {
   /** Warnings about settings that are valid but probably a mistake. */
   readonly warnings: readonly string[];
   /** The fields of the nodes file that are passed on to a joining node. */
-  readonly shared: Readonly<Record<string, unknown>>;
+  readonly sharedFields: Readonly<Record<string, unknown>>;
 }
 
 export const durabilitySyntax = 'always, interval:<milliseconds> (1 to 60000) or never';

@@ -309,7 +309,7 @@ test('groups reach the nodes, and those that join', () => {
   const settings = read({ groups: ['{}', ''] });
   const [{ id } = { id: '' as never }] = settings.nodes;
   assert.deepEqual(
-    [createNodeConfig(settings, id).groups, settings.shared['groups']],
+    [createNodeConfig(settings, id).groups, settings.sharedFields['groups']],
     [
       ['{}', ''],
       ['{}', ''],
@@ -334,7 +334,7 @@ test('keys that keep siblings are refused to Redis clients unless the file says 
     { prefix: 'cart/', redis: 'refuse' },
     { prefix: 'profile/', redis: 'newest' },
   ]);
-  assert.deepEqual(settings.shared['siblings'], siblings, 'a node that joins gets them too');
+  assert.deepEqual(settings.sharedFields['siblings'], siblings, 'a node that joins gets them too');
 });
 
 test('an unknown node is refused with a list of the known ones', () => {

@@ -145,7 +145,7 @@ function buildSettings(
     warnings: [...collectWarnings(file), ...sizeWarnings(fields['caches'])].map(
       (warning) => `${path}: ${warning}`,
     ),
-    shared: { ...Object.fromEntries(sharedEntries), partitions },
+    sharedFields: { ...Object.fromEntries(sharedEntries), partitions },
   };
 }
 

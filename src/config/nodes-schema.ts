@@ -39,21 +39,21 @@ function coerceNumber(input: unknown): unknown {
 function integerSchema(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
   const rejectAmbiguous = (input: unknown, context: z.core.$RefinementCtx): unknown => {
-    const number = typeof input === 'string' ? parseAmbiguousNumber(input) : undefined;
-    if (number === undefined || number.grouped > max) return coerceNumber(input);
-    context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(number)}` });
+    const ambiguous = typeof input === 'string' ? parseAmbiguousNumber(input) : undefined;
+    if (ambiguous === undefined || ambiguous.grouped > max) return coerceNumber(input);
+    context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(ambiguous)}` });
     return z.NEVER;
   };
   return z.preprocess(rejectAmbiguous, z.int({ error }).min(min, { error }).max(max, { error }));
 }
 
-function text(syntax: string, pattern: RegExp): z.ZodString {
+function patternSchema(syntax: string, pattern: RegExp): z.ZodString {
   const error = `must be ${syntax}`;
   return z.string({ error }).regex(pattern, { error });
 }
 
 /** A schema for a string that `parse` converts to a value. `syntax` describes the valid strings in the error message. */
-function parsed<Value>(syntax: string, parse: (text: string) => Value | undefined) {
+function parsedSchema<Value>(syntax: string, parse: (text: string) => Value | undefined) {
   const error = `must be ${syntax}`;
   return z.string({ error }).transform((value, context): Value => {
     const result = parse(value);
@@ -64,7 +64,7 @@ function parsed<Value>(syntax: string, parse: (text: string) => Value | undefine
 }
 
 /** A schema for an optional number. `check` adds the bounds, and `syntax` describes them in the error message. */
-function number(syntax: string, check: (schema: z.ZodNumber, error: string) => z.ZodNumber) {
+function numberSchema(syntax: string, check: (schema: z.ZodNumber, error: string) => z.ZodNumber) {
   const error = `must be ${syntax}`;
   return z.preprocess(coerceNumber, check(z.number({ error }), error)).optional();
 }
@@ -93,11 +93,11 @@ const addressSchema = z.string({ error: `must be ${addressSyntax}` }).transform(
 
 const nodeSchema = z.strictObject(
   {
-    id: parsed(idSyntax, (value): NodeId | undefined => (isNodeId(value) ? value : undefined)),
+    id: parsedSchema(idSyntax, (value): NodeId | undefined => (isNodeId(value) ? value : undefined)),
     addr: addressSchema,
     peerAddr: addressSchema.optional(),
-    zone: text('1 to 64 printable characters', /^[^\p{C}]{1,64}$/u).optional(),
-    weight: number('a number above 0, up to 1000', (schema, error) =>
+    zone: patternSchema('1 to 64 printable characters', /^[^\p{C}]{1,64}$/u).optional(),
+    weight: numberSchema('a number above 0, up to 1000', (schema, error) =>
       schema.gt(0, { error }).max(1000, { error }),
     ),
     workers: integerSchema(1, programLimits.workersMax).optional(),
@@ -124,7 +124,7 @@ const timingSchema = z.strictObject(
 );
 
 const pathSyntax = 'the path of a PEM file, relative to this file; {id} stands for the id of the node';
-const pathSchema = text(pathSyntax, /^[^\p{Cc}]+$/u);
+const pathSchema = patternSchema(pathSyntax, /^[^\p{Cc}]+$/u);
 const tlsFields = { cert: pathSchema, key: pathSchema, mode: enumSchema(['required', 'optional']) };
 const tlsError = 'must be an object such as {"ca":"ca.crt","cert":"{id}.crt","key":"{id}.key"}';
 const peerTlsSchema = z.strictObject({ ca: pathSchema, ...tlsFields }, { error: tlsError });
@@ -141,7 +141,10 @@ const nodesError = `must be a list of 1 to ${limits.membersMax} nodes`;
 
 const fileSchema = z.strictObject(
   {
-    clusterName: text('1 to 64 letters, digits, ".", "_" or "-"', /^[A-Za-z0-9._-]{1,64}$/).optional(),
+    clusterName: patternSchema(
+      '1 to 64 letters, digits, ".", "_" or "-"',
+      /^[A-Za-z0-9._-]{1,64}$/,
+    ).optional(),
     nodes: z
       .array(nodeSchema, { error: nodesError })
       .min(1, { error: nodesError })
@@ -160,11 +163,14 @@ const fileSchema = z.strictObject(
     redisFlush: booleanSchema('Redis clients may delete all keys with FLUSHALL'),
     redisTransactions: enumSchema(['all', 'batch', 'one-key'], ': the mode of Redis transactions'),
     allowedOrigins: z
-      .array(parsed('an origin such as "https://app.example.org", without a path or "*"', parseOrigin), {
-        error: 'must be a list such as ["https://app.example.org"]',
-      })
+      .array(
+        parsedSchema('an origin such as "https://app.example.org", without a path or "*"', parseOrigin),
+        {
+          error: 'must be a list such as ["https://app.example.org"]',
+        },
+      )
       .optional(),
-    scrubDays: number('a number of days from 0 (never) to 365', (schema, error) =>
+    scrubDays: numberSchema('a number of days from 0 (never) to 365', (schema, error) =>
       schema.min(0, { error }).max(365, { error }),
     ),
     siblings: siblingsSchema.optional(),
@@ -175,7 +181,7 @@ const fileSchema = z.strictObject(
       ': with "manual", you finalize each upgrade by running "mini-dynamo upgrade"',
     ),
     engine: enumSchema(engines),
-    durability: parsed(durabilitySyntax, parseDurability).optional(),
+    durability: parsedSchema(durabilitySyntax, parseDurability).optional(),
     peerTls: peerTlsSchema.optional(),
     tls: clientTlsSchema.optional(),
     users: usersSchema.optional(),

@@ -41,11 +41,11 @@ export function toReachableNodes(members: readonly ClusterMember[], file: FileNo
   });
   const hosts = new Set(addressPairs.map(({ local }) => local.host));
   const [host] = hosts;
-  const isPublished = addressPairs.every(
+  const isPortMapped = addressPairs.every(
     ({ local, advertised }) => local.host !== advertised.host && local.port === advertised.port,
   );
   return toClusterNodes(members, file).map((node) =>
-    file.nodes.includes(node) || host === undefined || hosts.size > 1 || !isPublished
+    file.nodes.includes(node) || host === undefined || hosts.size > 1 || !isPortMapped
       ? node
       : { ...node, address: { ...node.address, host } },
   );

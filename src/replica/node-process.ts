@@ -129,14 +129,14 @@ export class NodeProcess {
     try {
       await environment.lockDisk(processClosers);
       // Run the checks that can abort the start first. The store rejects data from a newer release without modifying it.
-      let previous = await loadVerifiedState(disk, config);
+      let previousState = await loadVerifiedState(disk, config);
       await checkPartitioner(disk, config.partitioner);
       const clusterFile = await ClusterFile.open(disk);
       const removalReason = clusterFile.state?.gone;
       if (removalReason !== undefined) throw new FormerMemberError(removalReason);
       if (environment.convertData !== undefined) {
         await environment.convertData();
-        previous = await loadVerifiedState(disk, config);
+        previousState = await loadVerifiedState(disk, config);
       }
       const store = await environment.openStore();
       processClosers.add(() => store.close());
@@ -146,7 +146,7 @@ export class NodeProcess {
         observer.log('warn', 'cluster-file.rejected', message);
         // A new disk generation tells the other members that this node may have forgotten a vote.
         await beginGeneration(disk, random);
-        previous = await loadVerifiedState(disk, config);
+        previousState = await loadVerifiedState(disk, config);
       }
       if (joinRecord !== undefined && clusterFile.state?.record === undefined) {
         // The configuration file of a joining node may not match the cluster's membership, so the membership must not follow the file.
@@ -168,7 +168,7 @@ export class NodeProcess {
         const head = { version: initialVersion, level: initialLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
-      const identity = await NodeIdentity.open({ disk, config, random, previous, logEntries });
+      const identity = await NodeIdentity.open({ disk, config, random, previous: previousState, logEntries });
       const { record } = clusterFile.state ?? {};
       const members = (record === undefined ? config.members : listAdmittedNodes(record)).map(
         (member) => member.id,
@@ -205,14 +205,14 @@ export class NodeProcess {
 
   async #startIncarnation(identity: NodeIdentity): Promise<void> {
     const { config, clock, onFatal, createPorts, addressesOf } = this.#environment;
-    const [file, knownPeers, cluster] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
+    const [file, knownPeers, clusterIdentity] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
     const { self } = identity;
     // A peer may reject this incarnation during start-up. The switch to the next incarnation then waits until the start-up is complete.
     const startup = createDeferred<void>();
     const admission = new IncarnationCheck({
       self,
       store: knownPeers,
-      cluster,
+      cluster: clusterIdentity,
       monotonicNow: () => clock.monotonicNow(),
       events: {
         onRolledBack: (reporter, knownIncarnation) => {
@@ -228,7 +228,7 @@ export class NodeProcess {
       { partitions: config.partitions, replicas: config.quorum.n, ...resolveRecordHead(file.state, config) },
     );
     const record = file.state?.record ?? initialRecord;
-    cluster.applyRecord(record);
+    clusterIdentity.applyRecord(record);
     await this.#saveAuthoritativePartitions(record);
     const listPeers = (current: ClusterRecord): PeerEndpoint[] => [
       ...[...current.members, ...(current.removed ?? [])]
@@ -250,9 +250,9 @@ export class NodeProcess {
         initialRecord,
         onRemoved: (reason) => void this.#leave(reason),
         diskIdOf: (peer) => knownPeers.get(peer)?.log.generation,
-        adoptedId: () => cluster.id,
+        adoptedId: () => clusterIdentity.id,
         onRecord: (next) => {
-          cluster.applyRecord(next);
+          clusterIdentity.applyRecord(next);
           knownPeers.setMembers(listAdmittedNodes(next).map(({ id }) => id));
           transport.setPeers(listPeers(next), next);
         },

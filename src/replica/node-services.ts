@@ -114,21 +114,21 @@ export function createNodeServices(
 }
 
 function createWorkerRequests(
-  { config: file, identity, transport, serialStart = 0 }: NodeOptions,
+  { config: fileConfig, identity, transport, serialStart = 0 }: NodeOptions,
   config: NodeConfig,
   { clock, nodeClock, observer, liveness, epoch, pipeline, replicasOf }: NodeServicesDependencies,
 ): WorkerRequests | undefined {
-  const isWorker = [...file.members, ...config.members].some(
+  const isWorker = [...fileConfig.members, ...config.members].some(
     ({ id, node }) => id === config.id && node !== undefined,
   );
   if (!isWorker) return undefined;
   return new WorkerRequests({
-    ...{ clock, observer, transport, serialStart, replicasOf, terms: epoch },
+    ...{ clock, observer, transport, serialStart, replicasOf, currentEpoch: epoch },
     incarnation: identity.incarnation,
     health: liveness.health,
     suspicion: liveness.suspicion,
     clockReading: () => nodeClock.last,
-    standstill: () => pipeline().coordinator.stallDetector,
+    stallDetector: () => pipeline().coordinator.stallDetector,
   });
 }
 

@@ -62,7 +62,7 @@ interface RequestHandlerOptions {
   /** Serves watch requests, regardless of their epoch. */
   readonly keyWatch: Pick<KeyWatch, 'handle' | 'onReply'>;
   /** Serves the updates that other workers of this node forward, regardless of their epoch. */
-  readonly workers?: Pick<WorkerRequests, 'answer' | 'onReply'> | undefined;
+  readonly workers?: Pick<WorkerRequests, 'handle' | 'onReply'> | undefined;
   /** Serves the pages of large collections. */
   readonly pages: Pick<PageExchange, 'handle'>;
   readonly nodeClock: NodeClock;
@@ -162,7 +162,7 @@ export class RequestHandler {
   ): void {
     const { workers } = this.#options;
     if (workers !== undefined && (request.kind === 'forward' || request.kind === 'forward-end')) {
-      return workers.answer(from, request, ageMs, (reply) => this.#send(from, header, reply, span));
+      return workers.handle(from, request, ageMs, (reply) => this.#send(from, header, reply, span));
     }
     const reply = this.#execute(from, header, request, ageMs);
     if (reply instanceof Promise) void reply.then((resolved) => this.#send(from, header, resolved, span));

@@ -53,11 +53,11 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
       !isMemberIn(ring) &&
       !ring.removed.includes(config.id),
   );
-  const supporters = new Set([
+  const listingMembers = new Set([
     config.id,
     ...peers.flatMap(({ id }, index) => (isMemberIn(clusterRings[index]) ? [id] : [])),
   ]);
-  if (ringWithoutNode === undefined || hasVoterMajority(record, (id) => supporters.has(id))) return;
+  if (ringWithoutNode === undefined || hasVoterMajority(record, (id) => listingMembers.has(id))) return;
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
   // Do not record the removal in an empty data directory, because a new node may still join from that directory under this node id.
   if (hasNodeState) await file.update((state) => ({ ...state, gone: reason }));

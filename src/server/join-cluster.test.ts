@@ -58,7 +58,7 @@ test('a node that joins gets its settings from a member, and needs it only once'
   assert.deepEqual(settings.config.quorum, { n: 3, r: 2, w: 2 });
   assert.deepEqual([settings.config.clusterName, settings.config.timing.heartbeatMs], ['shop', 300]);
   assert.deepEqual([settings.listen, settings.dataDirectory], [listen, folder]);
-  assert.deepEqual(settings.shared, shared, 'the next one can join through this one');
+  assert.deepEqual(settings.sharedFields, shared, 'the next one can join through this one');
   const [n4] = member.node.members.record.members.slice(-1);
   assert.deepEqual(n4, {
     id: 'n4',

@@ -51,11 +51,11 @@ export async function readJoinFile(dataDirectory: string): Promise<JoinState | u
   const names = await listFolder(dataDirectory);
   if (!names.includes(joinFileName)) return undefined;
   const path = join(dataDirectory, joinFileName);
-  const hint =
+  const advice =
     'It was written when this node joined its cluster. Restore it, or join with an empty data directory.';
-  const text = await readJsonText(path, hint, storageLimits.clusterFileBytesMax);
+  const text = await readJsonText(path, advice, storageLimits.clusterFileBytesMax);
   const content = routeSchemas['POST /cluster/members'].safeParse(parseJson(text, path));
-  if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${hint}`);
+  if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${advice}`);
   return parseJoinReply(content.data, path);
 }
 
@@ -98,7 +98,7 @@ export async function joinCluster(
     const { disk: _, ...member } = toClusterMember(worker);
     return { ...member, zone };
   });
-  const name = workers[0]?.id ?? '';
+  const nodeId = workers[0]?.id ?? '';
   const clusterId = await readClusterId(dataDirectory);
   const result = await tryCallRoute(seed, 'POST /cluster/members', {
     headers: {
@@ -111,8 +111,8 @@ export async function joinCluster(
     const member = formatAddress(seed);
     throw new CommandFailure(
       result.kind === 'refused'
-        ? `${name} can't join through ${member}: ${result.message}`
-        : `${name} can't join, because ${member} does not respond: ${result.message}`,
+        ? `${nodeId} can't join through ${member}: ${result.message}`
+        : `${nodeId} can't join, because ${member} does not respond: ${result.message}`,
     );
   }
   const joinState = parseJoinReply(result.value, join(dataDirectory, joinFileName));

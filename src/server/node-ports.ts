@@ -64,7 +64,7 @@ import { peerNames } from './peer-names.ts';
 import { UsersWatcher } from './users-watcher.ts';
 
 /** Timeout for fetching a debug page from another member. A member that exceeds it is omitted from the result. */
-const pageTimeoutMs = 5_000;
+const debugPageTimeoutMs = 5_000;
 
 interface NodePortsOptions {
   readonly settings: ServeSettings;
@@ -241,11 +241,11 @@ export class NodePorts {
     resources.add(() => frontend.stop());
     this.#drainRequests = () => Promise.all([frontend.stop(), redis.stop()]);
 
-    const listenOn = this.#createListener(resources, openPorts);
+    const listenOn = this.#createListenFunction(resources, openPorts);
     const clientProtocols: readonly PortProtocol[] = [
       {
         matches: (_, firstBytes) => redis.matches(firstBytes),
-        accept: withLua(redis.accept, clock),
+        accept: preloadingLua(redis.accept, clock),
         closeIdle: redis.closeIdle,
       },
       httpProtocol(frontend.server, frontend),
@@ -257,7 +257,7 @@ export class NodePorts {
     );
     this.#listenAddress = { ...this.#listenAddress, port };
     if (peerListen !== undefined) await listenOn(peerListen, () => transport.protocols);
-    if (sharedListen !== undefined && !sharesPort(settings, observer)) return;
+    if (sharedListen !== undefined && !listensOnSharedPort(settings, observer)) return;
     if (sharedListen !== undefined)
       await listenOn(
         sharedListen,
@@ -290,7 +290,7 @@ export class NodePorts {
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
-  #createListener(resources: CloserStack, openPorts: SharedPort[]): ListenFunction {
+  #createListenFunction(resources: CloserStack, openPorts: SharedPort[]): ListenFunction {
     return async (address, createProtocols, reusePort = false) => {
       const protocols = createProtocols(() => port);
       const port: SharedPort = new SharedPort({
@@ -317,15 +317,15 @@ export class NodePorts {
     peerProtocols: readonly PortProtocol[],
   ): readonly PortProtocol[] {
     if (this.#clientTls === undefined) return [...peerProtocols, ...clientProtocols];
-    const encrypted: PortProtocol = {
+    const tlsProtocol: PortProtocol = {
       ...this.#clientTls.createProtocol(
         (socket) => port().detectProtocol(socket, clientProtocols),
         (socket, reason) => port().detectProtocol(socket, createCertificateRefusalHandlers(reason)),
       ),
       closeIdle: () => clientProtocols.some(({ closeIdle }) => closeIdle?.()),
     };
-    const isRequired = this.#options.settings.tls?.mode === 'required';
-    return [encrypted, ...peerProtocols, ...(isRequired ? tlsRequiredHandlers : clientProtocols)];
+    const isTlsRequired = this.#options.settings.tls?.mode === 'required';
+    return [tlsProtocol, ...peerProtocols, ...(isTlsRequired ? tlsRequiredHandlers : clientProtocols)];
   }
 
   #watchUsers(resources: CloserStack): void {
@@ -356,7 +356,7 @@ async function readProcessStats(
  * Whether this worker listens on the client port that all workers share. On systems without `SO_REUSEPORT`, only the first worker does, and
  * the other workers listen only on their own ports.
  */
-function sharesPort({ node, listen }: ServeSettings, observer: Observer): boolean {
+function listensOnSharedPort({ node, listen }: ServeSettings, observer: Observer): boolean {
   if (canReusePort(process.platform, process.versions.node) || node.worker?.number === 1) return true;
   const limitation = `clients can reach this worker only at ${formatAddress(listen)}`;
   observer.log(
@@ -377,9 +377,9 @@ function containerHostAddress({ rewritesAddresses }: ServeSettings): string | un
 }
 
 /** The settings to send to a new node that joins through this node, and the files that the new node must have. */
-function buildJoinConfig({ shared, peerTls, users, tls }: ServeSettings): JoinConfig {
+function buildJoinConfig({ sharedFields, peerTls, users, tls }: ServeSettings): JoinConfig {
   return {
-    settings: shared,
+    settings: sharedFields,
     needsCertificate: peerTls?.mode === 'required',
     // Without the users and certificates from the nodes file, a new node would accept unauthenticated clients.
     needsNodesFile: users !== undefined || tls !== undefined,
@@ -401,7 +401,7 @@ function createPeerHttpClient(nodes: () => readonly ClusterNode[], dataDirectory
     const address = addressOf(id);
     if (address === undefined) return undefined;
     const headers = { accept: 'application/json', authorization };
-    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs: pageTimeoutMs });
+    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs: debugPageTimeoutMs });
     if (reply.kind !== 'answered' || reply.status !== 200) return undefined;
     return JSON.parse(String(reply.body)) as unknown;
   };
@@ -469,7 +469,7 @@ function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() =
  * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. The two stages of loading take about 20 ms
  * each, so they run in separate event-loop ticks.
  */
-function withLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {
+function preloadingLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {
   let isLoaded = false;
   return (socket) => {
     if (!isLoaded) {

@@ -34,7 +34,7 @@ export const pidFileName = 'node.pid';
 export const workersPidFileName = 'workers.pid';
 
 const execFileAsync = promisify(execFile);
-const startCommandTimeoutMs = 10_000;
+const psTimeoutMs = 10_000;
 
 /** Environment variables that make `ps` print times in a fixed format, whatever the user's locale and time zone. */
 const fixedLocaleEnv = { LC_ALL: 'C', TZ: 'UTC' } as const;
@@ -162,7 +162,7 @@ async function readStartMark(pid: number, localeEnv: NodeJS.ProcessEnv = fixedLo
   if (command === undefined) return '';
   try {
     const { stdout } = await execFileAsync(command.program, command.arguments, {
-      timeout: startCommandTimeoutMs,
+      timeout: psTimeoutMs,
       windowsHide: true,
       env: { ...process.env, ...localeEnv },
     });

@@ -191,11 +191,11 @@ async function joinIfNeeded(
   const listedNode = file?.nodes.find((node) => node.id === id);
   // `--join` often stays on the command line after the node has joined. A node restored from a backup must start without contacting the
   // `--join` address, since no member may be up yet.
-  const isRestored = seed !== undefined && !(await hasData(dataDirectory));
-  const isUnlisted = file !== undefined && (listedNode === undefined || isRestored);
+  const mayBeRestored = seed !== undefined && !(await hasData(dataDirectory));
+  const usesStoredRecord = file !== undefined && (listedNode === undefined || mayBeRestored);
   const savedState =
     (await readJoinFile(dataDirectory)) ??
-    (isUnlisted ? await readJoinStateFromDisk(dataDirectory, id) : undefined);
+    (usesStoredRecord ? await readJoinStateFromDisk(dataDirectory, id) : undefined);
   const hasMoved =
     savedState !== undefined &&
     hasAddressChanged(
@@ -435,18 +435,18 @@ function securityWarnings(
     const exposed = addresses.find((address) => address !== undefined && !isLoopbackName(address.host));
     return exposed && formatAddress(exposed);
   };
-  const exposedToClients = firstExposed([sharedListen ?? listen, listen]);
+  const exposedClientAddress = firstExposed([sharedListen ?? listen, listen]);
   if (users === undefined) {
-    if (exposedToClients === undefined) return [];
+    if (exposedClientAddress === undefined) return [];
     return [
-      `no users are configured, so anyone who can reach ${exposedToClients} can read, change and delete all data: ` +
+      `no users are configured, so anyone who can reach ${exposedClientAddress} can read, change and delete all data: ` +
         'create a user with mini-dynamo user add',
     ];
   }
-  const exposedToPeers = firstExposed([peerListen ?? listen]);
-  if (exposedToPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
+  const exposedPeerAddress = firstExposed([peerListen ?? listen]);
+  if (exposedPeerAddress === undefined || peerTls !== undefined || nodes.length === 1) return [];
   return [
-    `users are configured but peerTls is not, so anyone who can reach ${exposedToPeers} can still impersonate a node: see docs/operations/security.md#tls`,
+    `users are configured but peerTls is not, so anyone who can reach ${exposedPeerAddress} can still impersonate a node: see docs/operations/security.md#tls`,
   ];
 }
 

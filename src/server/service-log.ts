@@ -32,7 +32,7 @@ export class ServiceLog {
   readonly #task: BackgroundTask;
   readonly #startedMs: number;
   /** The readiness that was last logged; undefined if none has been logged yet. */
-  #isReady: boolean | undefined;
+  #wasLoggedReady: boolean | undefined;
   /** The times of the node's latest transitions to ready and to not ready. */
   #readySinceMs: number | undefined;
   #notReadySinceMs: number;
@@ -78,22 +78,22 @@ export class ServiceLog {
       this.#readySinceMs = undefined;
       // Do not warn right after startup: members that start together need a moment to connect to each other.
       const isStarting =
-        this.#isReady === undefined && nowMs - this.#startedMs < programLimits.serviceStableMs;
-      if (this.#isReady === false || isStarting) return;
-      this.#isReady = false;
+        this.#wasLoggedReady === undefined && nowMs - this.#startedMs < programLimits.serviceStableMs;
+      if (this.#wasLoggedReady === false || isStarting) return;
+      this.#wasLoggedReady = false;
       this.#notReadySinceMs = nowMs;
       const affected = read ? 'writes' : write ? 'reads' : 'reads and writes';
       this.#log('warn', 'node.not-ready', `${affected} may fail for lack of a quorum: ${message}`);
       return;
     }
     this.#readySinceMs ??= nowMs;
-    if (this.#isReady === true) return;
+    if (this.#wasLoggedReady === true) return;
     const stableMs = nowMs - this.#readySinceMs;
-    if (this.#isReady === false && stableMs < programLimits.serviceStableMs) return;
+    if (this.#wasLoggedReady === false && stableMs < programLimits.serviceStableMs) return;
     const outage = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
     const recoveredMessage = `read and write quorums have been available again for ${formatDuration(stableMs)}, after an outage of ${outage}`;
-    const isFirst = this.#isReady === undefined;
-    this.#isReady = true;
+    const isFirst = this.#wasLoggedReady === undefined;
+    this.#wasLoggedReady = true;
     this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : recoveredMessage);
   }
 
@@ -103,14 +103,14 @@ export class ServiceLog {
     const newFailures = this.#takeNewFailures(counters);
     const total = Object.values(newFailures).reduce((sum, count) => sum + count, 0);
     if (total > 0) {
-      const span =
+      const periodText =
         this.#failuresLoggedAtMs === undefined ? '' : ` in the last ${formatDuration(sinceLastLogMs)}`;
       this.#failuresLoggedAtMs = nowMs;
       const fields = { ...newFailures, state };
       this.#log(
         'warn',
         'requests.failing',
-        `${total} ${total === 1 ? 'request has' : 'requests have'} failed${span}`,
+        `${total} ${total === 1 ? 'request has' : 'requests have'} failed${periodText}`,
         fields,
       );
     } else if (this.#failuresLoggedAtMs !== undefined) {

@@ -12,7 +12,7 @@ export class SighupHandler {
    * True if SIGHUP arrived during startup. The certificates and users may already have been read by then, so they are reloaded once the
    * node has started.
    */
-  #isPending = false;
+  #isReloadPending = false;
 
   /** Installs the signal handler. */
   constructor(log: LogFile, observer: Observer) {
@@ -29,7 +29,7 @@ export class SighupHandler {
   /** Registers the function that reloads the certificates and users. Call it once the node has started. */
   onReload(reload: () => void): void {
     this.#reload = reload;
-    if (this.#isPending) reload();
+    if (this.#isReloadPending) reload();
   }
 
   handle(): void {
@@ -43,7 +43,7 @@ export class SighupHandler {
       );
     }
     this.#observer.log('info', 'node.reloading', 'SIGHUP: reloading certificates and users');
-    if (this.#reload === undefined) this.#isPending = true;
+    if (this.#reload === undefined) this.#isReloadPending = true;
     else this.#reload();
   }
 }

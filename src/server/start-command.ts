@@ -11,12 +11,12 @@ export function suggestStartCommand(
   id: NodeId,
   { nodes, dataDirectory }: { readonly nodes: readonly ClusterNode[]; readonly dataDirectory: string },
 ): string {
-  const name = nodes.find((node) => node.id === id)?.worker?.node ?? id;
+  const nodeName = nodes.find((node) => node.id === id)?.worker?.node ?? id;
   // systemd and Kubernetes set these variables for their processes.
   if (process.env['INVOCATION_ID'] !== undefined && process.env['JOURNAL_STREAM'] !== undefined)
     return 'sudo systemctl start mini-dynamo';
-  if (process.env['KUBERNETES_SERVICE_HOST'] !== undefined) return `kubectl describe pod ${name}`;
+  if (process.env['KUBERNETES_SERVICE_HOST'] !== undefined) return `kubectl describe pod ${nodeName}`;
   // Recognise the official Docker image by its data directory, `/data`. In other containers, nodes may have been started by hand.
-  const isImage = containerGateway() !== undefined && dataDirectory === '/data';
-  return isImage ? `docker compose start ${name}` : `npx mini-dynamo start ${name}`;
+  const isOfficialImage = containerGateway() !== undefined && dataDirectory === '/data';
+  return isOfficialImage ? `docker compose start ${nodeName}` : `npx mini-dynamo start ${nodeName}`;
 }

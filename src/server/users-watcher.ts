@@ -27,7 +27,7 @@ export class UsersWatcher {
   readonly #options: UsersWatcherOptions;
   readonly #task: BackgroundTask;
   /** The file that defines the users. Until it is known, this is the nodes file. */
-  #path: string;
+  #usersPath: string;
   /** A fingerprint of the files when they were last read, used to detect changes. An empty string forces a reload. */
   #fingerprint = '';
   /** The error from the last reload; empty if it succeeded. */
@@ -35,7 +35,7 @@ export class UsersWatcher {
 
   constructor(options: UsersWatcherOptions) {
     this.#options = options;
-    this.#path = options.nodesFile;
+    this.#usersPath = options.nodesFile;
     const intervalMs = programLimits.usersCheckMs;
     this.#task = new BackgroundTask({
       ...options,
@@ -61,9 +61,9 @@ export class UsersWatcher {
   /** Reads the users if a file has changed. Never rejects. */
   async check(): Promise<void> {
     const { nodesFile } = this.#options;
-    const fingerprint = fingerprintFiles([nodesFile, this.#path]);
+    const fingerprint = fingerprintFiles([nodesFile, this.#usersPath]);
     if (fingerprint === this.#fingerprint) {
-      const replacedPath = [nodesFile, this.#path].find(isStaleBindMount);
+      const replacedPath = [nodesFile, this.#usersPath].find(isStaleBindMount);
       if (replacedPath === undefined) return;
       return this.#logError(
         `${replacedPath} was replaced outside this container, which still sees the old file: ` +
@@ -86,7 +86,7 @@ export class UsersWatcher {
       if (access.users === undefined) return;
       throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);
     }
-    this.#path = users.path;
+    this.#usersPath = users.path;
     if (JSON.stringify(users.entries) === JSON.stringify(access.users?.entries)) return;
     access.users = new Users(users.entries);
     const names = users.entries.map(({ name }) => name).join(', ');

@@ -110,7 +110,7 @@ export function openWorkerChannel(events: {
 }
 
 /** Reports to the main process why this worker cannot start. Resolves once the message has been sent. */
-export function reportFailure(reason: string): Promise<void> {
+export function reportStartFailure(reason: string): Promise<void> {
   return new Promise((resolve) => {
     if (process.send === undefined || !process.connected) return resolve();
     process.send({ kind: failedKind, reason }, undefined, undefined, () => resolve());

@@ -17,7 +17,7 @@ export const namingMutations: readonly Mutation[] = [
     name: 'named-node-survives-a-broken-link',
     guarantee: 'all nodes name the same node while one of them cannot reach it',
     file: 'src/replica/advertised-node/choose-master.ts',
-    find: 'if (isConfirmed(unchanged, peerChoices) ||',
+    find: 'if (isMasterSeenHealthy(unchanged, peerChoices) ||',
     replace: 'if (unchanged.seesMaster ||',
     tests,
   },

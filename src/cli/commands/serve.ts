@@ -56,7 +56,7 @@ import {
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
 import { describeError } from '../../program/system-error.ts';
 import { printLine } from '../../program/terminal.ts';
-import { openWorkerChannel, reportFailure } from '../../server/worker-channel.ts';
+import { openWorkerChannel, reportStartFailure } from '../../server/worker-channel.ts';
 import { checkWorkerFolders } from '../../server/worker-folders.ts';
 
 /**
@@ -161,7 +161,7 @@ async function serve(options: ServeOptions): Promise<void> {
   try {
     await runServer(options);
   } catch (error) {
-    if (options.worker !== undefined) await reportFailure(describeError(error));
+    if (options.worker !== undefined) await reportStartFailure(describeError(error));
     throw error;
   }
 }
@@ -218,7 +218,7 @@ async function serveAsWorker(settings: ServeSettings, context: ProcessContext): 
     const { FormerMemberError } = await import('../../replica/node-process.ts');
     if (!(error instanceof FormerMemberError)) throw error;
     context.observer.log('error', 'node.refused', error.message);
-    await reportFailure(error.message);
+    await reportStartFailure(error.message);
     process.exit(exitCodes.workerRemoved);
   }
   process.exit(exitCodes.ok);

@@ -337,10 +337,14 @@ describe('a node that does not belong here is refused, and both ends report why'
     const far = hello('n3' as NodeId, { fingerprint: 9 });
     const knowing = { isMember: () => true, dialledId: n1, remoteFingerprint: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
-    const ends = (terms: UnknownPeerInfo): readonly [End, End] =>
+    const ends = (currentEpoch: UnknownPeerInfo): readonly [End, End] =>
       runHandshake(
         context(far, knowing),
-        context(hello(n1), { dialledId: undefined, isMember: () => false, classifyUnknownPeer: () => terms }),
+        context(hello(n1), {
+          dialledId: undefined,
+          isMember: () => false,
+          classifyUnknownPeer: () => currentEpoch,
+        }),
       );
     const [{ outcome: refused }] = ends({ since: 12 });
     assert.equal(refused?.kind === 'refused-by-peer' && refused.refusal.recordVersion, 12);

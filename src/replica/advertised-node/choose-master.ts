@@ -41,7 +41,8 @@ export function chooseMaster(
   );
   const seesMaster = master !== undefined && healthyNodes.includes(master);
   const unchanged = { term, master, seesMaster, ...(isForced === true && { isForced }) };
-  if (isConfirmed(unchanged, peerChoices) || !hasQuorum || healthyNodes[0] === undefined) return unchanged;
+  if (isMasterSeenHealthy(unchanged, peerChoices) || !hasQuorum || healthyNodes[0] === undefined)
+    return unchanged;
   return { term: Math.max(term + 1, termMin), master: healthyNodes[0], seesMaster: true };
 }
 
@@ -68,7 +69,7 @@ export function chooseFirstHealthy({ members, hasQuorum }: ClusterView): MasterC
 }
 
 /** Whether this node or one of its peers sees that the chosen node is healthy. */
-export function isConfirmed(choice: MasterChoice, peerChoices: readonly MasterChoice[]): boolean {
+export function isMasterSeenHealthy(choice: MasterChoice, peerChoices: readonly MasterChoice[]): boolean {
   return (
     choice.seesMaster || peerChoices.some(({ master, seesMaster }) => seesMaster && master === choice.master)
   );

@@ -22,7 +22,7 @@ import {
   chooseMaster,
   chooseSuccessor,
   listHealthyNodes,
-  isConfirmed,
+  isMasterSeenHealthy,
   noChoice,
   reachesQuorum,
   type MasterChoice,
@@ -86,7 +86,7 @@ const homeUnreachableReason = 'this node cannot reach the home region, although 
 export class MasterTracker implements MasterApi {
   readonly #dependencies: () => MasterTrackerDependencies;
   readonly #listeners: MasterListener[] = [];
-  #localState: MasterView = { ...noChoice, isEligible: false, isQueried: false };
+  #localView: MasterView = { ...noChoice, isEligible: false, isQueried: false };
   #wasQueried = false;
   #view: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
     members: [],
@@ -132,7 +132,7 @@ export class MasterTracker implements MasterApi {
   }
 
   get term(): number {
-    return this.#localState.term;
+    return this.#localView.term;
   }
 
   get healthyNodes(): readonly NodeId[] {
@@ -147,13 +147,13 @@ export class MasterTracker implements MasterApi {
   failOver(): FailoverOutcome {
     if (!this.#canGossip) return 'level-too-low';
     this.getMaster();
-    const { term, isForced } = this.#localState;
+    const { term, isForced } = this.#localView;
     if (
       isForced === true &&
-      this.#view.peerChoices.some((peerState) => peerState.isEligible && peerState.term < term)
+      this.#view.peerChoices.some((peerView) => peerView.isEligible && peerView.term < term)
     )
       return 'in-progress';
-    const choice = chooseSuccessor(this.#localState, this.#view);
+    const choice = chooseSuccessor(this.#localView, this.#view);
     if (choice === undefined) return 'no-successor';
     this.recompute(choice);
     return 'started';
@@ -171,7 +171,7 @@ export class MasterTracker implements MasterApi {
 
   /** The naming state that this node reports to its peers in heartbeats. */
   report(): Pick<NodeStatus, 'masterView'> {
-    return this.#canGossip ? { masterView: this.#localState } : {};
+    return this.#canGossip ? { masterView: this.#localView } : {};
   }
 
   /** Called every `heartbeatMs`. */
@@ -179,7 +179,7 @@ export class MasterTracker implements MasterApi {
     const nowMs = this.#dependencies().services.clock.monotonicNow();
     this.#checkHomeLinks(nowMs);
     this.recompute();
-    const { isEligible, isQueried } = this.#localState;
+    const { isEligible, isQueried } = this.#localView;
     const shouldShed = !isEligible && isQueried && nowMs <= this.#shedClientsUntilMs;
     // A client that is disconnected too early may ask a peer that still advertises this node.
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
@@ -188,7 +188,7 @@ export class MasterTracker implements MasterApi {
   }
 
   /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */
-  recompute(initialChoice: MasterChoice = this.#localState): void {
+  recompute(initialChoice: MasterChoice = this.#localView): void {
     if (this.#stage === 'stopped') return;
     const { services, epoch } = this.#dependencies();
     const { id: self, members, timing } = epoch.config;
@@ -214,26 +214,26 @@ export class MasterTracker implements MasterApi {
         isEligible: id === self ? isEligible : liveViews.has(id) && isPeerEligible(liveViews.get(id)),
       })),
     });
-    const previousState = this.#localState;
+    const previousView = this.#localView;
     const choice = this.#canGossip ? chooseMaster(initialChoice, view) : chooseFirstHealthy(view);
     const isQueried =
-      this.#wasQueried || previousState.isQueried || peerChoices.some((peerState) => peerState.isQueried);
-    this.#localState = {
+      this.#wasQueried || previousView.isQueried || peerChoices.some((peerView) => peerView.isQueried);
+    this.#localView = {
       ...choice,
       isEligible,
       isQueried,
       ...(this.#reachesHome && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
     };
-    if (choice.master !== previousState.master && previousState.master === this.#localNode)
+    if (choice.master !== previousView.master && previousView.master === this.#localNode)
       this.#wasDeposed = choice.isForced === true;
-    if (previousState.isEligible && !canServe) {
+    if (previousView.isEligible && !canServe) {
       this.#shedClientsUntilMs = nowMs + replicaLimits.shedClientsFactor * timing.peerDownAfterMs;
     }
-    if (isQueried && announcedFields.some((field) => previousState[field] !== this.#localState[field]))
+    if (isQueried && announcedFields.some((field) => previousView[field] !== this.#localView[field]))
       this.#announceSoon();
-    this.#setMaster(isConfirmed(choice, peerChoices) ? choice.master : undefined);
-    this.#setHealthy(listHealthyNodes(view.members));
+    this.#setMaster(isMasterSeenHealthy(choice, peerChoices) ? choice.master : undefined);
+    this.#setHealthyNodes(listHealthyNodes(view.members));
     this.#onRecomputed?.();
   }
 
@@ -246,7 +246,7 @@ export class MasterTracker implements MasterApi {
     const isDone = (): boolean => this.#master === undefined || !this.#isAdvertised();
     this.#stage = 'handing-over';
     this.recompute();
-    if (!this.#localState.isQueried || isDone()) return;
+    if (!this.#localView.isQueried || isDone()) return;
     await new Promise<void>((resolve) => {
       const cancel = services.clock.startTimer(replicaLimits.successorWaitMsMax, resolve);
       this.#onRecomputed = () => {
@@ -331,7 +331,7 @@ export class MasterTracker implements MasterApi {
     for (const listener of this.#listeners) listener.onMasterChange(master);
   }
 
-  #setHealthy(healthyNodes: readonly NodeId[]): void {
+  #setHealthyNodes(healthyNodes: readonly NodeId[]): void {
     if (healthyNodes.join() === this.#healthyNodes.join()) return;
     this.#healthyNodes = healthyNodes;
     for (const listener of this.#listeners) listener.onHealthChange?.();

@@ -32,7 +32,7 @@ import type { WaitingClient } from '../requests/admission/admission-gate.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 
 /** A declined request has changed nothing. */
-export type WorkerAnswer =
+export type WorkerReply =
   | Exclude<ForwardOutcome, { readonly kind: 'refused' }>
   | { readonly kind: 'declined' };
 
@@ -47,9 +47,9 @@ export interface WorkersApi {
   /** The worker that should run an update of this stored key; undefined if this worker should. */
   workerFor(key: Uint8Array): NodeId | undefined;
   /** Runs a request on `worker`, at most once. Never rejects. */
-  send(worker: NodeId, request: WorkerRequest): Promise<WorkerAnswer>;
+  send(worker: NodeId, request: WorkerRequest): Promise<WorkerReply>;
   /** Registers the handler for the requests that other workers forward to `service`. */
-  serve(service: string, carryOut: ForwardService): void;
+  serve(service: string, handler: ForwardService): void;
 }
 
 interface WorkerRequestsOptions {
@@ -61,9 +61,12 @@ interface WorkerRequestsOptions {
   readonly observer: Observer;
   readonly health: PeerHealth;
   readonly suspicion: Pick<PeerSuspicion, 'isSuspect'>;
-  readonly terms: () => { readonly config: NodeConfig; readonly placement: { readonly level: number } };
+  readonly currentEpoch: () => {
+    readonly config: NodeConfig;
+    readonly placement: { readonly level: number };
+  };
   readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
-  readonly standstill: () => Pick<StallDetector, 'waitForPendingEofs' | 'isAbandoned'>;
+  readonly stallDetector: () => Pick<StallDetector, 'waitForPendingEofs' | 'isAbandoned'>;
 }
 
 /**
@@ -75,16 +78,20 @@ const transitMsMax = 250;
 const drainMsMax = 2_000;
 
 const declined = { kind: 'declined' } as const;
-const refusal = { kind: 'refused', code: 'NOT_READY', message: 'the worker declined the request' } as const;
+const declinedRefusal = {
+  kind: 'refused',
+  code: 'NOT_READY',
+  message: 'the worker declined the request',
+} as const;
 
 export class WorkerRequests implements WorkersApi {
   readonly #options: WorkerRequestsOptions;
   readonly #calls: RemoteCalls;
   readonly #requests: ForwardedRequests;
   /** The other workers of this node, as of one configuration. */
-  #known: { readonly config: NodeConfig; readonly workers: ReadonlySet<NodeId> } | undefined;
+  #workersCache: { readonly config: NodeConfig; readonly workers: ReadonlySet<NodeId> } | undefined;
   /** The number of requests from other workers that have no reply yet. */
-  #serving = 0;
+  #servingCount = 0;
   #isStopping = false;
   #onIdle: (() => void) | undefined;
 
@@ -103,7 +110,7 @@ export class WorkerRequests implements WorkersApi {
   }
 
   workerFor(key: Uint8Array): NodeId | undefined {
-    const { config, placement } = this.#options.terms();
+    const { config, placement } = this.#options.currentEpoch();
     if (placement.level < featureLevels.workerForwarding) return undefined;
     const replicas = this.#options.replicasOf(key);
     if (replicas.includes(config.id)) return undefined;
@@ -111,12 +118,12 @@ export class WorkerRequests implements WorkersApi {
     return replicas.find((replica) => workers.has(replica) && this.#isHealthy(replica));
   }
 
-  async send(worker: NodeId, request: WorkerRequest): Promise<WorkerAnswer> {
-    const { observer, standstill } = this.#options;
+  async send(worker: NodeId, request: WorkerRequest): Promise<WorkerReply> {
+    const { observer, stallDetector } = this.#options;
     // After a stall, the request may come from a client that has long given up. The local path refuses such a request.
-    const reading = standstill().waitForPendingEofs();
-    if (reading !== undefined) await reading;
-    const answer = standstill().isAbandoned(request.client)
+    const pendingEofs = stallDetector().waitForPendingEofs();
+    if (pendingEofs !== undefined) await pendingEofs;
+    const answer = stallDetector().isAbandoned(request.client)
       ? 'not sent'
       : await this.#requests.sendTo(worker, request);
     if (answer === 'not sent' || answer.kind === 'refused') {
@@ -127,36 +134,45 @@ export class WorkerRequests implements WorkersApi {
     return answer;
   }
 
-  serve(service: string, carryOut: ForwardService): void {
-    this.#requests.serve(service, carryOut);
+  serve(service: string, handler: ForwardService): void {
+    this.#requests.serve(service, handler);
   }
 
   /** Serves a request that has been in transit for `ageMs`. `send` returns false if the transport has dropped the reply. */
-  answer(
+  handle(
     from: PeerIdentity,
     request: ForwardRequest | ForwardCancel,
     ageMs: number,
     send: (reply: Reply) => boolean,
   ): void {
-    const isCurrent = this.#options.terms().placement.level >= featureLevels.workerForwarding;
-    const isWelcome = isCurrent && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
-    const replying = this.#requests.handleRequest(from, request, isWelcome ? undefined : refusal);
-    if (replying !== undefined) void this.#reply(from, replying, send);
+    const isSupported = this.#options.currentEpoch().placement.level >= featureLevels.workerForwarding;
+    const isAccepted =
+      isSupported && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
+    const pendingReply = this.#requests.handleRequest(
+      from,
+      request,
+      isAccepted ? undefined : declinedRefusal,
+    );
+    if (pendingReply !== undefined) void this.#reply(from, pendingReply, send);
   }
 
   /** The request is never resent, so a reply that finds the send queue full is retried. */
-  async #reply(to: PeerIdentity, replying: Promise<Reply>, send: (reply: Reply) => boolean): Promise<void> {
-    this.#serving++;
-    const reply = await replying;
-    for (let tries = 1; !send(reply.kind === 'refused' ? declined : reply); tries++) {
-      if (tries === regionLimits.forwardReplyAttemptsMax || !this.#isUp(to.id)) break;
+  async #reply(
+    to: PeerIdentity,
+    pendingReply: Promise<Reply>,
+    send: (reply: Reply) => boolean,
+  ): Promise<void> {
+    this.#servingCount++;
+    const reply = await pendingReply;
+    for (let attempt = 1; !send(reply.kind === 'refused' ? declined : reply); attempt++) {
+      if (attempt === regionLimits.forwardReplyAttemptsMax || !this.#isUp(to.id)) break;
       await sleep(this.#options.clock, regionLimits.forwardReplyRetryMs);
     }
-    if (--this.#serving === 0) this.#onIdle?.();
+    if (--this.#servingCount === 0) this.#onIdle?.();
   }
 
   onReply(from: PeerIdentity, header: MessageHeader, reply: Reply): void {
-    this.#calls.onReply(from, header, reply.kind === 'declined' ? refusal : reply);
+    this.#calls.onReply(from, header, reply.kind === 'declined' ? declinedRefusal : reply);
   }
 
   onDisconnected(peer: PeerIncarnation): void {
@@ -175,7 +191,7 @@ export class WorkerRequests implements WorkersApi {
   /** Declines further requests, and lets the running ones finish, so that stopping a worker leaves no outcome unknown. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    if (this.#serving > 0) {
+    if (this.#servingCount > 0) {
       await new Promise<void>((resolve) => {
         const cancel = this.#options.clock.startTimer(drainMsMax, resolve);
         this.#onIdle = () => resolve(cancel());
@@ -185,15 +201,15 @@ export class WorkerRequests implements WorkersApi {
   }
 
   get #workers(): ReadonlySet<NodeId> {
-    const { config } = this.#options.terms();
-    if (this.#known?.config !== config) {
-      const own = config.members.find(({ id }) => id === config.id)?.node;
+    const { config } = this.#options.currentEpoch();
+    if (this.#workersCache?.config !== config) {
+      const ownNode = config.members.find(({ id }) => id === config.id)?.node;
       const others = config.members.filter(
-        ({ id, node }) => node !== undefined && node === own && id !== config.id,
+        ({ id, node }) => node !== undefined && node === ownNode && id !== config.id,
       );
-      this.#known = { config, workers: new Set(others.map(({ id }) => id)) };
+      this.#workersCache = { config, workers: new Set(others.map(({ id }) => id)) };
     }
-    return this.#known.workers;
+    return this.#workersCache.workers;
   }
 
   #isUp(worker: NodeId): boolean {
@@ -204,7 +220,7 @@ export class WorkerRequests implements WorkersApi {
   #isHealthy(worker: NodeId): boolean {
     const { health, suspicion } = this.#options;
     if (!this.#isUp(worker) || suspicion.isSuspect(worker)) return false;
-    const condition = health.statusOf(worker);
-    return condition !== undefined && condition.isWritable && condition.hasSlowDisk !== true;
+    const status = health.statusOf(worker);
+    return status !== undefined && status.isWritable && status.hasSlowDisk !== true;
   }
 }

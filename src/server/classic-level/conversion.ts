@@ -65,7 +65,7 @@ class Conversion {
   async run(): Promise<boolean> {
     const { disk, observer, random, clock, partitions } = this.#options;
     observer.log('info', 'conversion.started', 'converting the classic-level data to the log');
-    const { floors, lossReason } = await this.#readSettings();
+    const { floors, lossReason } = await this.#readMetadata();
     await this.#mergeFloors(floors);
     // Skip per-write fsyncs, since everything is fsynced at the end. Lift the size limits, since the old store already accepted this data.
     const store = await openLogStore({
@@ -109,7 +109,7 @@ class Conversion {
   }
 
   /** Reads the floors, and the reason why the database may be missing data. These rows sort before all others. */
-  async #readSettings(): Promise<{
+  async #readMetadata(): Promise<{
     readonly floors: TombstoneFloors;
     readonly lossReason: false | LossReason;
   }> {

@@ -35,22 +35,22 @@ export async function* readRows(
     }
     await file.close();
   }
-  const sources = [new EntrySource(singleBlock(logEntries.sort(compareEntries)))];
-  await sources[0]?.advance();
+  const sources = [new EntryCursor(singleBlock(logEntries.sort(compareEntries)))];
+  await sources[0]?.nextBlock();
   let lastKey: Uint8Array | undefined;
   try {
     for (;;) {
       const smallestSource = sources.reduce(
-        (best: EntrySource | undefined, candidate) => (best && !candidate.isBefore(best) ? best : candidate),
+        (best: EntryCursor | undefined, candidate) => (best && !candidate.isBefore(best) ? best : candidate),
         undefined,
       );
       const [table] = tables;
       const entry = smallestSource?.entry;
       if (table !== undefined && (entry === undefined || compareBytes(table.smallestKey, entry.key) <= 0)) {
         tables.shift();
-        const source = new EntrySource(readTableFile(disk, table.path, onCorruption));
+        const source = new EntryCursor(readTableFile(disk, table.path, onCorruption));
         sources.push(source);
-        await source.advance();
+        await source.nextBlock();
         continue;
       }
       if (smallestSource === undefined || entry === undefined) return;
@@ -58,7 +58,7 @@ export async function* readRows(
         lastKey = entry.key;
         if (entry.value !== undefined) yield { key: entry.key, value: entry.value };
       }
-      if (!smallestSource.advanceInBlock()) await smallestSource.advance();
+      if (!smallestSource.advanceInBlock()) await smallestSource.nextBlock();
       if (smallestSource.entry === undefined) sources.splice(sources.indexOf(smallestSource), 1);
     }
   } finally {
@@ -67,7 +67,7 @@ export async function* readRows(
 }
 
 /** A cursor over the sorted entries of the log or of one table. */
-class EntrySource {
+class EntryCursor {
   readonly #blocks: AsyncGenerator<readonly LevelEntry[]>;
   #block: readonly LevelEntry[] = [];
   #index = 0;
@@ -81,7 +81,7 @@ class EntrySource {
     return this.#block[this.#index];
   }
 
-  isBefore(other: EntrySource): boolean {
+  isBefore(other: EntryCursor): boolean {
     if (this.entry === undefined || other.entry === undefined) return other.entry === undefined;
     return compareEntries(this.entry, other.entry) < 0;
   }
@@ -92,7 +92,7 @@ class EntrySource {
   }
 
   /** Moves to the first entry of the next block that is not empty. */
-  async advance(): Promise<void> {
+  async nextBlock(): Promise<void> {
     this.#index = 0;
     do {
       const next: IteratorResult<readonly LevelEntry[], unknown> = await this.#blocks.next();
@@ -137,9 +137,9 @@ function decodeBatch(record: Uint8Array): LevelEntry[] {
   let sequence = cursor.uintLE(8);
   const entries: LevelEntry[] = [];
   for (let remaining = cursor.uintLE(4); remaining > 0; remaining--) {
-    const isValue = cursor.uintLE(1) === 1;
+    const isPut = cursor.uintLE(1) === 1;
     const key = cursor.lengthPrefixed();
-    entries.push({ key, sequence: sequence++, value: isValue ? cursor.lengthPrefixed() : undefined });
+    entries.push({ key, sequence: sequence++, value: isPut ? cursor.lengthPrefixed() : undefined });
   }
   return entries;
 }

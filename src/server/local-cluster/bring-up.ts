@@ -53,15 +53,15 @@ export async function bringUp(
   if (portProblems.length > 0) throw new CommandFailure(`${portProblems.join('\n')}\nNothing was started.`);
 
   // Open all logs before any process starts, so that an unwritable log does not leave the cluster partly started.
-  const logStarts = new Map<ClusterNode, number>();
+  const logOffsets = new Map<ClusterNode, number>();
   for (const node of toStart) {
     await seedClusterRecord(cluster, node);
-    logStarts.set(node, await prepareLog(dataDirectoryOf(cluster, node)));
+    logOffsets.set(node, await prepareLog(dataDirectoryOf(cluster, node)));
   }
-  const started = toStart.map((node) => launchNode(cluster, node, logStarts.get(node) ?? 0));
+  const started = toStart.map((node) => launchNode(cluster, node, logOffsets.get(node) ?? 0));
   const outcomes = await Promise.all([
     ...started.map((launch) => launch.waitUntilResponding(waitMs)),
-    ...alreadyRunning.map((node) => waitForRunning(cluster, node, waitMs)),
+    ...alreadyRunning.map((node) => waitForResponse(cluster, node, waitMs)),
   ]);
   const failures = outcomes.flatMap((outcome) => (outcome.ok ? [] : [outcome.message]));
   if (failures.length > 0) throw new CommandFailure(failures.join('\n'));
@@ -106,7 +106,7 @@ async function checkDataOwners(cluster: LocalCluster, nodes: readonly ClusterNod
  */
 export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: number): Promise<void> {
   let notReadyReasons = new Map<ClusterNode, string>();
-  const ready = await waitUntil(
+  const isReady = await waitUntil(
     async () => {
       const results = await Promise.all(
         nodes.map(async (node) => ({ node, result: await checkReadiness(node.address) })),
@@ -120,7 +120,7 @@ export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: numb
     },
     { timeoutMs: waitMs },
   );
-  if (ready) return;
+  if (isReady) return;
   const lines = [...notReadyReasons].map(([node, message]) => `${formatNode(node)} is not ready: ${message}`);
   throw new CommandFailure(`${lines.join('\n')}\nGave up waiting after ${Math.round(waitMs / 1000)} s.`);
 }
@@ -182,7 +182,7 @@ async function describeUnseenPeers(
   return `${formatNode(node)} does not see ${unseenIds.join(', ')} yet`;
 }
 
-async function waitForRunning(
+async function waitForResponse(
   cluster: LocalCluster,
   node: ClusterNode,
   waitMs: number,

@@ -63,23 +63,23 @@ async function areAllResponding(cluster: LocalCluster, node: ClusterNode): Promi
   return results.every(({ kind }) => kind !== 'no-reply');
 }
 
-/** Spawns the process of a stopped node. `logStart` is the log offset at which its output begins, as returned by `prepareLog`. */
-export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: number): LaunchedNode {
+/** Spawns the process of a stopped node. `logOffset` is the log offset at which its output begins, as returned by `prepareLog`. */
+export function launchNode(cluster: LocalCluster, node: ClusterNode, logOffset: number): LaunchedNode {
   const dataDirectory = dataDirectoryOf(cluster, node);
   const child = spawnNode(cluster, node, dataDirectory);
   const logPath = logPathOf(dataDirectory);
 
-  async function failure(outcome: string): Promise<LaunchOutcome> {
+  async function toFailure(problem: string): Promise<LaunchOutcome> {
     const lines = await readLastLines(logPath, {
       count: failureLogLines,
-      startOffset: logStart,
+      startOffset: logOffset,
       endOffset: await fileSize(logPath),
     });
     const output = lines.length === 0 ? ['(no output)'] : lines;
     return {
       ok: false,
       message: [
-        `${formatNode(node)} ${outcome}. Last lines of ${logPath}:`,
+        `${formatNode(node)} ${problem}. Last lines of ${logPath}:`,
         ...output.map((line) => `  ${line}`),
       ].join('\n'),
     };
@@ -102,9 +102,9 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
         { timeoutMs },
       );
       if (isResponding) return { ok: true };
-      if (hasExited(child)) return failure(`did not start (${describeExit(child)})`);
+      if (hasExited(child)) return toFailure(`did not start (${describeExit(child)})`);
       const seconds = Math.round(timeoutMs / 1000);
-      return failure(`has not answered within ${seconds} s and is still starting (pid ${child.pid ?? 0})`);
+      return toFailure(`has not answered within ${seconds} s and is still starting (pid ${child.pid ?? 0})`);
     },
   };
 }

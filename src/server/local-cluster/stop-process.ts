@@ -25,13 +25,13 @@ export async function stopNode(
 ): Promise<StopOutcome> {
   const [first] = processes;
   if (first === undefined) return 'not-running';
-  signal(first.pid, 'SIGTERM');
+  sendSignal(first.pid, 'SIGTERM');
   if (await waitForExit(processes, timeoutMs)) return 'stopped';
   return kill(processes);
 }
 
 async function kill(processes: readonly RunningProcess[]): Promise<StopOutcome> {
-  for (const { pid } of processes) signal(pid, 'SIGKILL');
+  for (const { pid } of processes) sendSignal(pid, 'SIGKILL');
   return (await waitForExit(processes, killWaitMs)) ? 'killed' : 'still-running';
 }
 
@@ -45,7 +45,7 @@ function waitForExit(processes: readonly RunningProcess[], timeoutMs: number): P
   );
 }
 
-function signal(pid: number, name: 'SIGTERM' | 'SIGKILL'): void {
+function sendSignal(pid: number, name: 'SIGTERM' | 'SIGKILL'): void {
   try {
     process.kill(pid, name);
   } catch (error) {

@@ -5,7 +5,7 @@ import { StallDetector } from './stall-detector.ts';
 
 interface Harness {
   readonly clock: ManualClock;
-  readonly standstill: StallDetector;
+  readonly stallDetector: StallDetector;
   /** Handles a write like the coordinator, and adds its outcome to `outcomes`. */
   readonly write: (name: string, client: { isDisconnected: boolean }) => Promise<void>;
   readonly outcomes: string[];
@@ -14,12 +14,12 @@ interface Harness {
 
 function createHarness(): Harness {
   const clock = new ManualClock();
-  const standstill = new StallDetector({ clock, observer: { count: () => undefined } });
+  const stallDetector = new StallDetector({ clock, observer: { count: () => undefined } });
   const outcomes: string[] = [];
   const write = async (name: string, client: { isDisconnected: boolean }): Promise<void> => {
-    const endsRead = standstill.waitForPendingEofs();
+    const endsRead = stallDetector.waitForPendingEofs();
     if (endsRead !== undefined) await endsRead;
-    outcomes.push(standstill.isAbandoned(client) ? `${name} is left behind` : name);
+    outcomes.push(stallDetector.isAbandoned(client) ? `${name} is left behind` : name);
   };
   const pass = async (ms: number): Promise<void> => {
     for (let step = 0; step < 20; step++) {
@@ -27,7 +27,7 @@ function createHarness(): Harness {
       for (let turn = 0; turn < 5; turn++) await Promise.resolve();
     }
   };
-  return { clock, standstill, write, outcomes, pass };
+  return { clock, stallDetector, write, outcomes, pass };
 }
 
 const patient = { isDisconnected: false };
@@ -65,17 +65,17 @@ test('a connection that is accepted some time after a stall is read up to its EO
 });
 
 test('a request that was sent after the last stall runs although its client has disconnected', async () => {
-  const { clock, standstill, pass } = createHarness();
+  const { clock, stallDetector, pass } = createHarness();
   const told: number[] = [];
-  standstill.subscribe((stalls) => told.push(stalls));
+  stallDetector.subscribe((stalls) => told.push(stalls));
   clock.stall(300);
   await pass(200);
   assert.deepEqual(told, [0, 1]);
-  assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 0 }), true);
-  assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), false);
+  assert.equal(stallDetector.isAbandoned({ isDisconnected: true, stallCountAtSend: 0 }), true);
+  assert.equal(stallDetector.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), false);
   clock.stall(300);
   await pass(200);
-  assert.equal(standstill.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), true);
+  assert.equal(stallDetector.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), true);
 });
 
 test('a suspend of the machine is detected by the wall clock', async () => {
@@ -88,7 +88,7 @@ test('a suspend of the machine is detected by the wall clock', async () => {
 });
 
 test('a second stall restarts the wait, and no timer runs after a stop', async () => {
-  const { clock, standstill, write, outcomes, pass } = createHarness();
+  const { clock, stallDetector, write, outcomes, pass } = createHarness();
   clock.stall(1_000);
   const impatient = { isDisconnected: false };
   void write('impatient', impatient);
@@ -98,6 +98,6 @@ test('a second stall restarts the wait, and no timer runs after a stop', async (
   assert.deepEqual(outcomes, []);
   await pass(100);
   assert.deepEqual(outcomes, ['impatient is left behind']);
-  standstill.stop();
+  stallDetector.stop();
   assert.equal(clock.timers, 0);
 });
