@@ -10,7 +10,7 @@ import { errorMessageOf } from '../core/errors.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
 import { murmurHash, partitionOf } from '../core/ring/token.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
-import { InteractiveRun, type NextTick } from '../sim/kernel/interactive-run.ts';
+import { InteractiveRun, type NextMacrotask } from '../sim/kernel/interactive-run.ts';
 import { TraceLog } from '../sim/kernel/trace-log.ts';
 import type { SimNode } from '../sim/sim-node.ts';
 import { regionLatencyMs, StoryCluster } from '../sim/stories/story-cluster.ts';
@@ -35,7 +35,7 @@ interface TimestampedCopy {
 export class PlaygroundRun {
   readonly #run: InteractiveRun;
   readonly #cluster: StoryCluster;
-  #lines: TraceLine[] = [];
+  #traceLines: TraceLine[] = [];
   /** The keys that steps have used, most recent last. */
   readonly #keys = new Set<string>();
   /** The value of each version, keyed by timestamp and key; undefined for a tombstone. */
@@ -45,11 +45,11 @@ export class PlaygroundRun {
   /** The copies that each node had when it was last up. */
   readonly #copiesByNode = new Map<string, readonly TimestampedCopy[]>();
 
-  constructor(options: { readonly seed: number; readonly nextTick: NextTick }) {
+  constructor(options: { readonly seed: number; readonly nextTick: NextMacrotask }) {
     const traceLog = new TraceLog((line) => {
       const parsed = JSON.parse(line) as TraceLine;
       if (parsed.kind === 'disk') return;
-      this.#lines.push(parsed);
+      this.#traceLines.push(parsed);
       if (parsed.kind === 'store') this.#recordValue(parsed);
     });
     this.#run = new InteractiveRun({ ...options, traceLog });
@@ -61,7 +61,7 @@ export class PlaygroundRun {
     const args = splitArgs(command);
     const [name = '', ...ids] = args;
     const key = args[keyPositions.get(name) ?? -1];
-    this.#lines = [];
+    this.#traceLines = [];
     if (key !== undefined) {
       this.#keys.delete(key);
       this.#keys.add(key);
@@ -76,7 +76,7 @@ export class PlaygroundRun {
       problem = errorMessageOf(error);
     }
     // While the cluster starts, nodes exchange only handshakes, which are not shown.
-    const scenes = name === 'cluster' ? [] : buildScenes(this.#lines);
+    const scenes = name === 'cluster' ? [] : buildScenes(this.#traceLines);
     return { output, error: problem, scenes, ...this.#snapshot() };
   }
 
@@ -117,22 +117,22 @@ export class PlaygroundRun {
       nodes.flatMap(({ id }) => this.#copiesByNode.get(id) ?? []),
     );
     const allCopies = copies.flat();
-    let sinceMicros = Infinity;
+    let oldestMicros = Infinity;
     for (const key of this.#keys) {
-      const newestTimestamp = (nodeCopies: readonly TimestampedCopy[]): string =>
-        nodeCopies.reduce(
+      const newestTimestamp = (regionCopies: readonly TimestampedCopy[]): string =>
+        regionCopies.reduce(
           (newest, copy) => (copy.key === key && copy.timestamp > newest ? copy.timestamp : newest),
           '',
         );
       const newest = newestTimestamp(allCopies);
-      if (copies.some((nodeCopies) => newestTimestamp(nodeCopies) !== newest))
-        sinceMicros = Math.min(sinceMicros, this.#storedAtMicros.get(`${newest} ${key}`) ?? Infinity);
+      if (copies.some((regionCopies) => newestTimestamp(regionCopies) !== newest))
+        oldestMicros = Math.min(oldestMicros, this.#storedAtMicros.get(`${newest} ${key}`) ?? Infinity);
     }
-    return sinceMicros === Infinity ? 0 : (this.#run.world.scheduler.nowMicros - sinceMicros) / 1_000;
+    return oldestMicros === Infinity ? 0 : (this.#run.world.scheduler.nowMicros - oldestMicros) / 1_000;
   }
 
   #isLinkBroken(left: SimNode, right: SimNode): boolean {
-    const { network } = this.#cluster.primary;
+    const { network } = this.#cluster.firstCluster;
     return (network.getBlockMode(left.id, right.id) ?? network.getBlockMode(right.id, left.id)) !== undefined;
   }
 

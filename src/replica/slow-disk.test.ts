@@ -9,7 +9,7 @@ const slowDisk = { operationMicrosMax: 100, syncMicrosMin: 1_500_000, syncMicros
 
 test('clients of a node with a slow disk are answered as soon as the others have their writes', () =>
   withSimCluster({}, async ({ machine, node, world, timeMs }) => {
-    machine(3).latency = slowDisk;
+    machine(3).diskLatency = slowDisk;
     let late = 0;
     const answeredSoon = async (action: Promise<{ readonly kind: string }>, kind: string): Promise<void> => {
       const tookMs = await timeMs(async () => assert.equal((await action).kind, kind));

@@ -41,7 +41,7 @@ export async function readCopies(cluster: SimCluster, keys: readonly string[]): 
 }
 
 /** Reads each key from the given nodes, so that they detect any corrupt copies. The results are ignored. */
-export async function readKeys(nodes: readonly SimNode[], keys: readonly string[]): Promise<void> {
+export async function touchKeys(nodes: readonly SimNode[], keys: readonly string[]): Promise<void> {
   const reads = nodes.flatMap(({ api }) => keys.map((key) => api?.local.get(encoder.encode(key))));
   await Promise.allSettled(reads.map(async (read) => await read));
 }

@@ -35,7 +35,7 @@ const rollbackAgeMicrosMax = 6_000_000;
 /** A clock step fault makes a clock wrong by at least `clockStepMsMin` (an hour) and at most `clockStepMsMax`. */
 const clockStepMsMin = 3_600_000;
 export const clockStepMsMax = 3 * clockStepMsMin;
-const clockStepMicrosMax = 6_000_000;
+const wrongClockMicrosMax = 6_000_000;
 export const clockLagMsMax = 3_000;
 /** The time that members need to exchange clock readings over healthy links. */
 const clockExchangeMicros = 2_000_000;
@@ -49,10 +49,10 @@ export class FaultInjector {
   readonly #random: SimRandom;
   #stopped = false;
   #faultCount = 0;
-  #isRolling = false;
+  #inRollingRestart = false;
   /** The number of stepped clocks, including corrected clocks that other nodes may still believe to be wrong. */
   #wrongClockCount = 0;
-  #hasLagged = false;
+  #hasLaggedClock = false;
   readonly #cancelReadErrors = new Map<NodeId, () => void>();
 
   /** `randomLabel` is the label of the random number stream. Give a second cluster a different label, so that it gets different faults. */
@@ -93,7 +93,7 @@ export class FaultInjector {
       fullDisks: () => void this.#fillDisk(),
       gracefulRestarts: () => this.#stopNode(this.#pickNode()),
       rollingRestarts: () => void this.#rollingRestart(),
-      clockJumps: () => this.#setClock(this.#pickNode()),
+      clockJumps: () => this.#resetClock(this.#pickNode()),
       clockSteps: () => void this.#stepClock(),
       clockStepsOfAll: () => void this.#stepAllClocks(),
       clockLags: () => this.#lagClock(),
@@ -101,7 +101,7 @@ export class FaultInjector {
       storeErrors: undefined,
       bitRot: () => this.#flipBit(),
       oldDisks: () => void this.#rollBackDisk(),
-      emptyDisks: () => this.#emptyDisk(),
+      emptyDisks: () => this.#wipeDisk(),
       lyingSyncs: undefined,
     };
     const { faults } = this.#plan;
@@ -139,10 +139,10 @@ export class FaultInjector {
     network.conditions = healthyLink;
     for (const node of nodes) {
       node.disarmCrash();
-      node.latency = typicalDisk;
+      node.diskLatency = typicalDisk;
       node.disk.clearFaults();
       node.disk.ignoredSyncFolder = undefined;
-      if (clockSteps || clockStepsOfAll || clockLags) this.#setClock(node);
+      if (clockSteps || clockStepsOfAll || clockLags) this.#resetClock(node);
       if (this.#plan.faults.fullDisks) node.disk.capacityBytes = Number.POSITIVE_INFINITY;
       if (node.scope?.isPaused === true) node.scope.resume();
       this.#cluster.start(node);
@@ -213,7 +213,7 @@ export class FaultInjector {
     return nodes.slice(first, first + workers);
   }
 
-  #emptyDisk(): void {
+  #wipeDisk(): void {
     for (const node of this.#workersOnSameMachine(this.#random.pick(this.#unreliableNodes())))
       node.replaceDisk();
   }
@@ -227,8 +227,8 @@ export class FaultInjector {
 
   /** Performs a rolling restart: waits for each node to come back up before stopping the next. */
   async #rollingRestart(): Promise<void> {
-    if (this.#isRolling) return;
-    this.#isRolling = true;
+    if (this.#inRollingRestart) return;
+    this.#inRollingRestart = true;
     this.#world.note('a rolling restart begins');
     for (const node of this.#cluster.nodes) {
       if (this.#stopped) break;
@@ -237,10 +237,10 @@ export class FaultInjector {
       this.#cluster.start(node);
       await this.#cluster.waitUntil(() => node.isServing, rollingTimeoutMicros);
     }
-    this.#isRolling = false;
+    this.#inRollingRestart = false;
   }
 
-  #setClock(node: SimNode): void {
+  #resetClock(node: SimNode): void {
     const { clockOffsetMsMax } = this.#plan;
     const offsetMs = this.#random.between(-clockOffsetMsMax, clockOffsetMsMax);
     this.#world.note(`the clock of ${node.id} is set to ${offsetMs} ms from true time`);
@@ -258,15 +258,15 @@ export class FaultInjector {
     const offsetMs = this.#random.below(2) === 0 ? deltaMs : -deltaMs;
     this.#world.note(`the clock of ${node.id} is stepped to ${offsetMs} ms from true time`);
     node.hardware.setOffset(offsetMs);
-    await this.#world.sleep(this.#random.skewed(0, clockStepMicrosMax));
-    if (!this.#stopped) this.#setClock(node);
+    await this.#world.sleep(this.#random.skewed(0, wrongClockMicrosMax));
+    if (!this.#stopped) this.#resetClock(node);
     await this.#world.sleep(clockExchangeMicros);
     this.#wrongClockCount -= 1;
   }
 
   #lagClock(): void {
-    if (this.#hasLagged) return;
-    this.#hasLagged = true;
+    if (this.#hasLaggedClock) return;
+    this.#hasLaggedClock = true;
     const { id, hardware } = this.#pickNode();
     const deltaMs = this.#random.between(1, clockLagMsMax);
     this.#world.note(`the clock of ${id} is set back by ${deltaMs} ms`);
@@ -278,8 +278,8 @@ export class FaultInjector {
     const deltaMs = this.#random.between(clockStepMsMin, clockStepMsMax);
     this.#world.note(`all clocks are stepped to ${deltaMs} ms from true time`);
     for (const { hardware } of nodes) hardware.setOffset(deltaMs);
-    await this.#world.sleep(this.#random.skewed(0, clockStepMicrosMax));
-    if (!this.#stopped) for (const node of nodes) this.#setClock(node);
+    await this.#world.sleep(this.#random.skewed(0, wrongClockMicrosMax));
+    if (!this.#stopped) for (const node of nodes) this.#resetClock(node);
   }
 
   async #partition(): Promise<void> {
@@ -427,8 +427,8 @@ export class FaultInjector {
 
   async #slowDisk(): Promise<void> {
     const node = this.#pickNode();
-    node.latency = slowDisk;
+    node.diskLatency = slowDisk;
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));
-    node.latency = this.#plan.disk;
+    node.diskLatency = this.#plan.disk;
   }
 }

@@ -27,7 +27,7 @@ export class Narrator {
   /** The ids of requests about the key. Replies do not name the key, so they are recognised by these ids. */
   readonly #requestIds = new Set<string>();
   #scheduler: Scheduler | undefined;
-  #lastSource = '';
+  #lastEventLabel = '';
   #repeats = 0;
 
   constructor(key: Uint8Array) {
@@ -55,11 +55,11 @@ export class Narrator {
 
   /** Adds a line from a node's log, and collapses repeated events. */
   logNodeEvent(node: NodeId, event: string, message: string): void {
-    const source = `${node} says ${event}`;
-    this.#repeats = source === this.#lastSource ? this.#repeats + 1 : 0;
-    this.#lastSource = source;
-    if (this.#repeats < repeatsMax) this.log(`${source}: ${message}`);
-    else if (this.#repeats === repeatsMax) this.log(`${source} (further repeats omitted)`);
+    const eventLabel = `${node} says ${event}`;
+    this.#repeats = eventLabel === this.#lastEventLabel ? this.#repeats + 1 : 0;
+    this.#lastEventLabel = eventLabel;
+    if (this.#repeats < repeatsMax) this.log(`${eventLabel}: ${message}`);
+    else if (this.#repeats === repeatsMax) this.log(`${eventLabel} (further repeats omitted)`);
   }
 
   logFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {

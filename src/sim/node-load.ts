@@ -39,7 +39,7 @@ export function measureLoad(
   return {
     ...node.load,
     timers: clock.timerCount,
-    openFiles: disk.openFiles,
+    openFiles: disk.openFileCount,
     waiting: scope.queueLength,
     hintBytes: store.hints().reduce((sum, { bytes }) => sum + bytes, 0),
     logBytes: queuedBytes,

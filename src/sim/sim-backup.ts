@@ -22,7 +22,7 @@ export async function takeBackup({
 }: ScenarioContext): Promise<readonly StoredRecord[] | undefined> {
   const random = world.random.fork('backup');
   const client = new SimClient({ world, history: new History(), random });
-  const copies = (await Promise.all(cluster.nodes.map((node) => copyNode(client, node)))).flatMap(
+  const copies = (await Promise.all(cluster.nodes.map((node) => backUpNode(client, node)))).flatMap(
     (copy) => copy ?? [],
   );
   if (cluster.nodes.length - copies.length >= plan.quorum.w) return undefined;
@@ -33,7 +33,7 @@ export async function takeBackup({
   const backup = await BackupRecords.open(copies, { partitions, checksum: crc32, clock, random });
   const records: StoredRecord[] = [];
   for (let partition = 0; partition < partitions; partition++) {
-    for await (const page of backup.readBatches(partition)) records.push(...page);
+    for await (const batch of backup.readBatches(partition)) records.push(...batch);
   }
   await backup[Symbol.asyncDispose]();
   scope.kill();
@@ -41,7 +41,7 @@ export async function takeBackup({
 }
 
 /** Makes a node copy its store, and moves the copy to a disk of its own. */
-async function copyNode(client: SimClient, node: SimNode): Promise<SimDisk | undefined> {
+async function backUpNode(client: SimClient, node: SimNode): Promise<SimDisk | undefined> {
   const { kind } = await client.call(node, (api) =>
     api.operator.backup(folder).then(
       () => ({ kind: 'copied' }),

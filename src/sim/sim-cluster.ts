@@ -80,7 +80,7 @@ export class SimCluster {
         ...(conditions === undefined ? {} : { conditions }),
       });
     this.placement = computeInitialPlacement(members, config);
-    this.nodes = this.#resolveMachines(members);
+    this.nodes = this.#ensureMachines(members);
     this.#updateNetworkMembers();
     const { beforeSend } = this.network;
     this.network.beforeSend = (from, frame) => {
@@ -108,7 +108,7 @@ export class SimCluster {
     const config = { ...this.#options.config, ...settings };
     this.#options = { ...this.#options, config };
     this.placement = computeInitialPlacement(members, config);
-    this.nodes = this.#resolveMachines(members);
+    this.nodes = this.#ensureMachines(members);
     this.#updateNetworkMembers();
   }
 
@@ -131,7 +131,7 @@ export class SimCluster {
     this.#updateNetworkMembers();
   }
 
-  #resolveMachines(members: readonly Member[]): SimNode[] {
+  #ensureMachines(members: readonly Member[]): SimNode[] {
     return members.map(({ id }) => {
       const existing = this.#machines.get(id);
       existing?.configure({ ...this.#options.config, id, members });

@@ -67,7 +67,7 @@ interface Incarnation {
   isStopping: boolean;
   store?: Store;
   process?: NodeProcess;
-  caches?: CacheTrimmer;
+  cacheTrimmer?: CacheTrimmer;
 }
 
 /** Where an aged node starts: a few messages, and 16 seconds, before its 32-bit counters and its 16-bit message ticks wrap. */
@@ -77,7 +77,7 @@ export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly hardware: SimClockHardware;
-  latency: DiskLatency = typicalDisk;
+  diskLatency: DiskLatency = typicalDisk;
   /** Every power loss of this machine, including those while the process was down. */
   readonly powerLosses: PowerLoss[] = [];
   readonly #world: World;
@@ -131,7 +131,7 @@ export class SimNode {
       nowMicros: () => world.scheduler.nowMicros,
       schedule: (operation, bytes, complete) => {
         const scope = this.#incarnation?.scope;
-        const delay = drawLatencyMicros(this.latency, diskRandom, operation, bytes);
+        const delay = drawLatencyMicros(this.diskLatency, diskRandom, operation, bytes);
         world.scheduler.after(delay, () => scope?.enter(complete));
       },
       observe: (operation, path, position, bytes) => {
@@ -155,8 +155,8 @@ export class SimNode {
   }
 
   /** The evictor that keeps the node's caches within their size limits; undefined if the cluster has no caches. */
-  get caches(): CacheTrimmer | undefined {
-    return this.#incarnation?.process?.node === undefined ? undefined : this.#incarnation.caches;
+  get cacheTrimmer(): CacheTrimmer | undefined {
+    return this.#incarnation?.process?.node === undefined ? undefined : this.#incarnation.cacheTrimmer;
   }
 
   /** The running process, if any. */
@@ -257,7 +257,7 @@ export class SimNode {
     const disk = this.disk.session();
     // Caches were introduced at the same compatibility level as transactions.
     const hasCaches = config.caches !== undefined && maxLevel >= featureLevels.transactions;
-    const caches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
+    const cacheTrimmer = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
       config,
       disk,
@@ -280,9 +280,9 @@ export class SimNode {
           observer,
           onFailed,
           otherRelease: release,
-          caches,
+          caches: cacheTrimmer,
         });
-        const store = await (caches?.open(storePromise) ?? storePromise);
+        const store = await (cacheTrimmer?.open(storePromise) ?? storePromise);
         const { narrator, traceLog } = this.#world;
         const isObserved = narrator !== undefined || traceLog !== undefined;
         incarnation.store = isObserved ? withNarration(this.id, store, { narrator, traceLog }) : store;
@@ -298,9 +298,9 @@ export class SimNode {
           maxLevel,
         }),
         startFrontends: async (node, closers) => {
-          if (caches !== undefined)
-            incarnation.caches = await release.serveCaches(
-              { node, caches, config, clock, observer },
+          if (cacheTrimmer !== undefined)
+            incarnation.cacheTrimmer = await release.serveCaches(
+              { node, caches: cacheTrimmer, config, clock, observer },
               closers,
             );
           incarnation.servingSinceMicros ??= this.#world.scheduler.nowMicros;

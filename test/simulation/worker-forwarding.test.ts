@@ -230,7 +230,7 @@ test('a suspected worker gets no updates', () =>
 
 test('a worker that is stopped finishes the updates that it has begun', () =>
   withPair('k', async ({ client, cluster, replica, count }) => {
-    replica.latency = { operationMicrosMax: 1, syncMicrosMin: 100_000, syncMicrosMax: 100_001 };
+    replica.diskLatency = { operationMicrosMax: 1, syncMicrosMin: 100_000, syncMicrosMax: 100_001 };
     const reply = client.call('INCR k');
     assert.ok(await cluster.waitUntil(() => count('workers.served') === 1, second));
     await replica.stop();

@@ -14,7 +14,7 @@ async function increment(
   const { world, cluster, workers, connect, count } = stage;
   cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin: 180, delayMicrosMax: 220 };
   for (const node of cluster.nodes)
-    node.latency = { operationMicrosMax: 1, syncMicrosMin: 900, syncMicrosMax: 1_100 };
+    node.diskLatency = { operationMicrosMax: 1, syncMicrosMin: 900, syncMicrosMax: 1_100 };
   const before = count('agreement.rounds');
   let sent = 0;
   const run = async (number: number): Promise<void> => {

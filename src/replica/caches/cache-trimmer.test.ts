@@ -43,7 +43,7 @@ test('a cache stays within its size by evicting its oldest keys, and keys outsid
       [0, 30, 30],
     );
     for (const number of [1, 2, 3]) {
-      const { caches, goneKeys } = stage.machine(number).caches?.status() ?? {};
+      const { caches, goneKeys } = stage.machine(number).cacheTrimmer?.status() ?? {};
       const used = caches?.[0]?.usedBytes ?? 0;
       assert.ok(used > 30_000 && used <= 50_000, `${number}: ${used}`);
       assert.ok((goneKeys ?? 0) >= 40);
@@ -65,7 +65,7 @@ test('a cache stays within its size after clocks were two hours ahead, and keeps
         await write(stage, `round ${round} `, 2);
         await world.sleep(second);
         assert.equal((await stage.node(2).get({ key: used })).kind, 'found', `${round}`);
-        most = Math.max(most, stage.machine(1).caches?.status().caches[0]?.usedBytes ?? 0);
+        most = Math.max(most, stage.machine(1).cacheTrimmer?.status().caches[0]?.usedBytes ?? 0);
       }
       assert.ok(most > 40_000 && most <= 60_000, `${most}`);
       assert.deepEqual([await found(stage, 'unused', 10), await found(stage, 'round 95 ', 2)], [0, 2]);
@@ -116,25 +116,25 @@ test('a command changes the caches on all nodes, including a node that was down'
   withSimCluster({ caches: [] }, async (stage) => {
     const { world } = stage;
     const settings = (): unknown[] =>
-      [1, 2, 3].map((number) => stage.machine(number).caches?.settings.caches);
+      [1, 2, 3].map((number) => stage.machine(number).cacheTrimmer?.settings.caches);
     await write(stage, 'cache:', 60);
     kill(stage.machine(2));
     const caches = [{ prefix: 'cache:', bytes: 20_000 }];
-    await stage.machine(1).caches?.set(caches);
+    await stage.machine(1).cacheTrimmer?.set(caches);
     await world.sleep(10 * second);
     await stage.machine(2).start();
     await world.sleep(20 * second);
     assert.deepEqual(settings(), [caches, caches, caches]);
     const left = await found(stage, 'cache:', 60);
     assert.ok(left > 5 && left <= 20, `${left}`);
-    await stage.machine(3).caches?.set([]);
+    await stage.machine(3).cacheTrimmer?.set([]);
     await world.sleep(5 * second);
     assert.deepEqual(settings(), [[], [], []]);
     await write(stage, 'cache:', 60);
     await world.sleep(20 * second);
     assert.equal(await found(stage, 'cache:', 60), 60);
     await assert.rejects(
-      async () => await stage.machine(3).caches?.set([{ prefix: 'a', bytes: 0 }]),
+      async () => await stage.machine(3).cacheTrimmer?.set([{ prefix: 'a', bytes: 0 }]),
       /must have a size above 0/,
     );
   }));
@@ -148,7 +148,8 @@ test('nothing is evicted while so few members are up that a read could miss the 
       stage.nodes.slice(0, 2).map(({ id }) => id),
       others.map(({ id }) => id),
     );
-    const cutAt = (number: number): number => stage.machine(number).caches?.status().caches[0]?.cutoffMs ?? 0;
+    const cutAt = (number: number): number =>
+      stage.machine(number).cacheTrimmer?.status().caches[0]?.cutoffMs ?? 0;
     await world.sleep(3 * second);
     const before = cutAt(1);
     await world.sleep(20 * second);
@@ -186,7 +187,7 @@ test('a read waits while only some replicas know that its key is evicted', () =>
     await world.sleep(10 * second);
     for (const number of [2, 3]) {
       const machine = stage.machine(number);
-      machine.latency = { ...machine.latency, syncMicrosMin: 200_000, syncMicrosMax: 400_000 };
+      machine.diskLatency = { ...machine.diskLatency, syncMicrosMin: 200_000, syncMicrosMax: 400_000 };
     }
     const kinds = new Set<string>();
     for (let round = 0; round < 40; round++) {
@@ -209,7 +210,7 @@ for (const hours of [1, -1]) {
         await write(stage, name, 30);
         await world.sleep(20 * second);
       }
-      const used = stage.machine(2).caches?.status().caches[0]?.usedBytes ?? 0;
+      const used = stage.machine(2).cacheTrimmer?.status().caches[0]?.usedBytes ?? 0;
       assert.ok(used > 30_000 && used <= 50_000, String(used));
       assert.equal(await found(stage, 'cache:c', 30, 2), 30);
       await write(stage, 'cache:d', 10);

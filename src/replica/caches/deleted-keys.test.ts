@@ -121,7 +121,7 @@ for (const [path, isLatest] of [
       await evict([a, b]);
       await stage.world.sleep(3 * second);
       // Otherwise its trimmer would learn the cutoff within a second.
-      await c.caches?.stop();
+      await c.cacheTrimmer?.stop();
       await key.split([b]);
       const outcome = await apiOf(c).update({
         key: key.key,
@@ -146,7 +146,7 @@ for (const first of ['read', 'update', 'recovery'] as const) {
       await stage.world.sleep(second);
       await key.update(a, () => ({ kind: 'delete' }));
       await evict([a, b]);
-      await c.caches?.stop();
+      await c.cacheTrimmer?.stop();
       await stage.world.sleep(3 * second);
       stage.cluster.network.heal();
       while (!apiOf(c).readiness().ready) await stage.world.sleep(1_000);
@@ -166,7 +166,7 @@ for (const isKnown of [true, false]) {
       const other = names.find((name) => owners(name) === owners(key.key)) ?? assert.fail();
       await key.split(key.replicas);
       await key.write(key.other(0), 'hinted');
-      for (const node of stage.nodes) await node.caches?.stop();
+      for (const node of stage.nodes) await node.cacheTrimmer?.stop();
       await evict([a]);
       await key.split([a, b], [c]);
       const outcome = await apiOf(isKnown ? a : b).updateKeys({
@@ -187,7 +187,7 @@ test('the hint of a delete stays while only one replica has evicted the renewal 
     const key = new SplitReplicas(stage, 'cache:a');
     const [a, b, c] = key.replicas;
     await key.write(a, 'old');
-    for (const node of stage.nodes) await node.caches?.stop();
+    for (const node of stage.nodes) await node.cacheTrimmer?.stop();
     await key.split([c]);
     await key.write(c, undefined, { w: 1 });
     await key.rewrite(a);

@@ -101,7 +101,7 @@ test('a node may not stop while the disk of another node is full or slow', () =>
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await world.sleep(20 * second);
     assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
-    machine(3).latency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
+    machine(3).diskLatency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
     for (let index = 0; index < 50; index++) {
       void node(1).put({ key: keyOf(index), value: someValue });
       await world.sleep(second / 5);
@@ -118,14 +118,14 @@ test('a node may not stop while the disk of another node is full or slow', () =>
 test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
   withSimCluster({}, async ({ machine, node, world }) => {
     const slow = machine(3);
-    const usual = slow.latency;
+    const usual = slow.diskLatency;
     const writeSome = async (): Promise<void> => {
       for (let index = 0; index < 8; index++) {
         await node(1).put({ key: keyOf(index), value: someValue });
         await world.sleep(2 * second);
       }
     };
-    slow.latency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
+    slow.diskLatency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
     await writeSome();
     for (let asked = 0; asked < 5; asked++) {
       await world.sleep(2 * second);
@@ -133,7 +133,7 @@ test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
       assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['the disk of n3 is slow']);
     }
     assert.equal((await node(3).operator.checkSafeToStop()).spare, true, 'the slow node itself may go');
-    slow.latency = usual;
+    slow.diskLatency = usual;
     await writeSome();
     assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
   }));

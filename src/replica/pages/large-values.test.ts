@@ -104,7 +104,7 @@ test('an owner that was away gets the pages that it missed, and only those', () 
 test('an owner with a slow disk waits for its own pages, and fetches none of them', () =>
   withSimCluster({}, async ({ node, machine, world }) => {
     await append(node(1), numbersFrom(0, 1_000));
-    machine(3).latency = { ...typicalDisk, syncMicrosMin: 4_000, syncMicrosMax: 8_000 };
+    machine(3).diskLatency = { ...typicalDisk, syncMicrosMin: 4_000, syncMicrosMax: 8_000 };
     for (let count = 0; count < 30; count++) await append(node(1), numbersFrom(20 * count, 20));
     await world.sleep(5 * second);
     assert.equal(node(3).counters()['pages.fetched'] ?? 0, 0);

@@ -60,10 +60,10 @@ async function countPages(
   let count = 0;
   for (const pageId of pageIds) {
     const record = await store.get(tree, pageId);
-    const descendants =
+    const descendantCount =
       record && (await countPages(store, tree, referencedIds(decodePage(record.version.value))));
-    if (descendants === undefined) return undefined;
-    count += 1 + descendants;
+    if (descendantCount === undefined) return undefined;
+    count += 1 + descendantCount;
   }
   return count;
 }

@@ -11,7 +11,7 @@ import type { Violation } from './violation.ts';
  * A cache's eviction cutoff: versions with timestamps up to `cutoffMs` count as evicted. From time `micros` on, every read quorum included a
  * node that knew this cutoff.
  */
-export interface QuorumCutoff {
+export interface EvictionCutoff {
   readonly micros: number;
   readonly cutoffMs: number;
 }
@@ -19,7 +19,7 @@ export interface QuorumCutoff {
 export function checkEvictedKeysStayEvicted(input: {
   readonly history: readonly Operation[];
   /** The eviction cutoffs, in chronological order. */
-  readonly cutoffs: readonly QuorumCutoff[];
+  readonly cutoffs: readonly EvictionCutoff[];
   readonly isCached: (key: string) => boolean;
 }): Violation[] {
   return input.history.flatMap((read) => {

@@ -31,7 +31,7 @@ export function checkKeysAreRegisters(input: {
       violations.push({ guarantee, key, message });
     }
     const verdict = checkByZones(
-      input.timestampsFollowTime ? register.operations() : register.operationsInTimestampOrder(),
+      input.timestampsFollowTime ? register.operations() : register.relaxedOperations(),
     );
     if (!verdict.linearizable) violations.push({ guarantee, key, message: verdict.message });
   }

@@ -36,7 +36,7 @@ export function checkReplicasConverge(input: {
   });
   for (const { key, copies } of input.copies) {
     const first = copies[0]?.record;
-    if (copies.every(({ record }) => isSame(record, first))) continue;
+    if (copies.every(({ record }) => hasSameBytes(record, first))) continue;
     const descriptions = copies.map(
       ({ node, record }) => `${node}: ${record === undefined ? 'nothing' : describeVersion(record.version)}`,
     );
@@ -49,7 +49,7 @@ export function checkReplicasConverge(input: {
   return violations;
 }
 
-function isSame(left: StoredRecord | undefined, right: StoredRecord | undefined): boolean {
+function hasSameBytes(left: StoredRecord | undefined, right: StoredRecord | undefined): boolean {
   if (left === undefined || right === undefined) return left === right;
   return equalBytes(left.bytes, right.bytes);
 }

@@ -12,14 +12,14 @@ const guarantee = 'tombstones-go';
 export interface NodeTombstones {
   readonly node: NodeId;
   /** Keys with a tombstone in the index. */
-  readonly indexedKeys: readonly string[];
+  readonly tombstoneKeys: readonly string[];
   /** Log files that still contain a deleted key, as pairs of file and key. */
   readonly logEntries: readonly { readonly file: string; readonly key: string }[];
 }
 
 export function checkTombstonesPurged(input: { readonly nodes: readonly NodeTombstones[] }): Violation[] {
-  return input.nodes.flatMap(({ node, indexedKeys, logEntries }) => [
-    ...indexedKeys.map((key) => ({ guarantee, key, message: `${node} still holds a tombstone` })),
+  return input.nodes.flatMap(({ node, tombstoneKeys, logEntries }) => [
+    ...tombstoneKeys.map((key) => ({ guarantee, key, message: `${node} still holds a tombstone` })),
     ...logEntries.map(({ file, key }) => ({
       guarantee,
       key,

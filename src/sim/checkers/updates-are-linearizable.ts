@@ -61,11 +61,11 @@ function findForks(operations: readonly ListOperation[]): string[] {
   for (const operation of observed) {
     const { list, dot } = operation.result;
     const previousList = previous?.result.list ?? [];
-    const isExtended = previousList.every((id, index) => list[index] === id);
+    const extendsPrevious = previousList.every((id, index) => list[index] === id);
     const first = byId.get(list[0] ?? -1);
     // A list need not extend the previous list if it is new: either empty, or started by an operation that is not in the previous list.
-    const isNew = list.length === 0 || (first !== undefined && !previousList.includes(first.id));
-    if (!isExtended && !isNew) {
+    const isNewList = list.length === 0 || (first !== undefined && !previousList.includes(first.id));
+    if (!extendsPrevious && !isNewList) {
       messages.push(
         `#${operation.id} returned [${list.join(' ')}] at ${formatDot(dot)}, which does not extend the previous list [${previousList.join(' ')}] ` +
           `(#${previous?.id} at ${previous === undefined ? '' : formatDot(previous.result.dot)})`,

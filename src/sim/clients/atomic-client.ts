@@ -13,7 +13,7 @@ import type { SimNode } from '../sim-node.ts';
 import type { History } from './history.ts';
 import { SimClient } from './sim-client.ts';
 
-const retriesMax = 6;
+const attemptsMax = 6;
 /** An update picks a new random coordinator for its key with probability 1 / `newCoordinatorOneIn`. */
 const newCoordinatorOneIn = 20;
 
@@ -48,12 +48,12 @@ export class AtomicClient {
   }
 
   /** Picks the coordinator for an update of a key or key group. */
-  pickCoordinator(name: string): SimNode {
+  pickCoordinator(keyOrGroup: string): SimNode {
     const { cluster, coordinators } = this.#run;
-    const coordinator = coordinators?.get(name);
+    const coordinator = coordinators?.get(keyOrGroup);
     if (coordinator?.isServing === true && this.#random.below(newCoordinatorOneIn) !== 0) return coordinator;
     const node = this.#random.pick(cluster.nodes);
-    coordinators?.set(name, node);
+    coordinators?.set(keyOrGroup, node);
     return node;
   }
 
@@ -69,7 +69,7 @@ export class AtomicClient {
   ): Promise<(UpdateOutcome<Result> & { readonly kind: 'done' | 'repeated' }) | undefined> {
     const { coverage } = this.#run.world;
     let retryOf: readonly Dot[] = [];
-    for (let attempt = 0; attempt < retriesMax; attempt++) {
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const outcome = await this.client.call(this.pickCoordinator(operation.key), (api) =>
         request(api, retryOf.length === 0 ? {} : { retryOf }),
       );

@@ -34,7 +34,7 @@ const finalReadAttemptsMax = 10;
 const finalReadRetryMicros = 300_000;
 
 /** Ignores the errors of its commands, as far as a script can. */
-const script = `for _, key in ipairs(KEYS) do
+const markScript = `for _, key in ipairs(KEYS) do
   pcall(redis.pcall, 'HSET', key, ARGV[1], 'x')
   redis.pcall('EXPIRE', key, ARGV[2])
 end`;
@@ -80,7 +80,7 @@ export class MarkerWorkload {
     const reply = await this.#cluster.redis(
       random.below(2) === 0
         ? [['MULTI'], ...commands, ['EXEC']]
-        : [['EVAL', script, String(keys.length), ...keys, String(id), ttlSeconds]],
+        : [['EVAL', markScript, String(keys.length), ...keys, String(id), ttlSeconds]],
     );
     this.transactions.push({ id, keys, outcome: classifyReply(reply) });
   }

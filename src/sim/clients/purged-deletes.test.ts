@@ -74,8 +74,8 @@ describe('deletes-stay', () => {
 describe('tombstones-go', () => {
   test('detects tombstones in the index and on disk', () => {
     const nodes = [
-      { node, indexedKeys: ['a'], logEntries: [{ file: 'log/1.seg', key: 'b' }] },
-      { node, indexedKeys: [], logEntries: [] },
+      { node, tombstoneKeys: ['a'], logEntries: [{ file: 'log/1.seg', key: 'b' }] },
+      { node, tombstoneKeys: [], logEntries: [] },
     ];
     assert.deepEqual(
       checkTombstonesPurged({ nodes }).map(({ key }) => key),

@@ -24,11 +24,11 @@ import {
  * Returns the operations in the same order, with each read of a purged tombstone attributed to a delete. `otherOperations` are the operations of
  * other clients. A read may be attributed to a delete in `otherOperations`, but the results of those operations do not count as known versions.
  */
-export function attributePurgedDeletes<Kind extends Operation>(
-  operations: readonly Kind[],
+export function attributePurgedDeletes<Op extends Operation>(
+  operations: readonly Op[],
   history: readonly Operation[] = operations,
   otherOperations: readonly Operation[] = [],
-): Kind[] {
+): Op[] {
   const historyByKey = groupByKey(history);
   const allByKey = otherOperations.length === 0 ? historyByKey : groupByKey([...history, ...otherOperations]);
   const timelines = new Map<string, VersionTimeline>();
@@ -85,12 +85,14 @@ function isDeleteWithUnknownDot(write: Operation, read: Operation): boolean {
  * that it is later than every acknowledged write before the ballot.
  */
 function mayBeDeletedLate(observedDot: Dot, read: Operation, operations: readonly Operation[]): boolean {
-  const isWritten = operations.some((write) => compareDots(assignedDot(write) ?? noDot, observedDot) === 0);
+  const isClientVersion = operations.some(
+    (write) => compareDots(assignedDot(write) ?? noDot, observedDot) === 0,
+  );
   const acknowledgedDots = operations
     .flatMap((write) => acknowledgedDot(write) ?? [])
     .filter((dot) => compareDots(dot, observedDot) < 0);
   const lastAcknowledged = acknowledgedDots.toSorted(compareDots).at(-1) ?? noDot;
-  return !isWritten && findEarliestDeleteAfter(lastAcknowledged, read, operations) !== undefined;
+  return !isClientVersion && findEarliestDeleteAfter(lastAcknowledged, read, operations) !== undefined;
 }
 
 function findEarliestDeleteAfter(
@@ -109,7 +111,7 @@ function findEarliestDeleteAfter(
   return earliest;
 }
 
-function asTombstoneRead<Kind extends Operation>(operation: Kind, dot: Dot): Kind {
+function asTombstoneRead<Op extends Operation>(operation: Op, dot: Dot): Op {
   const { end } = operation;
   if (isWrite(operation) || end?.outcome.kind !== 'missing') return operation;
   const fingerprint = { dot, tombstone: true, expiresAtMs: 0, checksum: 0 };

@@ -7,7 +7,7 @@ import type { Violation } from '../checkers/violation.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { classifyReply, type MixedCluster } from './mixed-client.ts';
 
-export interface Session {
+export interface SessionKey {
   readonly key: string;
   /** `uncertain`: the key may or may not exist in the end. */
   state: 'uncertain' | 'written' | 'deleted';
@@ -18,19 +18,19 @@ export interface Session {
 /** A TTL that outlasts every run. */
 export const longTtlMs = String(30 * 86_400_000);
 /** Enough fields for a hash to be stored as a B+tree. */
-const largeHashFields = 34;
+const largeHashFieldCount = 34;
 const fieldValue = 'v'.repeat(250);
 /** A delete begins this long after the write was acknowledged, so that its timestamp is later on any correct clock. */
-const skewMicros = 1_500_000;
+const skewMarginMicros = 1_500_000;
 const finalReadAttemptsMax = 10;
 const finalReadRetryMicros = 300_000;
 
 export class SessionWorkload {
-  readonly sessions: Session[] = [];
+  readonly sessions: SessionKey[] = [];
 
   /** Runs the life of a string or hash. With a sloppy quorum or at `w=1`, the delete may still be a hint when the TTL is extended. */
   async runSession(cluster: MixedCluster, prefix: string, random: SimRandom): Promise<void> {
-    const fieldCount = random.pick([0, 0, 0, 3, 3, largeHashFields]);
+    const fieldCount = random.pick([0, 0, 0, 3, 3, largeHashFieldCount]);
     const pairs = Array.from({ length: fieldCount }, (_, index) => [`field${index}`, fieldValue]).flat();
     const session = await this.#write(cluster, prefix, (key) =>
       fieldCount === 0 ? ['SET', key, 'in'] : ['HSET', key, ...pairs],
@@ -45,7 +45,7 @@ export class SessionWorkload {
     ];
     if (fieldCount > 0 && random.below(2) === 0)
       await cluster.redis([['HPEXPIRE', key, '300', 'FIELDS', '1', 'field1']]);
-    await cluster.sleep(skewMicros + random.skewed(0, 4_000_000));
+    await cluster.sleep(skewMarginMicros + random.skewed(0, 4_000_000));
     if (random.below(3) === 0) await this.#delete(cluster, session);
     else if (random.below(2) === 0) {
       session.state = 'uncertain';
@@ -73,21 +73,21 @@ export class SessionWorkload {
     cluster: MixedCluster,
     prefix: string,
     command: (key: string) => readonly string[],
-  ): Promise<Session> {
-    const session: Session = { key: `${prefix}${this.sessions.length}`, state: 'uncertain' };
+  ): Promise<SessionKey> {
+    const session: SessionKey = { key: `${prefix}${this.sessions.length}`, state: 'uncertain' };
     this.sessions.push(session);
     if (classifyReply(await cluster.redis([command(session.key)])) === 'acknowledged')
       session.state = 'written';
     return session;
   }
 
-  async #delete(cluster: MixedCluster, session: Session): Promise<void> {
+  async #delete(cluster: MixedCluster, session: SessionKey): Promise<void> {
     session.state = 'uncertain';
     // `DEL` reads the key first, and may skip the write if that read misses the value.
     if ((await cluster.redis([['DEL', session.key]])) === 1) this.#recordDelete(cluster, session);
   }
 
-  #recordDelete(cluster: MixedCluster, session: Session): void {
+  #recordDelete(cluster: MixedCluster, session: SessionKey): void {
     session.state = 'deleted';
     session.deletedAtMicros = cluster.nowMicros();
   }

@@ -54,7 +54,7 @@ export class SiblingToggleWorkload {
   readonly #writes: Write[] = [];
   readonly #violations: string[] = [];
   /** Whether siblings are on, for each version of the cluster record seen so far. */
-  readonly #siblingsByVersion = new Map<number, boolean>();
+  readonly #hasSiblingsByVersion = new Map<number, boolean>();
 
   constructor(run: SiblingRun) {
     this.#run = run;
@@ -70,7 +70,7 @@ export class SiblingToggleWorkload {
 
   /** Records the siblings setting of a version of the cluster record. */
   observeSettings({ version }: ClusterRecord, { siblings = [] }: SharedSettings): void {
-    this.#siblingsByVersion.set(version, siblings.length > 0);
+    this.#hasSiblingsByVersion.set(version, siblings.length > 0);
   }
 
   /** Performs one write, usually preceded by a read. */
@@ -165,11 +165,11 @@ export class SiblingToggleWorkload {
       const readResult = await this.#read(new SimClient({ ...this.#run, random: random.fork(id) }), random);
       idsByReader.set(`a client of ${id}`, readResult?.ids ?? []);
     }
-    const [requiredWrites, forbiddenWrites] = [this.#requiredWrites(), this.#forbiddenWrites(sinceMs)];
+    const [requiredWrites, forbiddenIds] = [this.#requiredWrites(), this.#forbiddenIds(sinceMs)];
     const messages = [...idsByReader].flatMap(([reader, ids]) => [
       ...requiredWrites.filter(({ id }) => !ids.includes(id)).map(({ id }) => `${reader} lacks write ${id}`),
       ...ids.flatMap((id) =>
-        forbiddenWrites.has(id) ? [`${reader} has write ${id}, ${forbiddenWrites.get(id)}`] : [],
+        forbiddenIds.has(id) ? [`${reader} has write ${id}, ${forbiddenIds.get(id)}`] : [],
       ),
     ]);
     return [...this.#violations, ...this.#findInvalidSiblings(), ...messages].map((message) => ({
@@ -196,7 +196,7 @@ export class SiblingToggleWorkload {
 
   /** The version of the cluster record in which siblings were switched on for the last time. */
   get #siblingsSinceVersion(): number {
-    const disabledVersions = [...this.#siblingsByVersion].flatMap(([version, hasSiblings]) =>
+    const disabledVersions = [...this.#hasSiblingsByVersion].flatMap(([version, hasSiblings]) =>
       hasSiblings ? [] : [version],
     );
     return Math.max(0, ...disabledVersions) + 1;
@@ -224,18 +224,18 @@ export class SiblingToggleWorkload {
   }
 
   /** Returns the ids of the values that must be absent, each with the reason. */
-  #forbiddenWrites(sinceMs: number): ReadonlyMap<number, string> {
+  #forbiddenIds(sinceMs: number): ReadonlyMap<number, string> {
     const storedWrites = this.#writes.filter(({ outcome }) => outcome === 'stored');
     const earlierSiblings = this.#writes.filter(
       ({ isSibling, recordVersion, outcome }) =>
         isSibling && recordVersion < this.#siblingsSinceVersion && outcome !== 'refused',
     );
-    const forbiddenWrites = new Map<number, string>();
+    const forbiddenIds = new Map<number, string>();
     for (const write of this.#writes) {
       const { id, isSibling, dot } = write;
-      if (write.outcome === 'refused') forbiddenWrites.set(id, 'which was refused');
+      if (write.outcome === 'refused') forbiddenIds.set(id, 'which was refused');
       const reader = storedWrites.find((other) => other.isSibling && other.readIds.includes(id));
-      if (reader !== undefined) forbiddenWrites.set(id, `which ${reader.id} replaced`);
+      if (reader !== undefined) forbiddenIds.set(id, `which ${reader.id} replaced`);
       const supersedes = (other: Write): boolean =>
         isSibling
           ? // A plain write replaces all earlier siblings, unless one of them has a later timestamp.
@@ -246,10 +246,9 @@ export class SiblingToggleWorkload {
       const laterWrite = storedWrites.find(
         (other) => !other.isSibling && other !== write && supersedes(other),
       );
-      if (laterWrite !== undefined)
-        forbiddenWrites.set(id, `which the plain write ${laterWrite.id} replaced`);
+      if (laterWrite !== undefined) forbiddenIds.set(id, `which the plain write ${laterWrite.id} replaced`);
     }
-    return forbiddenWrites;
+    return forbiddenIds;
   }
 }
 
@@ -273,13 +272,25 @@ async function writeAtomically(api: NodeApi, value: Uint8Array | undefined): Pro
       return outcome;
     case 'done':
       if (outcome.dot !== undefined) return { kind: 'stored', dot: outcome.dot, ...noReplicas };
-      return { kind: 'unknown', code: 'QUORUM_NOT_MET', dot: noDot, message: 'no version', ...noReplicas };
+      return {
+        kind: 'unknown',
+        code: 'QUORUM_NOT_MET',
+        dot: unknownDot,
+        message: 'no version',
+        ...noReplicas,
+      };
     default:
-      return { kind: 'unknown', code: 'QUORUM_NOT_MET', dot: noDot, message: outcome.kind, ...noReplicas };
+      return {
+        kind: 'unknown',
+        code: 'QUORUM_NOT_MET',
+        dot: unknownDot,
+        message: outcome.kind,
+        ...noReplicas,
+      };
   }
 }
 
-const noDot: Dot = { wallMs: Number.MAX_SAFE_INTEGER, counter: 0, actor: '' };
+const unknownDot: Dot = { wallMs: Number.MAX_SAFE_INTEGER, counter: 0, actor: '' };
 
 function decodeId(value: Uint8Array): number {
   return Number(new TextDecoder().decode(value));

@@ -63,7 +63,7 @@ export class SiblingWorkload {
   /** Compares the copies of all replicas, and the result of a client's read, with the expected values. */
   async check(): Promise<Violation[]> {
     const writes = this.#writes;
-    const readIds = await this.createWriter(this.#run.world.random.fork('last reader of siblings')).readAll();
+    const readIds = await this.createWriter(this.#run.world.random.fork('last reader of siblings')).readIds();
     const maybeReplacedIds = new Set(writes.flatMap(({ replacedIds }) => replacedIds));
     const supersededIds = new Set(
       writes.flatMap(({ isAcknowledged, replacedIds }) => (isAcknowledged ? replacedIds : [])),
@@ -126,7 +126,7 @@ export class SiblingWriter {
     else await this.#readModifyWrite(choice === 7);
   }
 
-  async readAll(): Promise<readonly number[] | undefined> {
+  async readIds(): Promise<readonly number[] | undefined> {
     const outcome = await this.#read();
     if (outcome?.kind === 'missing') return [];
     return outcome?.kind === 'found' ? outcome.siblings.map(({ value }) => decodeId(value)) : undefined;

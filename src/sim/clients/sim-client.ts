@@ -110,10 +110,10 @@ export class SimClient {
           ? await api.get(request)
           : await batcher.get(api, scope, request);
       const endWallMs = api.wallNow();
-      const hasJumped =
+      const hasClockJumped =
         Math.abs(endWallMs - startWallMs - (scheduler.nowMicros - requestMicros) / 1_000) >
         clockJumpThresholdMs;
-      if (!hasJumped) operation.wallMs = { from: startWallMs, to: endWallMs };
+      if (!hasClockJumped) operation.wallMs = { from: startWallMs, to: endWallMs };
       return result;
     });
     operation.end = { micros: this.#world.scheduler.nowMicros, outcome };

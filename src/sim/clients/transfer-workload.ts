@@ -37,7 +37,7 @@ const initialBalance = 100;
 const openRetryMicros = 500_000;
 const backoffMicrosMax = 200_000;
 /** One transfer in this many renames the log, which alternates between two keys. */
-const renameInterval = 7;
+const renameOneIn = 7;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -59,7 +59,7 @@ export class TransferWorkload {
   }
 
   /** Creates all accounts, before key groups are enabled. */
-  async open(): Promise<void> {
+  async openAccounts(): Promise<void> {
     const { world, cluster } = this.#options;
     const client = new SimClient({ ...this.#options, random: world.random.fork('first amounts') });
     const value = encoder.encode(String(initialBalance));
@@ -70,8 +70,8 @@ export class TransferWorkload {
     for (const bank of banks) {
       for (let account = 0; account < accountCount; account++) {
         const key = bankKey(bank, `account ${account}`);
-        const open = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
-        while ((await client.call(world.random.pick(cluster.nodes), open)).kind !== 'done')
+        const openAccounts = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
+        while ((await client.call(world.random.pick(cluster.nodes), openAccounts)).kind !== 'done')
           await world.sleep(openRetryMicros);
       }
     }
@@ -86,7 +86,7 @@ export class TransferWorkload {
     return await cluster.waitUntil(hasGroups, timeoutMicros);
   }
 
-  client(random: SimRandom): TransferClient {
+  createClient(random: SimRandom): TransferClient {
     return new TransferClient(this.#options, random, {
       begin: (key, kind) => {
         const startMicros = this.#options.world.scheduler.nowMicros;
@@ -104,13 +104,13 @@ export class TransferWorkload {
   }
 
   check(): Violation[] {
-    const partialReads = this.#snapshots.flatMap(({ id, key, snapshot: { list, balances } }) => {
+    const fracturedReads = this.#snapshots.flatMap(({ id, key, snapshot: { list, balances } }) => {
       const expected = computeBalances(list);
       if (balances.every((amount, account) => amount === expected[account])) return [];
       const message = `#${id} saw the balances ${balances.join(' ')} after the transfers [${list.join(' ')}]; expected ${expected.join(' ')}`;
       return [{ guarantee: 'nobody-sees-half-a-change', key, message }];
     });
-    return [...checkUpdatesLinearizable(this.operations), ...partialReads];
+    return [...checkUpdatesLinearizable(this.operations), ...fracturedReads];
   }
 }
 
@@ -258,7 +258,7 @@ function applyTransfer(
     mutation: { kind: 'put', value: encoder.encode(String(balances[account])) },
   });
   const currentLog = logNames.find((name) => readKey(bankKey(bank, name)) !== undefined) ?? 'log';
-  const nextLog = id % renameInterval === 0 ? logNames.find((name) => name !== currentLog) : currentLog;
+  const nextLog = id % renameOneIn === 0 ? logNames.find((name) => name !== currentLog) : currentLog;
   const log = {
     key: bankKey(bank, nextLog ?? currentLog),
     mutation: buildLogUpdate(readKey, { bank, currentLog, list }),

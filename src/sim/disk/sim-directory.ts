@@ -23,7 +23,7 @@ export class SimDirectory {
   readonly #durableEntries = new Map<string, SimEntry>();
   #unsyncedChanges: EntryChange[] = [];
   /** The number of changes removed from the front of `#unsyncedChanges`, so that positions returned by `syncMark` stay valid. */
-  #flushedCount = 0;
+  #takenCount = 0;
 
   get(name: string): SimEntry | undefined {
     return this.#entries.get(name);
@@ -52,7 +52,7 @@ export class SimDirectory {
 
   /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
-    return this.#flushedCount + this.#unsyncedChanges.length;
+    return this.#takenCount + this.#unsyncedChanges.length;
   }
 
   /** Makes the changes up to position `mark` (from `syncMark`) durable. */
@@ -89,8 +89,8 @@ export class SimDirectory {
   }
 
   #takeUnsynced(mark: number): EntryChange[] {
-    const count = Math.max(0, mark - this.#flushedCount);
-    this.#flushedCount += count;
+    const count = Math.max(0, mark - this.#takenCount);
+    this.#takenCount += count;
     return this.#unsyncedChanges.splice(0, count);
   }
 

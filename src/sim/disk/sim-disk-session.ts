@@ -22,7 +22,7 @@ export interface DiskSessionOptions {
   /** Whether the fsync of a file succeeds without making anything durable. */
   readonly ignoresSync: (path: string) => boolean;
   /** Counts the operation and returns the failure to inject into it, if any. May trigger a crash, which kills this session. */
-  readonly admit: (operation: DiskOperation, path: string) => InjectedFailure | undefined;
+  readonly takeFault: (operation: DiskOperation, path: string) => InjectedFailure | undefined;
 }
 
 export class DiskSession implements Disk, FileSession {
@@ -152,7 +152,7 @@ export class DiskSession implements Disk, FileSession {
   /** Runs one operation synchronously. Throws if a fault is injected into it. */
   performSync<Result>(step: DiskStep<Result>): Result {
     if (!this.#isAlive) throw this.crashedError(step.path);
-    const failure = this.#options.admit(step.operation, step.path);
+    const failure = this.#options.takeFault(step.operation, step.path);
     if (!this.isAlive) throw this.crashedError(step.path);
     if (failure !== undefined) throw failure.error;
     this.#options.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
@@ -188,7 +188,7 @@ export class DiskSession implements Disk, FileSession {
   async #run<Result>(step: DiskStep<Result>): Promise<Result> {
     if (!this.#isAlive) return await this.failAfterCrash(step.path);
     checkDiskPath(step.path);
-    const failure = this.#options.admit(step.operation, step.path);
+    const failure = this.#options.takeFault(step.operation, step.path);
     return await new Promise((resolve, reject) => {
       if (!this.isAlive) return;
       this.#options.schedule(step.operation, step.bytes ?? 0, () => {

@@ -83,7 +83,7 @@ export class SimDisk implements Disk {
   }
 
   /** The number of files that the current session has open. */
-  get openFiles(): number {
+  get openFileCount(): number {
     return this.#session.openFiles.size;
   }
 
@@ -235,12 +235,12 @@ export class SimDisk implements Disk {
       afterCrash: this.#options.afterCrash ?? 'reject',
       freeBytes: () => this.#freeBytes(),
       ignoresSync: (path) => this.ignoredSyncFolder !== undefined && path.startsWith(this.ignoredSyncFolder),
-      admit: (operation, path) => this.#admit(operation, path),
+      takeFault: (operation, path) => this.#takeFault(operation, path),
     });
   }
 
   /** Counts an operation, calls `beforeOperation`, and returns the failure to inject, if any. */
-  #admit(operation: DiskOperation, path: string): ReturnType<DiskFaults['take']> {
+  #takeFault(operation: DiskOperation, path: string): ReturnType<DiskFaults['take']> {
     const index = this.#operationCount++;
     try {
       this.beforeOperation?.(operation, path, index);

@@ -3,7 +3,7 @@
 import { StoreError } from '../../core/errors.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { defaultErrorCode, type DiskOperation, type InjectedFailure } from './disk-faults.ts';
-import { byteCount, type SimInode } from './sim-inode.ts';
+import { totalBytes, type SimInode } from './sim-inode.ts';
 
 /** One disk operation: its description for the trace, and its effect on the file. */
 export interface DiskStep<Result> {
@@ -75,7 +75,7 @@ export class SimFile implements DiskFile {
     this.#checkWritable();
     if (!this.#session.isAlive) return await this.#session.failAfterCrash(this.path);
     const write = { chunks, position };
-    const length = byteCount(chunks);
+    const length = totalBytes(chunks);
     this.inode.beginWrite(write);
     await this.#run({
       operation: 'write',

@@ -38,7 +38,7 @@ export class SimInode {
    * The number of changes removed from the front of `#unsyncedChanges`. Counting them keeps the positions returned by `syncMark` valid while other
    * fsyncs finish.
    */
-  #flushedCount = 0;
+  #takenCount = 0;
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
   /** Time of the first write that will never become durable because its fsync failed. */
@@ -70,7 +70,7 @@ export class SimInode {
 
   /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
-    return this.#flushedCount + this.#unsyncedChanges.length;
+    return this.#takenCount + this.#unsyncedChanges.length;
   }
 
   /** Makes the changes up to position `mark` (from `syncMark`) durable. */
@@ -86,7 +86,7 @@ export class SimInode {
 
   crash(policy: UnsyncedPolicy, random: Random): void {
     for (const write of this.#inFlight) {
-      const length = byteCount(write.chunks);
+      const length = totalBytes(write.chunks);
       if (policy !== 'lose') this.#apply(write, random.below(length + 1));
     }
     this.#inFlight.clear();
@@ -123,8 +123,8 @@ export class SimInode {
   }
 
   #takeUnsynced(mark: number): FileChange[] {
-    const count = Math.max(0, mark - this.#flushedCount);
-    this.#flushedCount += count;
+    const count = Math.max(0, mark - this.#takenCount);
+    this.#takenCount += count;
     return this.#unsyncedChanges.splice(0, count);
   }
 }
@@ -165,7 +165,7 @@ function applyChange(content: PagedBytes, change: FileChange): void {
 
 /** The first `bytesMax` bytes of the chunks, as a copy. */
 function concatenate(chunks: readonly Uint8Array[], bytesMax: number): Uint8Array {
-  const bytes = new Uint8Array(Math.min(bytesMax, byteCount(chunks)));
+  const bytes = new Uint8Array(Math.min(bytesMax, totalBytes(chunks)));
   let offset = 0;
   for (const chunk of chunks) {
     const part = chunk.subarray(0, bytes.length - offset);
@@ -176,7 +176,7 @@ function concatenate(chunks: readonly Uint8Array[], bytesMax: number): Uint8Arra
 }
 
 /** The total length of the chunks. */
-export function byteCount(chunks: readonly Uint8Array[]): number {
+export function totalBytes(chunks: readonly Uint8Array[]): number {
   let count = 0;
   for (const chunk of chunks) count += chunk.length;
   return count;

@@ -11,15 +11,19 @@ import type { TraceLog } from './trace-log.ts';
 import { SimulatedWorld, virtualMicrosMax, type World } from './world.ts';
 
 /** Resolves in a later macrotask, when all microtasks have run. */
-export type NextTick = () => Promise<void>;
+export type NextMacrotask = () => Promise<void>;
 
 export class InteractiveRun {
   readonly #world: SimulatedWorld;
-  readonly #nextTick: NextTick;
+  readonly #nextMacrotask: NextMacrotask;
 
-  constructor(options: { readonly seed: number; readonly nextTick: NextTick; readonly traceLog?: TraceLog }) {
+  constructor(options: {
+    readonly seed: number;
+    readonly nextTick: NextMacrotask;
+    readonly traceLog?: TraceLog;
+  }) {
     this.#world = new SimulatedWorld({ ...options, drain: () => undefined });
-    this.#nextTick = options.nextTick;
+    this.#nextMacrotask = options.nextTick;
   }
 
   get world(): World {
@@ -32,11 +36,11 @@ export class InteractiveRun {
     const result = scenario().finally(() => (isSettled = true));
     // Avoids an unhandled rejection. The error is rethrown by the `await` after the loop.
     result.catch(() => undefined);
-    await this.#nextTick();
+    await this.#nextMacrotask();
     while (!isSettled) {
       if (this.#world.hasWaiters) this.#world.resumeNextWaiter();
       else this.#runEvent();
-      await this.#nextTick();
+      await this.#nextMacrotask();
     }
     return await result;
   }

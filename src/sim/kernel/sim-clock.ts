@@ -16,7 +16,7 @@ export const simulationStartWallMs = 1_893_456_000_000;
 /** A timer fires late by up to this much, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
 /** Maximum delay before a `setImmediate` callback runs, unless it must wait for earlier callbacks. */
-const tickMicrosMax = 40;
+const immediateMicrosMax = 40;
 
 /** The clock hardware of a machine. */
 export class SimClockHardware {
@@ -73,7 +73,7 @@ export class SimClock implements Clock {
   readonly #random: SimRandom;
   readonly #scope: ProcessScope;
   /** When the most recent `setImmediate` callback is due. The next callback is scheduled later, to preserve their order. */
-  #lastTickMicros = 0;
+  #lastImmediateMicros = 0;
   /** The cancel functions of timers that have neither fired nor been cancelled. */
   readonly #timers = new Set<CancelTimer>();
 
@@ -125,8 +125,8 @@ export class SimClock implements Clock {
   }
 
   setImmediate(callback: () => void): void {
-    const dueMicros = this.#scheduler.nowMicros + 1 + this.#random.below(tickMicrosMax);
-    this.#lastTickMicros = Math.max(dueMicros, this.#lastTickMicros + 1);
-    this.#scheduler.at(this.#lastTickMicros, () => this.#scope.enter(callback));
+    const dueMicros = this.#scheduler.nowMicros + 1 + this.#random.below(immediateMicrosMax);
+    this.#lastImmediateMicros = Math.max(dueMicros, this.#lastImmediateMicros + 1);
+    this.#scheduler.at(this.#lastImmediateMicros, () => this.#scope.enter(callback));
   }
 }

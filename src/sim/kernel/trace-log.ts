@@ -44,7 +44,7 @@ export type TraceFields = Readonly<Record<string, string | number | undefined>>;
 
 const decoder = new TextDecoder();
 /** Values are truncated to this length in a trace. */
-const valueBytesMax = 64;
+const tracedValueBytesMax = 64;
 
 export class TraceLog {
   readonly #write: (line: string) => void;
@@ -81,7 +81,7 @@ export function formatKey(key: Uint8Array): string {
 
 /** The first bytes of a value, as text for a trace. */
 export function formatValue(value: Uint8Array): string {
-  return decoder.decode(value.subarray(0, valueBytesMax));
+  return decoder.decode(value.subarray(0, tracedValueBytesMax));
 }
 
 function traceFields(message: Message): TraceFields {

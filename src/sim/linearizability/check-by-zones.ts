@@ -18,7 +18,7 @@
 
 import type { RegisterOperation, RegisterVerdict } from './register.ts';
 
-interface Cluster {
+interface ValueCluster {
   readonly value: string | undefined;
   /** Undefined for the cluster of the initial value. */
   readonly write: RegisterOperation | undefined;
@@ -45,9 +45,9 @@ export function checkByZones(operations: readonly RegisterOperation[]): Register
   return checkClusters([...clusters.values()]);
 }
 
-function buildClusters(operations: readonly RegisterOperation[]): Map<string | undefined, Cluster> {
+function buildClusters(operations: readonly RegisterOperation[]): Map<string | undefined, ValueCluster> {
   const beginningOfTime = { micros: Number.NEGATIVE_INFINITY, operation: undefined };
-  const clusters = new Map<string | undefined, Cluster>([
+  const clusters = new Map<string | undefined, ValueCluster>([
     [
       undefined,
       { value: undefined, write: undefined, earliestEnd: beginningOfTime, latestStart: beginningOfTime },
@@ -67,7 +67,7 @@ function buildClusters(operations: readonly RegisterOperation[]): Map<string | u
   return clusters;
 }
 
-function extendZone(cluster: Cluster, read: RegisterOperation): void {
+function extendZone(cluster: ValueCluster, read: RegisterOperation): void {
   const end = endOf(read);
   if (end < cluster.earliestEnd.micros) cluster.earliestEnd = { micros: end, operation: read };
   if (read.startMicros > cluster.latestStart.micros) {
@@ -80,7 +80,7 @@ function extendZone(cluster: Cluster, read: RegisterOperation): void {
  * form a prefix. Within that prefix, only the cluster with the latest start needs checking. If that cluster is C itself, C can be skipped,
  * because any conflict is also found from the other side of the pair.
  */
-function checkClusters(clusters: Cluster[]): RegisterVerdict {
+function checkClusters(clusters: ValueCluster[]): RegisterVerdict {
   clusters.sort((left, right) => left.earliestEnd.micros - right.earliestEnd.micros);
   const latestByPrefix = computePrefixLatest(clusters);
   for (const cluster of clusters) {
@@ -92,18 +92,18 @@ function checkClusters(clusters: Cluster[]): RegisterVerdict {
 }
 
 /** Element i is the cluster with the latest start among clusters 0 to i. */
-function computePrefixLatest(clusters: readonly Cluster[]): Cluster[] {
-  const prefixes: Cluster[] = [];
+function computePrefixLatest(clusters: readonly ValueCluster[]): ValueCluster[] {
+  const latestByPrefix: ValueCluster[] = [];
   for (const cluster of clusters) {
-    const latest = prefixes.at(-1);
+    const latest = latestByPrefix.at(-1);
     const isLater = latest === undefined || cluster.latestStart.micros > latest.latestStart.micros;
-    prefixes.push(isLater ? cluster : latest);
+    latestByPrefix.push(isLater ? cluster : latest);
   }
-  return prefixes;
+  return latestByPrefix;
 }
 
 /** Counts the clusters whose earliest end is before `micros`. `clusters` must be sorted by earliest end. */
-function countEndingBefore(clusters: readonly Cluster[], micros: number): number {
+function countEndingBefore(clusters: readonly ValueCluster[], micros: number): number {
   let low = 0;
   let high = clusters.length;
   while (low < high) {
@@ -114,7 +114,7 @@ function countEndingBefore(clusters: readonly Cluster[], micros: number): number
   return low;
 }
 
-function describeConflict(first: Cluster, second: Cluster): RegisterVerdict {
+function describeConflict(first: ValueCluster, second: ValueCluster): RegisterVerdict {
   const [earlier, later] =
     first.earliestEnd.micros <= second.earliestEnd.micros ? [first, second] : [second, first];
   const endedOperation = later.earliestEnd.operation;
@@ -126,7 +126,7 @@ function describeConflict(first: Cluster, second: Cluster): RegisterVerdict {
   return violation([endedOperation ?? startedOperation, startedOperation ?? endedOperation], message);
 }
 
-function describeZoneEdge(cluster: Cluster, edge: 'end' | 'start'): string {
+function describeZoneEdge(cluster: ValueCluster, edge: 'end' | 'start'): string {
   const { operation } = edge === 'end' ? cluster.earliestEnd : cluster.latestStart;
   if (operation === undefined) return 'the initial empty value';
   const valueText = cluster.value === undefined ? 'nothing' : `“${cluster.value}”`;

@@ -66,7 +66,7 @@ export class KeyRegister {
   }
 
   /** Like `operations`, but overtaken writes have no lower bound on their start time, so they can be ordered before earlier operations. */
-  operationsInTimestampOrder(): RegisterOperation[] {
+  relaxedOperations(): RegisterOperation[] {
     const overtakenDots = new Set(this.overtakenWrites().map((write) => write.dot));
     const writes = this.#writes.map((write) => {
       const operation = toRegisterWrite(write);

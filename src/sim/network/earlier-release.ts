@@ -16,7 +16,7 @@ const fieldsByLevel: readonly (readonly string[])[] = [
   ['lastRegions'],
   ['id'],
 ];
-const timeoutBytes = 4;
+const timeoutFieldBytes = 4;
 
 /**
  * A cluster record as sent between nodes. Above the first compatibility level, the record is nested in the field `later`. This makes a
@@ -34,7 +34,7 @@ interface WireRecord {
 export function canEarlierReleaseRead(frame: Uint8Array, level: number): boolean {
   const isRequest = frame[1] === clusterRecordKinds.request;
   if (!isRequest && frame[1] !== clusterRecordKinds.reply) return true;
-  const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutBytes : 0)));
+  const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutFieldBytes : 0)));
   const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: WireRecord };
   const records = [record, accepted].map((wireRecord) => wireRecord?.later ?? wireRecord ?? {});
   const isRejected = (wireRecord: WireRecord | undefined): boolean =>

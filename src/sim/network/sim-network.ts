@@ -19,7 +19,7 @@ import type { TraceLog } from '../kernel/trace-log.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 
 /** The range of the random timeout after which a silent connection is closed. */
-const silenceMicros = { min: 1_000_000, max: 6_000_000 };
+const silenceRangeMicros = { min: 1_000_000, max: 6_000_000 };
 /** The connections of a dead process are reset within this time. */
 const resetMicrosMax = 2_000;
 /** After a machine restarts, the connections of its previous process are reset within this time. */
@@ -76,7 +76,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     const { peers = this.members.filter((member) => member !== id) } = options;
     const transport = new SimTransport({ ...options, network: this, peers });
     this.#transports.set(id, transport);
-    for (const connection of this.#findConnections(id, transport)) {
+    for (const connection of this.#staleConnections(id, transport)) {
       if (!this.isPairBlocked(connection)) {
         this.#closeSoon(connection, staleResetMicrosMax, 'reset by a restarted peer');
       }
@@ -242,21 +242,21 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.random.skewed(delayMicrosMin, delayMicrosMax);
   }
 
-  #findConnections(id: NodeId, excludedTransport: SimTransport): SimConnection[] {
+  #staleConnections(id: NodeId, excludedTransport: SimTransport): SimConnection[] {
     return [...this.#connections].filter(
       (connection) => connection.hasNode(id) && !connection.hasEndpoint(excludedTransport),
     );
   }
 
-  #closeSoon(connection: SimConnection, timeoutMicros: number, reason: string): void {
+  #closeSoon(connection: SimConnection, delayMicrosMax: number, reason: string): void {
     for (const end of connection.ends) {
-      this.scheduler.after(1 + this.random.below(timeoutMicros), () => connection.close(end, reason));
+      this.scheduler.after(1 + this.random.below(delayMicrosMax), () => connection.close(end, reason));
     }
   }
 
   #closeOnTimeout(connection: SimConnection): void {
     for (const end of connection.ends) {
-      const silenceTimeoutMicros = this.random.between(silenceMicros.min, silenceMicros.max);
+      const silenceTimeoutMicros = this.random.between(silenceRangeMicros.min, silenceRangeMicros.max);
       this.scheduler.after(silenceTimeoutMicros, () => {
         const isSilent = connection.isAbandoned || this.isPairBlocked(connection);
         if (isSilent)

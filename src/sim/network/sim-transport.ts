@@ -50,7 +50,7 @@ interface OpenPeer {
 }
 
 /** Backoff before redialling after a failed or lost connection. It doubles from `min` up to `max`. */
-const redialMicros = { min: 20_000, max: 1_000_000 };
+const redialRangeMicros = { min: 20_000, max: 1_000_000 };
 
 export class SimTransport implements Transport, Endpoint {
   readonly self: PeerInfo;
@@ -101,7 +101,7 @@ export class SimTransport implements Transport, Endpoint {
 
   start(handler: TransportHandler): Promise<void> {
     this.#handler = handler;
-    for (const peer of this.#peerIds) this.#dialLater(peer, redialMicros.min);
+    for (const peer of this.#peerIds) this.#dialLater(peer, redialRangeMicros.min);
     return Promise.resolve();
   }
 
@@ -117,10 +117,10 @@ export class SimTransport implements Transport, Endpoint {
       this.#openPeers.delete(id);
       connection.closeFrom(end, reason);
       this.#handler?.onDisconnected(identity, reason);
-      if (this.isMember(id)) this.#dialLater(id, redialMicros.max);
+      if (this.isMember(id)) this.#dialLater(id, redialRangeMicros.max);
     }
     if (!this.isListening) return;
-    for (const id of this.#peerIds) if (!previousIds.includes(id)) this.#dialLater(id, redialMicros.min);
+    for (const id of this.#peerIds) if (!previousIds.includes(id)) this.#dialLater(id, redialRangeMicros.min);
   }
 
   isMember(id: NodeId): boolean {
@@ -280,7 +280,7 @@ export class SimTransport implements Transport, Endpoint {
       if (existing?.connection !== connection) return;
       this.#openPeers.delete(peer.id);
       this.#handler?.onDisconnected(existing.identity, reason);
-      this.#dialLater(peer.id, redialMicros.min);
+      this.#dialLater(peer.id, redialRangeMicros.min);
     });
   }
 
@@ -295,8 +295,8 @@ export class SimTransport implements Transport, Endpoint {
   onDialFailed(peer: NodeId): void {
     this.#diallingPeers.delete(peer);
     if (!this.isListening || this.#openPeers.has(peer)) return;
-    const backoff = this.#backoffMicros.get(peer) ?? redialMicros.min;
-    this.#backoffMicros.set(peer, Math.min(2 * backoff, redialMicros.max));
+    const backoff = this.#backoffMicros.get(peer) ?? redialRangeMicros.min;
+    this.#backoffMicros.set(peer, Math.min(2 * backoff, redialRangeMicros.max));
     this.#dialLater(peer, backoff);
   }
 

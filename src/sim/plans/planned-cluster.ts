@@ -87,13 +87,17 @@ function planUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterOpti
 }
 
 /** Returns the plan's member with the given 1-based number. */
-export function createPlannedMember({ zones, workers }: SwarmPlan, number: number, namePrefix = 'n'): Member {
+export function createPlannedMember(
+  { zones, workers }: SwarmPlan,
+  ordinal: number,
+  namePrefix = 'n',
+): Member {
   if (workers > 1) {
-    const { id: node } = createMember(`${namePrefix}${number - ((number - 1) % workers)}`);
-    return { ...createMember(`${namePrefix}${number}`), zone: node, node };
+    const { id: node } = createMember(`${namePrefix}${ordinal - ((ordinal - 1) % workers)}`);
+    return { ...createMember(`${namePrefix}${ordinal}`), zone: node, node };
   }
-  const zone = zones === 1 ? '' : `machine ${((number - 1) % zones) + 1}`;
-  return { ...createMember(`${namePrefix}${number}`), zone };
+  const zone = zones === 1 ? '' : `machine ${((ordinal - 1) % zones) + 1}`;
+  return { ...createMember(`${namePrefix}${ordinal}`), zone };
 }
 
 /** Returns a member with the given name, weight 1 and no zone. */

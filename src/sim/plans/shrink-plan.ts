@@ -142,7 +142,7 @@ function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
 
 function addConditionReductions(plan: SwarmPlan, add: AddReduction): void {
   const { conditions, disk, timing } = plan;
-  if (!isSame(conditions, healthyLink)) add('a healthy network', { conditions: healthyLink });
+  if (!isJsonEqual(conditions, healthyLink)) add('a healthy network', { conditions: healthyLink });
   for (const field of [
     'lossPerMillion',
     'duplicatePerMillion',
@@ -151,12 +151,12 @@ function addConditionReductions(plan: SwarmPlan, add: AddReduction): void {
   ] as const) {
     if (conditions[field] > 0) add(`${field} 0`, { conditions: { ...conditions, [field]: 0 } });
   }
-  if (!isSame(disk, typicalDisk)) add('ordinary disks', { disk: typicalDisk });
-  if (!isSame(timing, defaultTiming)) add('ordinary timing', { timing: defaultTiming });
+  if (!isJsonEqual(disk, typicalDisk)) add('ordinary disks', { disk: typicalDisk });
+  if (!isJsonEqual(timing, defaultTiming)) add('ordinary timing', { timing: defaultTiming });
   if (plan.clockOffsetMsMax > 0) add('clocks without skew', { clockOffsetMsMax: 0 });
   if (plan.clockDriftPerMillionMax > 0) add('clocks without drift', { clockDriftPerMillionMax: 0 });
 }
 
-function isSame(left: object, right: object): boolean {
+function isJsonEqual(left: object, right: object): boolean {
   return JSON.stringify(left) === JSON.stringify(right);
 }

@@ -12,7 +12,7 @@ import {
   checkCacheSize,
   checkHotKeysRetained,
   checkEvictedKeysStayEvicted,
-  type QuorumCutoff,
+  type EvictionCutoff,
 } from '../checkers/cache-eviction.ts';
 import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
 import type { History } from '../clients/history.ts';
@@ -185,7 +185,7 @@ class HotKeyReader {
 /** Records each eviction cutoff as soon as every possible read quorum includes a node that knows it. */
 class CutoffTracker {
   isStopped = false;
-  readonly cutoffs: QuorumCutoff[] = [];
+  readonly cutoffs: EvictionCutoff[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #requiredNodes: number;
@@ -201,7 +201,7 @@ class CutoffTracker {
   async run(): Promise<void> {
     const key = keyBytes(new TextEncoder().encode(prefix));
     while (!this.isStopped) {
-      for (const { id, caches: trimmer } of this.#cluster.nodes) {
+      for (const { id, cacheTrimmer: trimmer } of this.#cluster.nodes) {
         const cutoffMs = trimmer?.cutoffFor(key) ?? 0;
         this.#cutoffByNode.set(id, Math.max(cutoffMs, this.#cutoffByNode.get(id) ?? 0));
       }

@@ -38,7 +38,7 @@ import {
   dumpIndex,
   listStoredKeys,
   findReplicas,
-  readKeys,
+  touchKeys,
   scrubAll,
   collectPartitionHashes,
 } from '../cluster-inspection.ts';
@@ -129,7 +129,7 @@ const clockLeadMsMax = 600;
 /** The number of consecutive process pauses to allow for. Each pause delays the fsync timer by its full length. */
 const consecutivePausesMax = 4;
 /** Time allowed for the read repairs that the final reads trigger. */
-const repairMicros = 5_000_000;
+const repairWaitMicros = 5_000_000;
 
 export const durableWrites: Scenario = {
   name: 'durable-writes',
@@ -178,14 +178,14 @@ class DurableWritesScenario {
     const firstReads = await this.#readAll({});
     const hints = this.#cluster.nodes.map((node) => ({ node: node.id, hints: node.store?.hints() ?? [] }));
     await this.#readAll({ r: this.#plan.quorum.n });
-    await this.#world.sleep(repairMicros);
+    await this.#world.sleep(repairWaitMicros);
     const afterReadRepair = await this.#captureState();
     const leaks = checkNoLeaks({ ...this.#sampleLoad(), bounds });
     await this.#powerCycleAll();
     const afterPowerLoss = await this.#captureState();
-    const lastReads = await this.#readAll({});
+    const postCrashReads = await this.#readAll({});
     const rebuiltIndexes = await this.#restartWithoutCheckpoints();
-    const finalReads = [...firstReads, ...lastReads];
+    const finalReads = [...firstReads, ...postCrashReads];
     this.#countRarePaths();
     const mayBeLost = (write: WriteOperation): boolean =>
       mayBeLostInPowerLoss(write, powerLosses, this.#unreliableIds);
@@ -278,7 +278,7 @@ class DurableWritesScenario {
     // A disk that fakes fsyncs or is rolled back also loses the persisted upper bound on its node's timestamps. The node notices the loss
     // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
-    const clockLosingNodes: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
+    const rewindableIds: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
     return [
       ...checkNoInventedValues({ history }),
       ...checkValuesExpireOnTime({ history }),
@@ -295,7 +295,7 @@ class DurableWritesScenario {
         ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax })
         : []),
       ...checkCausalOrder({ history }),
-      ...checkClocksMonotonic({ history: history.filter(({ node }) => !clockLosingNodes.has(node)) }),
+      ...checkClocksMonotonic({ history: history.filter(({ node }) => !rewindableIds.has(node)) }),
     ];
   }
 
@@ -359,7 +359,7 @@ class DurableWritesScenario {
     const unreliableNodes = this.#cluster.nodes.filter(
       ({ id }) => faults.readErrors || this.#unreliableIds.has(id),
     );
-    await readKeys(unreliableNodes, keyNames(this.#plan.workload));
+    await touchKeys(unreliableNodes, keyNames(this.#plan.workload));
     // The reads above skip the keys of the mixed workload, and do not touch the disk for records in the cached log tail. A scrub covers
     // both.
     if (logTailBytes > 0 || this.#plan.mixedKeys > 0) await scrubAll(unreliableNodes);

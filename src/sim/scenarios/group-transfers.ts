@@ -32,7 +32,7 @@ const rarePaths = [
 /** Maximum retries of each final verification request, which may fail on a slow network. */
 const finalAttemptsMax = 30;
 const retryMicros = 300_000;
-const lossPerMillionMax = 20_000;
+const lossyAbovePerMillion = 20_000;
 const clientCount = 5;
 const stepsPerClient = 40;
 const groupsTimeoutMicros = 60_000_000;
@@ -52,8 +52,8 @@ export const groupTransfers: Scenario = {
  * Whether the final requests for `bank` are allowed to fail. A transaction that spans several records sends many RPCs, so it often fails
  * if the network is lossy and writes need all replicas.
  */
-function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, bank: string): boolean {
-  return !bank.startsWith('{') && w === n && conditions.lossPerMillion > lossPerMillionMax;
+function mayFinalRequestFail({ quorum: { n, w }, conditions }: SwarmPlan, bank: string): boolean {
+  return !bank.startsWith('{') && w === n && conditions.lossPerMillion > lossyAbovePerMillion;
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
@@ -65,7 +65,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     history,
     coordinators: createCoordinatorMap(world),
   });
-  await transfers.open();
+  await transfers.openAccounts();
   // Wait until key groups are enabled. Existing keys then migrate into their groups, concurrently with the clients and the faults.
   const hasGroups = await transfers.waitForGroups(groupsTimeoutMicros);
   const random = world.random.fork('transfers');
@@ -78,19 +78,19 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const context = { world, cluster, plan };
   const mixedLoad = new MixedLoad(context);
   const transferClients = Array.from({ length: clientCount }, (_, index) =>
-    transfers.client(random.fork(`client ${index}`)),
+    transfers.createClient(random.fork(`client ${index}`)),
   );
   const faultCount = await runWithFaults(context, () =>
     mixedLoad.runAlongside(() => Promise.all(transferClients.map(runClient))),
   );
   const errors = await awaitQuiescence(context);
   if (!hasGroups) errors.push('key groups were not enabled in time');
-  const finalClient = transfers.client(random.fork('last'));
+  const finalClient = transfers.createClient(random.fork('last'));
   for (const bank of banks) {
     for (const request of ['read', 'transfer', 'read'] as const) {
       let attemptsLeft = bank.startsWith('{') ? 0 : finalAttemptsMax;
       while (!(await finalClient[request](bank)) && attemptsLeft-- > 0) await world.sleep(retryMicros);
-      if (attemptsLeft < 0 && !mayFail(plan, bank))
+      if (attemptsLeft < 0 && !mayFinalRequestFail(plan, bank))
         errors.push(`the final ${request} on ${bank} did not succeed`);
     }
   }

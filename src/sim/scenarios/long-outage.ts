@@ -55,7 +55,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   const mixedLoad = new MixedLoad(context);
   const load = new SessionLoad(context);
   await cluster.startAll(startTimeoutMicros);
-  const faultCount = await runWithFaults(context, () => mixedLoad.runAlongside(() => load.send()));
+  const faultCount = await runWithFaults(context, () => mixedLoad.runAlongside(() => load.runPhase()));
   await cluster.startAll(startTimeoutMicros);
   await runOutage(context, load);
   const errors = await awaitQuiescence(context);
@@ -83,8 +83,11 @@ async function runOutage(context: ScenarioContext, load: SessionLoad): Promise<v
   const downNodes = cluster.nodes.slice(plan.nodes - downMachineCount * plan.workers);
   world.note(`an outage of [${downNodes.map(({ id }) => id).join()}] begins`);
   for (const node of downNodes) node.crash({ kind: 'powerLost', unsynced: 'lose' });
-  await load.send();
-  await Promise.all([load.send(), random.below(3) === 0 ? undefined : backUpAndMerge(context, load, random)]);
+  await load.runPhase();
+  await Promise.all([
+    load.runPhase(),
+    random.below(3) === 0 ? undefined : backUpAndMerge(context, load, random),
+  ]);
   const duration = random.pick(['seconds', 'minutes', 'hours', 'hours'] as const);
   world.coverage.count(`outage.${duration}`);
   if (duration === 'minutes') await world.sleep(random.between(60, 180) * second);
@@ -137,7 +140,7 @@ class SessionLoad {
   }
 
   /** Runs one phase of sessions and filler values. */
-  async send(): Promise<void> {
+  async runPhase(): Promise<void> {
     const { clients, workload } = this;
     const runSession = async (): Promise<void> => {
       await clients.sleep(this.#random.below(phaseMicros / 2));

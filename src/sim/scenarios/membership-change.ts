@@ -46,7 +46,7 @@ const addedMembersMax = 3;
  */
 const drainTimeoutMicros = 60_000_000;
 /** Time allowed for a removed member to reconnect and hand over all its records, even if it crashes once. */
-const returnTimeoutMicros = 120_000_000;
+const handoverTimeoutMicros = 120_000_000;
 /** Maximum time that removed members stay cut off from the cluster after their removal. */
 const isolationMicrosMax = 20_000_000;
 /** Operations per client while nodes are dead or partitioned: enough to generate hints for them. */
@@ -139,17 +139,17 @@ async function changeMembers(
   }
   // Remove the dead member only if its keys have other replicas and at least N members remain.
   const { n } = plan.quorum;
-  const isRemoved = n > 1 && members.length > n && random.below(2) === 0;
+  const removesDead = n > 1 && members.length > n && random.below(2) === 0;
   const memberNumbers = members.map(({ id }) => Number(id.slice(1)));
   const addedMembers = Array.from(
-    { length: random.below(addedMembersMax) + (isRemoved ? 0 : 1) },
+    { length: random.below(addedMembersMax) + (removesDead ? 0 : 1) },
     (_, index) => createPlannedMember(plan, Math.max(...memberNumbers) + 1 + index),
   );
-  const newMembers = [...members.filter(({ id }) => !isRemoved || id !== deadNode.id), ...addedMembers];
+  const newMembers = [...members.filter(({ id }) => !removesDead || id !== deadNode.id), ...addedMembers];
   cluster.powerLoss('lose');
   cluster.changeMembers(newMembers);
   world.note(`the nodes file now lists ${newMembers.map(({ id }) => id).join(', ')}`);
-  world.coverage.count(isRemoved ? 'members.taken-out' : 'members.joined');
+  world.coverage.count(removesDead ? 'members.taken-out' : 'members.joined');
   await cluster.startAll(startTimeoutMicros);
   return newMembers;
 }
@@ -170,8 +170,8 @@ async function removeIsolatedMembers(context: ClientScenarioContext): Promise<re
     return [];
   const [isolatedIds, remainingIds] = [isolatedNodes.map(({ id }) => id), remainingNodes.map(({ id }) => id)];
   // Membership changes need consensus among the nodes that own partitions, so a majority of those nodes must remain.
-  const replicaIds = [...new Set(membership.record.owners.flat())];
-  if (2 * replicaIds.filter((id) => remainingIds.includes(id)).length <= replicaIds.length) return [];
+  const voterIds = [...new Set(membership.record.owners.flat())];
+  if (2 * voterIds.filter((id) => remainingIds.includes(id)).length <= voterIds.length) return [];
   // Make a no-op membership change first. A node whose disk was replaced cannot vote until such a change has registered its new disk.
   await membership.wish(new Map(isolatedIds.map((id) => [id, { weight: 1 }])));
   network.partition(isolatedIds, remainingIds);
@@ -194,7 +194,7 @@ async function removeIsolatedMembers(context: ClientScenarioContext): Promise<re
   }
   const haveExited = (): boolean =>
     membership.record.removed === undefined && isolatedNodes.every((node) => !node.isRunning);
-  const didExit = await cluster.waitUntil(haveExited, returnTimeoutMicros);
+  const didExit = await cluster.waitUntil(haveExited, handoverTimeoutMicros);
   for (const id of isolatedIds) cluster.removeMachine(id);
   return didExit ? [] : [`the removed members ${isolatedIds.join()} reconnected, but did not exit in time`];
 }

@@ -51,7 +51,7 @@ export class MixedLoad {
   readonly keys: readonly string[];
   readonly #context: ScenarioContext;
   readonly #storeErrors: StoreErrorInjector;
-  readonly #transactions: MarkerWorkload;
+  readonly #markerWorkload: MarkerWorkload;
   #rounds = 0;
   #endMicros = 0;
 
@@ -66,7 +66,7 @@ export class MixedLoad {
     this.client = new MixedClient(
       connectClients(context, { changesMembership, storeErrors: this.#storeErrors }),
     );
-    this.#transactions = new MarkerWorkload(this.client.cluster);
+    this.#markerWorkload = new MarkerWorkload(this.client.cluster);
     this.keys = Array.from({ length: plan.mixedKeys }, (_, index) => keyName(index));
   }
 
@@ -99,7 +99,7 @@ export class MixedLoad {
     };
     this.#storeErrors.isEnabled = this.#context.plan.faults.storeErrors;
     await Promise.all([
-      this.#transactions.send(
+      this.#markerWorkload.send(
         this.#context.plan.transactionBursts,
         durationMicros,
         random.fork('transactions'),
@@ -116,9 +116,9 @@ export class MixedLoad {
     if (this.#rounds === 0) return [];
     const errors = await awaitQuiescence(this.#context);
     const unreadableKeys = errors.length === 0 ? await readFinalState(this.client, this.keys) : [];
-    if (errors.length === 0) unreadableKeys.push(...(await this.#transactions.readFinalState()));
+    if (errors.length === 0) unreadableKeys.push(...(await this.#markerWorkload.readFinalState()));
     return [
-      ...checkAllOrNothing(this.#transactions),
+      ...checkAllOrNothing(this.#markerWorkload),
       ...checkOnlyLaterWritesWin({
         operations: this.client.operations,
         skewMicros: computeSkewMicros(this.#context.plan, this.#endMicros),

@@ -35,7 +35,7 @@ const rarePaths = [
 
 const second = 1_000_000;
 const durationMicros = 20 * second;
-const lockMicros = 4 * second;
+const lockPhaseMicros = 4 * second;
 const upgradeTimeoutMicros = 120 * second;
 /**
  * Candidate prefixes for the key group that is defined during the run. A prefix that ends in a digit is also the name of a workload key.
@@ -75,12 +75,12 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   const context = { world, cluster, plan };
   const mixedLoad = new MixedLoad(context);
   const { operations, lockAcquisitions } = mixedLoad.client;
-  const errors = await upgrade(context, mixedLoad);
+  const errors = await finishUpgrade(context, mixedLoad);
   const fromMicros = random.below(durationMicros / 2);
   const toMicros = random.between(fromMicros + 2 * second, durationMicros);
   const takeLocks = async (): Promise<void> => {
-    await world.sleep(random.below(durationMicros - lockMicros));
-    await contendForLocks(mixedLoad.client, { keys: lockKeys, durationMicros: lockMicros, random });
+    await world.sleep(random.below(durationMicros - lockPhaseMicros));
+    await contendForLocks(mixedLoad.client, { keys: lockKeys, durationMicros: lockPhaseMicros, random });
   };
   const faultCount = await runWithFaults(context, () =>
     Promise.all([
@@ -115,7 +115,10 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
  * Completes the rolling upgrade, because the guarantee under test needs the latest compatibility level. Half
  * of the keys are written before the upgrade, so that they are stored in older formats.
  */
-async function upgrade({ world, cluster }: ScenarioContext, { client, keys }: MixedLoad): Promise<string[]> {
+async function finishUpgrade(
+  { world, cluster }: ScenarioContext,
+  { client, keys }: MixedLoad,
+): Promise<string[]> {
   const taggedKey = new TextEncoder().encode('{0}');
   const isUpgraded = (): boolean =>
     cluster.nodes.every(

@@ -69,7 +69,7 @@ const listKeys = ['list', 'long list'] as const;
 const listClientCount = 2;
 const siblingClientCount = 2;
 const transferClientCount = 2;
-const listPauseMicrosMax = 400_000;
+const stepPauseMicrosMax = 400_000;
 /** A membership change finishes, or can be cancelled, within this time after the last fault. */
 const finishTimeoutMicros = 60_000_000;
 const changePauseMicros = { min: 500_000, max: 5_000_000 };
@@ -134,7 +134,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     await new ListClient(listRun, world.random.fork('first change')).performUntilDone(key, 'append');
   const coordinators = createCoordinatorMap(world);
   const transfers = new TransferWorkload({ world, cluster, history, coordinators });
-  if (hasTransfers) await transfers.open();
+  if (hasTransfers) await transfers.openAccounts();
   const injector = new FaultInjector({ world, cluster, plan });
   injector.start();
   const operator = new MembershipOperator(world, cluster, plan);
@@ -156,7 +156,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     runUntilStopped(siblings.createWriter(world.random.fork(`sibling client ${index}`)), operator, world),
   );
   const transferClientsDone = Array.from({ length: hasTransfers ? transferClientCount : 0 }, (_, index) =>
-    runUntilStopped(transfers.client(world.random.fork(`transfer client ${index}`)), operator, world),
+    runUntilStopped(transfers.createClient(world.random.fork(`transfer client ${index}`)), operator, world),
   );
   await mixedLoad.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
   operator.stop();
@@ -222,7 +222,7 @@ async function runListClient(client: ListClient, operator: MembershipOperator, w
   const random = world.random.fork('list');
   const kinds = ['append', 'append', 'append', 'replace', 'read', 'read'] as const;
   while (!operator.isStopped) {
-    await world.sleep(random.skewed(1, listPauseMicrosMax));
+    await world.sleep(random.skewed(1, stepPauseMicrosMax));
     await client.perform(random.pick(listKeys), random.pick(kinds));
   }
 }
@@ -234,7 +234,7 @@ async function runUntilStopped(
 ): Promise<void> {
   const random = world.random.fork(client instanceof TransferClient ? 'transfers' : 'siblings');
   while (!operator.isStopped) {
-    await world.sleep(random.skewed(1, listPauseMicrosMax));
+    await world.sleep(random.skewed(1, stepPauseMicrosMax));
     await client.step();
   }
 }
@@ -251,7 +251,7 @@ class MembershipOperator {
   /** Cluster records that were already compared with the records of other nodes. */
   readonly #checkedRecords = new WeakSet<ClusterRecord>();
   /** Members that are permanently dead or currently isolated from the network. */
-  readonly #deadIds = new Set<NodeId>();
+  readonly #unreachableIds = new Set<NodeId>();
   #latestRecord: ClusterRecord | undefined;
   #lastNodeNumber: number;
   isStopped = false;
@@ -390,7 +390,7 @@ class MembershipOperator {
     for (const { id, api } of this.#cluster.nodes) {
       const record = api?.members.record;
       if (record === undefined) continue;
-      if (!this.#checkedRecords.has(record)) this.#checkRecordAgreement(id, record);
+      if (!this.#checkedRecords.has(record)) this.#checkRecordMatches(id, record);
       if (record.version >= (this.#latestRecord?.version ?? 0)) this.#latestRecord = record;
     }
     const { members = [], removed = [] } = this.#latestRecord ?? {};
@@ -407,7 +407,7 @@ class MembershipOperator {
     }
   }
 
-  #checkRecordAgreement(id: NodeId, record: ClusterRecord): void {
+  #checkRecordMatches(id: NodeId, record: ClusterRecord): void {
     this.#checkedRecords.add(record);
     const text = serializeClusterRecord(record);
     const knownText = this.#recordTextByVersion.get(record.version) ?? text;
@@ -449,11 +449,11 @@ class MembershipOperator {
     if (record.next !== undefined) {
       if (this.#random.below(10) !== 0) return;
       await members.cancel();
-      this.#recordEvent('moves.cancelled', `${coordinator.id} cancels the membership change`);
+      this.#countAndNote('moves.cancelled', `${coordinator.id} cancels the membership change`);
       return;
     }
     const candidates = record.members.filter(
-      ({ id, wish: stagedChange }) => stagedChange?.go === undefined && !this.#deadIds.has(id),
+      ({ id, wish: stagedChange }) => stagedChange?.go === undefined && !this.#unreachableIds.has(id),
     );
     const memberId = this.#random.pick(candidates).id;
     switch (this.#random.below(6)) {
@@ -473,7 +473,7 @@ class MembershipOperator {
         await this.#stageChange(coordinator, memberId, { weight: this.#random.between(1, 3) });
     }
     await members.apply({ version: members.plan().version, acceptLoss: false });
-    this.#recordEvent('moves.applied', `${coordinator.id} applies the membership plan`);
+    this.#countAndNote('moves.applied', `${coordinator.id} applies the membership plan`);
   }
 
   async #stageChange(coordinator: SimNode, id: NodeId, stagedChange: StagedChange): Promise<void> {
@@ -486,7 +486,7 @@ class MembershipOperator {
     const newMember: ClusterMember = { ...member, address: '', clients: '', disk: '' };
     const record = await coordinator.api?.members.join([newMember]);
     if (record === undefined) return undefined;
-    this.#recordEvent('moves.joined', `${member.id} joins through ${coordinator.id}`);
+    this.#countAndNote('moves.joined', `${member.id} joins through ${coordinator.id}`);
     this.#cluster.start(this.#cluster.addJoinedMember(member, record));
     return member.id;
   }
@@ -501,20 +501,20 @@ class MembershipOperator {
     // A removed member counts as a lost replica until it has handed over its records. The handover needs all replicas of those records to be
     // up.
     const hasAllReplicas =
-      this.#deadIds.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
+      this.#unreachableIds.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
     const toleratesNodeLoss = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && hasAllReplicas;
     const replacedBy = this.#random.below(2) === 0 ? await this.#join(coordinator) : undefined;
     const node = nodes.find((candidate) => candidate.id === id);
     // The remaining voters must form a majority, so that they can commit the removal.
     const voters = coordinator.api === undefined ? [] : listVoters(coordinator.api.members.record);
-    const isKilled =
+    const isForcedOut =
       toleratesNodeLoss &&
       voters.length > 2 &&
       id !== coordinator.id &&
       node !== undefined &&
       nodes.length > n;
-    if (isKilled) {
-      this.#deadIds.add(id);
+    if (isForcedOut) {
+      this.#unreachableIds.add(id);
       if (this.#random.below(2) === 0) void this.#isolate(id);
       else {
         node.crash({ kind: 'powerLost', unsynced: 'lose' });
@@ -524,9 +524,9 @@ class MembershipOperator {
       await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
     }
     if (replacedBy !== undefined) this.#world.coverage.count('moves.replaced');
-    if (isKilled) this.#world.coverage.count('moves.removed');
+    if (isForcedOut) this.#world.coverage.count('moves.removed');
     await this.#stageChange(coordinator, id, {
-      go: isKilled ? 'remove' : 'leave',
+      go: isForcedOut ? 'remove' : 'leave',
       ...(replacedBy === undefined ? {} : { replacedBy }),
     });
   }
@@ -542,10 +542,10 @@ class MembershipOperator {
     );
     this.#world.note(`${id} is reachable again`);
     network.rejoin([id], otherIds);
-    this.#deadIds.delete(id);
+    this.#unreachableIds.delete(id);
   }
 
-  #recordEvent(counter: string, text: string): void {
+  #countAndNote(counter: string, text: string): void {
     this.#world.coverage.count(counter);
     this.#world.note(text);
   }

@@ -91,7 +91,7 @@ export class RegionPair {
   ): Promise<number> {
     const [world, plan] = [this.#world, this.#plan];
     const usInjector = new FaultInjector({ world, plan, cluster: this.us, randomLabel: 'faults there' });
-    const euFaults = await runWithFaults({ world, plan, cluster: this.eu }, async () => {
+    const euFaultCount = await runWithFaults({ world, plan, cluster: this.eu }, async () => {
       usInjector.start();
       await Promise.all([
         this.mixedLoad.runAlongside(work),
@@ -100,7 +100,7 @@ export class RegionPair {
       usInjector.stop();
     });
     this.us.failedStarts.length = 0;
-    return euFaults + usInjector.faultCount;
+    return euFaultCount + usInjector.faultCount;
   }
 
   async #partitionAtRandom(): Promise<void> {
@@ -127,7 +127,7 @@ export class RegionPair {
   }
 
   /** The Merkle hashes of each partition, on its replicas in both regions. */
-  hashes(): ReturnType<typeof collectPartitionHashes> {
+  partitionHashes(): ReturnType<typeof collectPartitionHashes> {
     const usHashes = collectPartitionHashes(this.us, this.#plan.partitions);
     return collectPartitionHashes(this.eu, this.#plan.partitions).map(({ partition, hashes }) => ({
       partition,
@@ -136,7 +136,7 @@ export class RegionPair {
   }
 
   areInSync(): boolean {
-    return checkReplicasConverge({ copies: [], hashes: this.hashes() }).length === 0;
+    return checkReplicasConverge({ copies: [], hashes: this.partitionHashes() }).length === 0;
   }
 
   /** Waits until both regions are quiescent; resolves to a message for each problem. */

@@ -259,10 +259,10 @@ class RegionScenario extends RegionPair {
     );
     const isActiveActive = ({ key }: Operation): boolean =>
       activeActivePrefix !== undefined && key.startsWith(activeActivePrefix);
-    const followerWrites = followerHistory.operations.filter(isActiveActive);
+    const activeActiveOps = followerHistory.operations.filter(isActiveActive);
     const checkedFollowerHistory = attributePurgedDeletes(
-      followerWrites,
-      followerWrites,
+      activeActiveOps,
+      activeActiveOps,
       originalHistory.operations,
     );
     // Wait for the regions to converge, since each region purges expired values at a slightly different time.
@@ -280,7 +280,7 @@ class RegionScenario extends RegionPair {
             ...checkMonotonicReads({ history: checkedFollowerHistory, readQuorumsIntersect }),
             ...checkFollowerMonotonicReads({ reads: followerHistory.operations, writes: allOperations }),
           ]),
-      ...checkReplicasConverge({ copies: [], hashes: this.hashes() }),
+      ...checkReplicasConverge({ copies: [], hashes: this.partitionHashes() }),
       ...checkRegionsAgree(homeReads, followerReads),
       ...checkLiveness({
         startErrors: errors,

@@ -76,7 +76,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     await cluster.startAll(startTimeoutMicros);
     world.coverage.count('settings.changed-in-files');
   }
-  const operator = new Operator(world, cluster, plan, history);
+  const operator = new SettingsOperator(world, cluster, plan, history);
   const operatorDone = operator.run();
   faultCount += await runPhase('second half');
   operator.isStopped = true;
@@ -102,7 +102,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
 }
 
 /** A simulated operator who changes the setting through random nodes. */
-class Operator {
+class SettingsOperator {
   isStopped = false;
   readonly #world: World;
   readonly #cluster: SimCluster;

@@ -17,7 +17,7 @@ import { toViolations, runWithFaults, startTimeoutMicros } from './fault-phase.t
 
 const rarePaths = ['siblings.several', 'plain-set.lost'];
 
-const plainKey = new TextEncoder().encode('plain/cart');
+const lwwKey = new TextEncoder().encode('plain/cart');
 const clientCount = 4;
 const stepsPerClient = 25;
 
@@ -42,13 +42,13 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const random = world.random.fork('writers of siblings');
   const run = { world, cluster, plan, history };
   const workload = new SiblingWorkload(run);
-  const plainSet = new PlainSet(run, random.fork('plain set'));
+  const lwwSet = new LwwSet(run, random.fork('plain set'));
   const runClient = async (clientRandom: SimRandom): Promise<void> => {
     const writer = workload.createWriter(clientRandom);
     for (let step = 0; step < stepsPerClient; step++) {
       if (clientRandom.below(2) === 0)
         await world.sleep(clientRandom.skewed(0, plan.workload.pauseMicrosMax));
-      await (clientRandom.below(5) === 0 ? plainSet.add() : writer.step());
+      await (clientRandom.below(5) === 0 ? lwwSet.add() : writer.step());
     }
   };
   const mixedLoad = new MixedLoad(run);
@@ -57,8 +57,8 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     mixedLoad.runAlongside(() => Promise.all(clientRandoms.map(runClient))),
   );
   const errors = await awaitQuiescence({ world, cluster, plan });
-  world.coverage.count('plain-set.added', plainSet.acknowledgedIds.size);
-  world.coverage.count('plain-set.lost', await plainSet.countLost());
+  world.coverage.count('plain-set.added', lwwSet.acknowledgedIds.size);
+  world.coverage.count('plain-set.lost', await lwwSet.countLost());
   return {
     violations: [
       ...toViolations('siblings-come-to-rest', errors),
@@ -72,7 +72,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
 }
 
 /** A set stored under a last-write-wins key. Clients update it by read-modify-write, without any concurrency control. */
-class PlainSet {
+class LwwSet {
   /** Additions that were acknowledged. */
   readonly acknowledgedIds = new Set<number>();
   readonly #run: SiblingRun;
@@ -90,23 +90,23 @@ class PlainSet {
     const { world, plan, cluster } = this.#run;
     const id = ++this.#lastId;
     const node = this.#random.pick(cluster.nodes);
-    const read = await this.#client.call(node, (api) => api.get({ key: plainKey }));
+    const read = await this.#client.call(node, (api) => api.get({ key: lwwKey }));
     if (read.kind !== 'found' && read.kind !== 'missing') return;
-    const members = read.kind === 'found' ? parseMembers(read.version.value) : [];
+    const ids = read.kind === 'found' ? parseIds(read.version.value) : [];
     await world.sleep(this.#random.skewed(0, plan.workload.pauseMicrosMax));
-    const value = new TextEncoder().encode([...members, id].join(','));
-    const outcome = await this.#client.call(node, (api) => api.put({ key: plainKey, value }));
+    const value = new TextEncoder().encode([...ids, id].join(','));
+    const outcome = await this.#client.call(node, (api) => api.put({ key: lwwKey, value }));
     if (outcome.kind === 'stored') this.acknowledgedIds.add(id);
   }
 
   async countLost(): Promise<number> {
     const node = this.#random.pick(this.#run.cluster.nodes);
-    const read = await this.#client.call(node, (api) => api.get({ key: plainKey }));
-    const members = new Set(read.kind === 'found' ? parseMembers(read.version.value) : []);
-    return [...this.acknowledgedIds].filter((id) => !members.has(id)).length;
+    const read = await this.#client.call(node, (api) => api.get({ key: lwwKey }));
+    const ids = new Set(read.kind === 'found' ? parseIds(read.version.value) : []);
+    return [...this.acknowledgedIds].filter((id) => !ids.has(id)).length;
   }
 }
 
-function parseMembers(value: Uint8Array): number[] {
+function parseIds(value: Uint8Array): number[] {
   return new TextDecoder().decode(value).split(',').map(Number);
 }

@@ -72,11 +72,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await cluster.startAll(startTimeoutMicros);
   for (const { disk } of cluster.nodes) disk.capacityBytes = disk.usedBytes + freeBytes;
   const writer = new Writer({ world, cluster, plan, history, random });
-  let count = 0;
+  let keyCount = 0;
   const mixedLoad = new MixedLoad({ world, cluster, plan });
   const fillAndDelete = async (): Promise<void> => {
-    count = await writer.fill('value');
-    for (let index = retainedKeyCount; index < count; index++)
+    keyCount = await writer.fill('value');
+    for (let index = retainedKeyCount; index < keyCount; index++)
       await writer.writeWithRetries('delete', `value-${index}`);
   };
   const faultCount = await runWithFaults({ world, cluster, plan }, () =>
@@ -95,12 +95,12 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   if (!(await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros))) {
     const states = cluster.nodes.map((node) => `${node.id} is ${describeState(node)}`);
     errors.push(
-      `the nodes did not recover after ${count} values were written and nearly all deleted: ${states.join(', ')}`,
+      `the nodes did not recover after ${keyCount} values were written and nearly all deleted: ${states.join(', ')}`,
     );
   }
-  // `count` includes writes that reached no disk because of faults, so it can exceed the capacity.
-  const capacity = (freeBytes * plan.nodes) / (plan.quorum.n * valueBytes);
-  const firstFillCount = Math.floor(Math.min(count, capacity));
+  // `keyCount` includes writes that reached no disk because of faults, so it can exceed the capacity.
+  const valuesThatFit = (freeBytes * plan.nodes) / (plan.quorum.n * valueBytes);
+  const firstFillCount = Math.floor(Math.min(keyCount, valuesThatFit));
   // Expect only a third as many values to fit again, because the tombstones still occupy space.
   const expectedCount = Math.floor(firstFillCount / 3);
   const refillCount = await writer.fill('again', expectedCount);
@@ -113,7 +113,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await Promise.all(
-    Array.from({ length: count }, (_, index) => client.get(random.pick(cluster.nodes), `value-${index}`)),
+    Array.from({ length: keyCount }, (_, index) => client.get(random.pick(cluster.nodes), `value-${index}`)),
   );
   return {
     violations: [

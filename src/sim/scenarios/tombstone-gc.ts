@@ -250,16 +250,16 @@ async function findTombstones(
       const storedKeys = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
       // Skip the search if a segment may be corrupt, because compaction may be unable to rewrite it.
-      const mayBeCorrupt = faults.diskErrors || faults.fullDisks;
-      const isCorrupt = mayBeCorrupt || (store?.status().quarantined.length ?? 0) > 0;
-      const paths = isCorrupt ? [] : disk.paths();
+      const hasDiskFaults = faults.diskErrors || faults.fullDisks;
+      const skipsSearch = hasDiskFaults || (store?.status().quarantined.length ?? 0) > 0;
+      const paths = skipsSearch ? [] : disk.paths();
       const files = paths.filter((path) => path.startsWith('log/') && path.endsWith('.seg'));
       const logEntries = files.flatMap((file) => {
         const text = decoder.decode(disk.readNow(file));
         const leftovers = deletedKeys.filter((key) => !storedKeys.has(key) && mentionsKey(text, key));
         return leftovers.map((key) => ({ file, key }));
       });
-      return { node: id, indexedKeys: tombstones.map(({ key }) => decoder.decode(key)), logEntries };
+      return { node: id, tombstoneKeys: tombstones.map(({ key }) => decoder.decode(key)), logEntries };
     }),
   );
 }

@@ -14,9 +14,9 @@ import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 
 const second = 1_000_000;
-/** Maximum startup time of a node. After startup, the nodes get `connectMicros` to connect to each other. */
+/** Maximum startup time of a node. After startup, the nodes get `connectWaitMicros` to connect to each other. */
 const startMicrosMax = 10 * second;
-const connectMicros = 2 * second;
+const connectWaitMicros = 2 * second;
 const partitionsPerNodeMin = 4;
 /** One-way latency between the regions. */
 export const regionLatencyMs = 40;
@@ -60,7 +60,7 @@ export class StoryCluster {
 
   /** Creates a distant follower region with as many nodes as the first region. If `name` is `us`, the new nodes are called us1, us2, … */
   async addRegion(name: string): Promise<void> {
-    const home = this.primary;
+    const home = this.firstCluster;
     if (this.#follower !== undefined)
       throw new StoreError('BAD_REQUEST', 'a story can have at most two regions');
     const { network, nodes } = home;
@@ -88,7 +88,7 @@ export class StoryCluster {
     return this.#cluster !== undefined;
   }
 
-  get primary(): SimCluster {
+  get firstCluster(): SimCluster {
     if (this.#cluster === undefined)
       throw new StoreError('BAD_REQUEST', 'a story must start with the "cluster" command');
     return this.#cluster;
@@ -96,12 +96,12 @@ export class StoryCluster {
 
   /** The name and cluster of each region. */
   get regions(): readonly (readonly [name: string, cluster: SimCluster])[] {
-    const home = [firstRegion, this.primary] as const;
+    const home = [firstRegion, this.firstCluster] as const;
     return this.#follower === undefined ? [home] : [home, [this.#followerName, this.#follower]];
   }
 
   get nodes(): readonly SimNode[] {
-    return [...this.primary.nodes, ...(this.#follower?.nodes ?? [])];
+    return [...this.firstCluster.nodes, ...(this.#follower?.nodes ?? [])];
   }
 
   node(id: string | undefined): SimNode {
@@ -125,20 +125,20 @@ export class StoryCluster {
   async start(nodes: readonly SimNode[]): Promise<void> {
     for (const node of nodes) this.#clusterOf(node).start(node);
     const areServing = (): boolean => nodes.every((node) => node.isServing);
-    if (!(await this.primary.waitUntil(areServing, startMicrosMax))) {
+    if (!(await this.firstCluster.waitUntil(areServing, startMicrosMax))) {
       const errors = nodes.flatMap((node) => this.#clusterOf(node).failedStarts);
       throw new StoreError('INTERNAL', `the nodes did not start: ${errors.join('; ')}`);
     }
-    await this.world.sleep(connectMicros);
+    await this.world.sleep(connectWaitMicros);
   }
 
   powerLoss(unsynced: 'lose' | 'tear'): void {
-    this.primary.powerLoss(unsynced);
+    this.firstCluster.powerLoss(unsynced);
     this.#follower?.powerLoss(unsynced);
   }
 
   #clusterOf(node: SimNode): SimCluster {
-    return this.#follower?.nodes.includes(node) === true ? this.#follower : this.primary;
+    return this.#follower?.nodes.includes(node) === true ? this.#follower : this.firstCluster;
   }
 
   startAll(): Promise<void> {

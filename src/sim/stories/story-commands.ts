@@ -126,11 +126,13 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `both get n1 cart/1 | get n2 cart/1`: runs two commands concurrently. */
   both: async (cluster, args) => {
     const separatorIndex = args.indexOf('|');
-    const steps = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)];
-    if (steps.some(([name]) => name === 'both'))
+    const subcommands = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)];
+    if (subcommands.some(([name]) => name === 'both'))
       throw new StoreError('BAD_REQUEST', '"both" takes exactly two commands and cannot be nested');
-    const outputs = await Promise.all(steps.map((step) => executeArgs(cluster, step)));
-    return outputs.flatMap((lines, index) => lines.map((line) => `${steps[index]?.[1] ?? ''}: ${line}`));
+    const outputs = await Promise.all(subcommands.map((subcommand) => executeArgs(cluster, subcommand)));
+    return outputs.flatMap((lines, index) =>
+      lines.map((line) => `${subcommands[index]?.[1] ?? ''}: ${line}`),
+    );
   },
   /** `held cart/1`: shows each node's local copy of the key. */
   held: async (cluster, [key = '']) => {
@@ -182,9 +184,9 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     const [left, right] = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)].map((ids) =>
       cluster.selectNodes(ids).map(idOf),
     );
-    cluster.primary.network.partition(left ?? [], right ?? []);
+    cluster.firstCluster.network.partition(left ?? [], right ?? []);
   },
-  heal: (cluster) => cluster.primary.network.heal(),
+  heal: (cluster) => cluster.firstCluster.network.heal(),
   /** `sleep 2s`: sleeps in short intervals, so that one long sleep produces the same run as the playground's many short sleeps. */
   sleep: async ({ world }, [duration = '']) => {
     for (let remainingMs = parseDurationMs(duration); remainingMs > 0; remainingMs -= sleepSliceMs) {

@@ -117,7 +117,7 @@ export async function withCountedCluster(
       cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin, delayMicrosMax };
       const syncMicros = Math.max(1, 1_000 * (syncMs ?? 0));
       for (const node of cluster.nodes)
-        node.latency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
+        node.diskLatency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
     }
     const counted = new CountedCluster(world, cluster, roundTripMs);
     if (hasTracking) {

@@ -141,7 +141,7 @@ for (const options of [alone, { nodes: 5 }]) {
         }
         await stage.world.sleep(12 * second);
       });
-      const used = stage.machine(1).caches?.status().caches[0]?.usedBytes ?? 0;
+      const used = stage.machine(1).cacheTrimmer?.status().caches[0]?.usedBytes ?? 0;
       assert.ok(used > 20_000 && used <= 50_000, `${used} bytes`);
       const rate = (stage.node(1).timestampNow() - before) / tookMs;
       assert.ok(rate > 0.45 && rate < 0.55, `timestamps advance at ${rate}`);
