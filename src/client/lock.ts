@@ -1,8 +1,8 @@
 /**
  * A distributed lock: a value that is written only if the key is absent, and that expires unless it is renewed.
  *
- * The value is the holder's unique name. A client holds the lock only after an acknowledged write. If a write gets no response, the client
- * reads the key. If the client finds its own name there, it rewrites the key with a compare-and-set.
+ * The value is the holder's unique id. A client holds the lock only after an acknowledged write. If a write gets no response, the client
+ * reads the key. If the client finds its own id there, it rewrites the key with a compare-and-set.
  *
  * A stalled process cannot notice in time that its lock has expired. To guard against this, the protected resource must reject any fencing
  * token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
@@ -105,7 +105,7 @@ class LockHolder {
   readonly #holderId: string;
   /** The latest version of the key that this holder is known to have written. */
   #version = '';
-  /** True if the last write got no response, so the key may contain this holder's name. */
+  /** True if the last write got no response, so the key may contain this holder's id. */
   #isOutcomeUnknown = false;
   /** The earliest time at which the lock can expire: one TTL after the start of the last successful write. */
   #expiryDeadline = 0;
@@ -247,7 +247,7 @@ class LockHolder {
     }
   }
 
-  /** Reads the key, and returns whether it still contains this holder's name. If so, updates `#version`. */
+  /** Reads the key, and returns whether it still contains this holder's id. If so, updates `#version`. */
   async #isStillHeld(requestOptions: LockRequestOptions): Promise<boolean> {
     const current = await this.#key.read(requestOptions);
     if (current?.holderId !== this.#holderId) return false;

@@ -21,7 +21,7 @@ import type { Store } from '../storage/store.ts';
 /** The empty set of non-authoritative key indexes, shared by nearly all replies. */
 const noIndexes: ReadonlySet<number> = new Set();
 
-/** A bounded read returns only the size of a record that is larger than this. */
+/** A read that omits large values returns only the size of a record that is larger than this. */
 const largeRecordBytes = 64 * 1024;
 
 export interface ReplicaReadsOptions {
@@ -44,10 +44,7 @@ export class ReplicaReads {
     this.#options = options;
   }
 
-  /**
-   * Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. A bounded read
-   * reports the size of a large record instead of reading it.
-   */
+  /** Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. */
   records(keys: readonly TokenKey[], readOptions?: ReadOptions): MaybePromise<ReplicaRecords> {
     const { store } = this.#options;
     const result: RecordsBuilder = {
@@ -127,7 +124,7 @@ export class ReplicaReads {
     );
   }
 
-  /** Reads one key, and calls `doubt` if the answer is not authoritative. */
+  /** Reads one key, and marks a non-authoritative answer. */
   #readOne(key: TokenKey, position: number, result: RecordsBuilder): MaybePromise<StoredRecord | undefined> {
     const { store, partitions, owns, isAuthoritative } = this.#options;
     const { token } = key;

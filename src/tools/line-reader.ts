@@ -125,7 +125,7 @@ async function* toUtf8(source: Chunks): AsyncGenerator<Buffer> {
   }
 }
 
-/** Peeks at the input: `head` is its first three bytes (fewer if it is shorter), and `allChunks` still yields every byte. */
+/** Peeks at the input: `head` is its first three bytes (fewer if it is shorter), and `all` still yields every byte. */
 export async function peek(source: Chunks): Promise<{ readonly head: Buffer; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
   const peekedChunks: Buffer[] = [];

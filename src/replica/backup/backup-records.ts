@@ -97,7 +97,7 @@ export class BackupRecords implements AsyncDisposable {
         }),
       );
       // A blind write under
-      // that name changes only that key, so yield the write in addition to the group's record.
+      // a key group's name changes only the key of that name, so yield the write in addition to the group's record.
       yield resolved
         .flatMap((record) => record ?? [])
         .flatMap((record) => {

@@ -46,7 +46,7 @@ export interface UpdateOptions {
   readonly timeoutMs: number;
   /**
    * A blind write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
-   * `settling`.
+   * `settle`.
    */
   readonly lateWrite?: StoredRecord | undefined;
   /** Called exactly once. `chosenRecord` is the version that Paxos chose; it is passed only if the update succeeded in a single-record round. */

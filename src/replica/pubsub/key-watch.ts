@@ -87,7 +87,7 @@ export class KeyWatch {
       (reported) => !reported.equalsAt(0, fingerprint),
     );
     this.#pollReplicas(watchedKey, fingerprint);
-    // A replica has already reported a version other than `known`, so notify the new listener now.
+    // A replica has already reported a version other than `knownVersion`, so notify the new listener now.
     if (isStale) void Promise.resolve().then(() => watchedKey.listeners.has(onChange) && onChange());
     return () => {
       watchedKey.listeners.delete(onChange);

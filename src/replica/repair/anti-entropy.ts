@@ -369,7 +369,7 @@ export class AntiEntropy {
   }
 
   /**
-   * Classifies a session for scheduling. Until this node is authoritative for all its partitions, every session is classified as `fetchedCount`, so that
+   * Classifies a session for scheduling. Until this node is authoritative for all its partitions, every session is classified as 'fetched', so that
    * the interval does not grow.
    */
   #outcomeOf(fetchedCount: number): ComparisonOutcome {

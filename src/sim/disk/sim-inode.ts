@@ -13,7 +13,7 @@ import type { Random } from '../../ports/random.ts';
 import { PagedBytes } from './paged-bytes.ts';
 
 /**
- * What happens to unsynced data in a crash. `lose` discards all of it, and `applyTornWrites` preserves a random part. `keep` models a process crash:
+ * What happens to unsynced data in a crash. `lose` discards all of it, and `tear` preserves a random part. `keep` models a process crash:
  * the data stays in the page cache, but a later power loss may still destroy it.
  */
 export type UnsyncedPolicy = 'lose' | 'tear' | 'keep';

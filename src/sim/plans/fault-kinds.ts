@@ -22,7 +22,7 @@ interface DrawOptions {
    * Whether disk operations may fail. True only with durability `always`, because the other modes guarantee nothing after a failed fsync.
    */
   readonly allowsDiskErrors: boolean;
-  /** Whether the plan has frail nodes, whose disks may lose even fsynced data. */
+  /** Whether the plan has unreliable nodes, whose disks may lose even fsynced data. */
   readonly hasUnreliableNodes: boolean;
 }
 
@@ -72,13 +72,13 @@ const faultSelectors = {
   clockLags: () => false,
   /** A transaction or script of the mixed workload meets an error of the store when it accesses one of its keys. */
   storeErrors: ({ random }) => random.fork('store errors').below(2) === 0,
-  /** Bits flip in the durable log and checkpoints of frail nodes. */
+  /** Bits flip in the durable log and checkpoints of unreliable nodes. */
   bitRot: ({ hasUnreliableNodes, coinFlip }) => hasUnreliableNodes && coinFlip(),
-  /** Frail nodes restart with an older state of their disk, as if restored from a backup. */
+  /** Unreliable nodes restart with an older state of their disk, as if restored from a backup. */
   oldDisks: ({ hasUnreliableNodes, coinFlip }) => hasUnreliableNodes && coinFlip(),
-  /** Frail nodes restart with an empty disk. */
+  /** Unreliable nodes restart with an empty disk. */
   emptyDisks: ({ hasUnreliableNodes, coinFlip }) => hasUnreliableNodes && coinFlip(),
-  /** On frail nodes, fsync reports success but makes nothing durable. Randomly generated plans never enable this. */
+  /** On unreliable nodes, fsync reports success but makes nothing durable. Randomly generated plans never enable this. */
   lyingSyncs: () => false,
 } satisfies Record<string, (draw: DrawOptions) => boolean>;
 

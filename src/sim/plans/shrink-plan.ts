@@ -103,7 +103,7 @@ function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
     const clamp = (count: number): number => Math.min(count, machines);
     const { n, r, w } = quorum;
     const smallerQuorum = { n: clamp(n), r: clamp(r), w: clamp(w) };
-    // Fewer replicas tolerate fewer frail nodes. Skip this cluster size if the plan has too many frail
+    // Fewer replicas tolerate fewer unreliable nodes. Skip this cluster size if the plan has too many unreliable
     // nodes for it.
     if (plan.frailNodes > unreliableNodesMax(smallerQuorum)) continue;
     add(`nodes ${machines * workers}`, { nodes: machines * workers, quorum: smallerQuorum });

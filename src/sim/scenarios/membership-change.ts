@@ -11,7 +11,7 @@
  * that are too small to lose a member skip the removals.
  *
  * At the end, no hints may remain, and every record must be on its replicas and nowhere else. No acknowledged write or delete may be
- * missing, and the tombstone GC watermark must have passed the last write.
+ * missing, and the tombstone floor must have passed the last write.
  */
 
 import type { Member } from '../../core/config.ts';
@@ -60,7 +60,7 @@ export const membershipChange: Scenario = {
 };
 
 /**
- * Adjusts the random plan so that the tombstone GC watermark advances quickly. The quorum mode is unchanged, so under `sloppy` a write may
+ * Adjusts the random plan so that the tombstone floor advances quickly. The quorum mode is unchanged, so under `sloppy` a write may
  * exist only as hints.
  */
 function adaptPlan(plan: SwarmPlan): SwarmPlan {

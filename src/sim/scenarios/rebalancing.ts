@@ -9,7 +9,7 @@
  * none of those writes may be lost. Still others transfer amounts between the keys of a key group. In many runs, existing keys are also
  * migrated into a new key group.
  *
- * At the end no membership change may be in progress, every record must be on its replicas and nowhere else, and the tombstone GC watermark
+ * At the end no membership change may be in progress, every record must be on its replicas and nowhere else, and the tombstone floor
  * must have passed the last write. Each version of the cluster record must have had the same content on all
  * nodes.
  */
@@ -86,9 +86,7 @@ const replyTimeoutMicros = 15_000_000;
 
 export const rebalancing: Scenario = { name: 'owners-move', rarePaths, adaptPlan, play };
 
-/**
- * Adjusts the seed's plan: the tombstone GC watermark advances fast, and the workload is slowed down to span several membership changes.
- */
+/** Adjusts the seed's plan: the tombstone floor advances fast, and the workload is slowed down to span several membership changes. */
 function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const basePlan = withFastTombstoneGc(withoutWorkers(plan));
   const { operationsPerClient, burstMax, pauseMicrosMax } = basePlan.workload;
@@ -326,7 +324,7 @@ class MembershipOperator {
     return `a membership change did not finish: ${records.join('; ')}`;
   }
 
-  /** Removes members that are dead or were never started, since they keep the tombstone GC watermark from advancing. */
+  /** Removes members that are dead or were never started, since they keep the tombstone floor from advancing. */
   async #removeMissingMembers(): Promise<string | undefined> {
     const isMissing = ({ id }: ClusterMember): boolean => this.#cluster.nodes.every((node) => node.id !== id);
     const missingMembers = this.#latestRecord?.members.filter(isMissing) ?? [];

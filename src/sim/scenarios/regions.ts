@@ -7,7 +7,7 @@
  * The former home region then restarts on its old disks. Its nodes must exit, because the region has been removed. Finally the region
  * restarts on empty disks, as a follower.
  *
- * At the end all replicas in both regions must hold the same versions, and the tombstone GC watermark must have passed the last write. The
+ * At the end all replicas in both regions must hold the same versions, and the tombstone floor must have passed the last write. The
  * home region must have every acknowledged write and delete. No surviving region may lose a write of its own clients, and writes that had
  * reached both regions must survive the loss of one region. Unless the quorum is sloppy, reads in each region must be monotonic.
  */
@@ -53,9 +53,7 @@ const exitTimeoutMicros = 60_000_000;
 
 export const regions: Scenario = { name: 'regions', rarePaths, adaptPlan, play };
 
-/**
- * Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run the current release.
- */
+/** Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone floor. All nodes run the current release. */
 function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withFastTombstoneGc(basePlan);
   const { workload } = plan;

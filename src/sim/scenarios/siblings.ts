@@ -1,6 +1,6 @@
 /**
  * Scenario: clients write concurrently to one key that keeps siblings (`clients/sibling-workload.ts`). Meanwhile nodes crash, lose their
- * disks or are isolated, clocks jump by hours, and the tombstone GC watermark advances. For comparison, the clients also add to a set that
+ * disks or are isolated, clocks jump by hours, and the tombstone floor advances. For comparison, the clients also add to a set that
  * is stored under a last-write-wins key, and the lost additions are counted.
  */
 
@@ -24,7 +24,7 @@ const stepsPerClient = 25;
 export const siblings: Scenario = { name: 'siblings', rarePaths, adaptPlan, play };
 
 /**
- * Adjusts the seed's plan: the tombstone GC watermark advances fast, and clocks may jump by hours. Disks may lose data, but only on as many
+ * Adjusts the seed's plan: the tombstone floor advances fast, and clocks may jump by hours. Disks may lose data, but only on as many
  * nodes as the quorums tolerate.
  */
 function adaptPlan(plan: SwarmPlan): SwarmPlan {

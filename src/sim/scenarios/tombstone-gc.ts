@@ -3,7 +3,7 @@
  * every `floorMs`. Nodes crash and networks fail. One node is isolated for 100 times `floorMs`. It
  * rejoins with its current disk or, if the quorum tolerates a lost disk, with an old snapshot of its disk.
  *
- * At the end, all faults are healed and the watermark passes the last write. Then every key is read, and the disks are searched for traces
+ * At the end, all faults are healed and the floor passes the last write. Then every key is read, and the disks are searched for traces
  * of deleted keys. Reads from earlier in the run are checked too, unless the quorum is sloppy.
  */
 
@@ -58,7 +58,7 @@ export const tombstoneGc: Scenario = {
   play,
 };
 
-/** Adjusts the random plan to have many deletes, a fast-advancing tombstone GC watermark, and no faults that destroy durable data. */
+/** Adjusts the random plan to have many deletes, a fast-advancing tombstone floor, and no faults that destroy durable data. */
 export function withFastTombstoneGc(plan: SwarmPlan): SwarmPlan {
   const requestTimeoutMs = Math.min(plan.timing.requestTimeoutMs, 500);
   const { workload, faults } = plan;
@@ -246,7 +246,7 @@ async function findTombstones(
       const page = await api?.local.keys({ limit: clientLimits.keysPageMax });
       const entries = page?.entries ?? [];
       const tombstones = entries.filter(({ fingerprint }) => fingerprint.tombstone);
-      // If a value's expiry time is later than the GC watermark, the value reads as missing but is legitimately still stored.
+      // If a value's expiry time is later than the tombstone floor, the value reads as missing but is legitimately still stored.
       const storedKeys = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
       // Skip the search if a segment may be corrupt, because compaction may be unable to rewrite it.

@@ -191,7 +191,6 @@ export class EntryReader {
     return undefined;
   }
 
-  /** Whether the bytes from `start` to `end` (exclusive) are exactly one intact entry. */
   #decode(bytes: Uint8Array, nameLength: number): StoredRecord {
     return decodeRecord(bytes, this.partitioner, entryHeaderBytes + nameLength);
   }

@@ -169,7 +169,7 @@ export type PeersPage = z.infer<typeof peersSchema>;
 /** How early to warn about an expiring certificate. This leaves time to create new certificates and copy them to all nodes. */
 const certificateWarningMs = 21 * 86_400_000;
 
-/** Peer encryption: `TLS` or `plaintextCount`. If TLS is on, also shows how many peers are connected without it, if any. */
+/** Peer encryption: `TLS` or `plain`. If TLS is on, also shows how many peers are connected without it, if any. */
 export function peerTlsCell(page: PeersPage | undefined): string {
   if (page === undefined || page.peers.length === 0) return emptyCell;
   const livePeers = page.peers.filter((peer) => peer.up);

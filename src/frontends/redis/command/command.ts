@@ -20,7 +20,7 @@ export type CommandHandler = (session: Session, args: readonly Buffer[]) => Repl
 
 /**
  * Runs a command on the value of its first key. The result must depend only on `handle` and `args`. To reject the call, the handler must
- * throw `CommandError` before it changes the cell.
+ * throw `CommandError` before it changes the key.
  */
 export type KeyHandler = (handle: KeyHandle, args: readonly Buffer[]) => Reply;
 
@@ -62,7 +62,7 @@ export interface CommandKeys {
 }
 
 /**
- * The context in which a keyless command runs. In a transaction or script, the context is one of the operation's cells. Otherwise the
+ * The context in which a keyless command runs. In a transaction or script, the context is one of the operation's key handles. Otherwise the
  * context is built from the client's session.
  */
 export interface KeylessContext {
@@ -80,14 +80,14 @@ export interface KeylessContext {
  * The kinds of handler. A command has exactly one. `plan.ts` decides whether the handler runs as a read, a plain write or a Paxos update.
  */
 export interface Handlers {
-  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyHandle.forKey`). */
+  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first handle (`KeyHandle.forKey`). */
   readonly onKey: KeyHandler;
   /**
    * For commands that may block, such as `BLPOP`. Parses the call into a `TakeRequest`, which describes what to pop or read once a key has data.
    * Throws `CommandError` for invalid arguments.
    */
   readonly blocking: (args: readonly Buffer[], keys: readonly Buffer[]) => TakeRequest;
-  /** Runs a script. `handle` is any cell of the enclosing operation, and gives the script access to the other keys. */
+  /** Runs a script. `handle` is any handle of the enclosing operation, and gives the script access to the other keys. */
   readonly script: (handle: KeyHandle, args: readonly Buffer[]) => Sliced<Reply>;
   /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
   readonly keyless: (context: KeylessContext, args: readonly Buffer[]) => Reply;

@@ -1,7 +1,7 @@
 /**
  * Defines a command from a compact description:
  *
- *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (cell) => …)
+ *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (handle) => …)
  *
  * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second lists the command
  * group, the flags, and the Redis version that the command follows. Further flags, command tips and ACL categories for `COMMAND`

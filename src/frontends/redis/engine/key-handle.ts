@@ -1,8 +1,8 @@
 /**
- * A cell: the in-memory working copy of one key while commands run on it.
+ * A key handle: the in-memory working copy of one key while commands run on it.
  *
- * A cell is loaded from the stored value. The commands of one operation modify the cell in order, and then the store writes the result
- * once. The cell is then discarded, so a retry gets a fresh cell.
+ * A handle is loaded from the stored value. The commands of one operation modify it in order, and then the store writes the result
+ * once. A retry gets a fresh handle.
  */
 
 import { append } from '../../../core/append.ts';
@@ -27,7 +27,7 @@ import type { OperationMeter } from '../memory/operation-meter.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
 import { wrongTypeError, type Reply } from '../protocol/reply.ts';
 
-/** The context that all cells of one operation (`operation.ts`) share. */
+/** The context that all handles of one operation (`operation.ts`) share. */
 export interface OperationContext {
   /** The time against which expiries are checked. */
   readonly time: TimeBounds;
@@ -55,7 +55,7 @@ export interface OperationContext {
   ensureOrdered?: (() => void) | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
-  /** Returns the cell of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same cell for every key. */
+  /** Returns the handle of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same handle for every key. */
   forKey?(key: Buffer, database: number, use?: 'once'): KeyHandle;
   /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
   meter?: OperationMeter | undefined;
@@ -74,7 +74,7 @@ export interface KeyListing {
   readonly cursor: string;
 }
 
-/** Identifies a cell's key by its name and its database index. */
+/** Identifies a key by its name and its database index. */
 export interface DatabaseKey {
   readonly name: Buffer;
   readonly database: number;
@@ -100,8 +100,8 @@ export interface OperationKeyGroup {
 }
 
 /**
- * The function that an operation runs on its cells. It may run many times, each time on fresh cells, and only the last run takes effect. It
- * must therefore depend only on its cells, and have no other side effects.
+ * The function that an operation runs on its handles. It may run many times, each time on fresh ones, and only the last run takes effect. It
+ * must therefore depend only on its handles, and have no other side effects.
  *
  * A run throws `MissingPagesError` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
  * read from the store.
@@ -164,7 +164,7 @@ export class KeyHandle {
   }
 
   /**
-   * Returns the cell of another key in the same operation, or this cell if `key` names this cell's key. Throws `CommandError` if the key
+   * Returns the handle of another key in the same operation, or this one if `key` names its key. Throws `CommandError` if the key
    * can't be added to the operation.
    */
   forKey(key: Buffer, database = this.database): KeyHandle {
@@ -172,14 +172,14 @@ export class KeyHandle {
     return this.operation.forKey?.(key, database) ?? this;
   }
 
-  /** Like `forKey`, for a key that is only read once. The operation does not keep a new cell, so the cell must not be changed. */
+  /** Like `forKey`, for a key that is only read once. The operation does not keep a new handle, so it must not be changed. */
   peek(key: Buffer): KeyHandle {
     if (key.length > 0 && key.equals(this.name)) return this;
     return this.operation.forKey?.(key, this.database, 'once') ?? this;
   }
 
   /**
-   * Adds all `keys` to the operation and returns the cell of the first key, or this cell if `keys` is empty. Throws `CommandError` if a key
+   * Adds all `keys` to the operation and returns the handle of the first key, or this one if `keys` is empty. Throws `CommandError` if a key
    * can't be added.
    */
   forKeys(keys: readonly Buffer[]): KeyHandle {
@@ -311,7 +311,7 @@ export class KeyHandle {
   }
 
   /**
-   * Runs one command on this cell. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
+   * Runs one command on this key. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
    * empty `event` to disable this.
    */
   withEvent<Result>(
@@ -338,7 +338,7 @@ export class KeyHandle {
     return result;
   }
 
-  /** The write that the store must apply so that the key matches this cell. */
+  /** The write that the store must apply so that the key matches this handle. */
   get mutation(): Mutation {
     if (this.#changeCount === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };

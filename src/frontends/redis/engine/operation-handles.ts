@@ -1,6 +1,6 @@
 /**
- * One run (attempt) of an operation (`operation.ts`). The run holds a cell
- * for each key that it accesses. The changes to all cells take effect together.
+ * One run (attempt) of an operation (`operation.ts`). The run holds a handle
+ * for each key that it accesses. The changes to all keys take effect together.
  */
 
 import { compareBytes, equalBytes } from '../../../core/bytes/bytes.ts';
@@ -82,7 +82,7 @@ export interface HandleMutation extends KeyMutation {
 }
 
 interface HandleEntry {
-  /** The stored name of the cell's key. */
+  /** The stored name of the key. */
   readonly storedKey: Uint8Array;
   readonly handle: KeyHandle;
 }
@@ -99,7 +99,7 @@ export class OperationHandles implements OperationContext {
   readonly isMonitored: boolean;
   readonly isDryRun: boolean;
   readonly valueCache: DecodedValueCache | undefined;
-  /** The cell of the first key. */
+  /** The handle of the first key. */
   readonly first: KeyHandle;
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
@@ -110,7 +110,7 @@ export class OperationHandles implements OperationContext {
   readonly #isAtomic: boolean;
   readonly #getStored: KeyValues;
   readonly #firstEntry: HandleEntry;
-  /** The other cells, by stored key as text. Not allocated for a single-key operation. */
+  /** The other handles, by stored key as text. Not allocated for a single-key operation. */
   #otherEntries: Map<string, HandleEntry> | undefined;
   #random: (() => number) | undefined;
   #seedCount = 0;
@@ -157,7 +157,7 @@ export class OperationHandles implements OperationContext {
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
-  /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
+  /** Returns the handle of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
   forKey(name: Buffer, database: number, use?: 'once'): KeyHandle {
     const { server, runMode, declaredKeys } = this.#operation;
     if (runMode === 'dry run') return new KeyHandle(undefined, this, { name, database });
@@ -167,7 +167,7 @@ export class OperationHandles implements OperationContext {
     const context = database === server.database.index ? server : server.databases.at(database);
     if (context === undefined) throw new CommandError('ERR DB index is out of range');
     const storedKey = toStoredKey(context.database, name);
-    // Read-only cells need not be cached.
+    // Read-only handles need not be cached.
     if (runMode === 'plain read') return this.#createEntry(storedKey, name, database).handle;
     if (equalBytes(storedKey, this.#firstEntry.storedKey)) return this.first;
     const mapKey = toMapKey(storedKey);

@@ -1,9 +1,9 @@
 /**
  * An operation: a unit of work on some keys, such as a command, a script, a transaction or a batch of these. Each key is accessed through a
- * cell (`KeyHandle`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once an operation has taken
+ * handle (`KeyHandle`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once an operation has taken
  * effect, it records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
  *
- * The work may run several times, each time on fresh cells (`operation-handles.ts`), and at most one run takes effect.
+ * The work may run several times, each time on fresh handles (`operation-handles.ts`), and at most one run takes effect.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
@@ -54,7 +54,7 @@ export interface OperationRequest<Result = Reply> extends Pick<
   'graceMs' | 'options' | 'onRead' | 'onWritten'
 > {
   readonly mode: OperationMode;
-  /** The declared keys. `work` receives the cell of the first key. */
+  /** The declared keys. `work` receives the handle of the first key. */
   readonly keys: readonly Buffer[];
   readonly work: OperationBody<Result>;
   /** Set for a dry run that modifies no value. A plain read never does. */
@@ -124,7 +124,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   readonly #slices = new TimeSlicedOperation<OperationDecision<Result>>();
   /** Whether any run has produced changes. */
   #hasChanged = false;
-  /** The cells and changes of the last run. */
+  /** The handles and changes of the last run. */
   #handles: OperationHandles | undefined;
   #changes = noChanges;
 

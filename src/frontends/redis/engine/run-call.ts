@@ -192,7 +192,7 @@ function runWithKeys(
   });
 }
 
-/** Runs a command, given the cell of its first key. */
+/** Runs a command, given the handle of its first key. */
 export function runOnHandle(handle: KeyHandle, call: Call): MaybeSliced<Reply> {
   const { command, args } = call;
   const { onKey, event, elements, script, keyless, name } = command;

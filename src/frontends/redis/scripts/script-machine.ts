@@ -1,5 +1,5 @@
 /**
- * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` works on in-memory copies of the keys (cells, see
+ * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` works on in-memory copies of the keys (see
  * `KeyHandle`), as the commands of a transaction do. The changes are written to the store afterwards.
  */
 

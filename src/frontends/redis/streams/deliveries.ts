@@ -13,7 +13,7 @@ import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import type { ReadLimits } from './read-args.ts';
 
-/** A consumer group, with its stream and the cell of the stream's key. */
+/** A consumer group, with its stream and the handle of the stream's key. */
 export interface GroupContext {
   readonly handle: KeyHandle;
   readonly stream: Stream;

@@ -1,4 +1,4 @@
-/** Reads and writes the string value in a cell. */
+/** Reads and writes the string value of a key. */
 
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';

@@ -41,7 +41,7 @@ interface SearchNode {
   persistentEntries?: readonly Entry[];
 }
 
-/** A span of at most this many fields is read whole. That is a few pages, which costs about as much as dividing the span further. */
+/** A range of at most this many fields is read whole. That is a few pages, which costs about as much as dividing the range further. */
 const leafFieldsMax = 128;
 
 export class UnexpiredFields implements Indexable<Field> {

@@ -2,7 +2,7 @@
  * A stream: entries in id order, and consumer groups. It is stored as three trees:
  *
  *   entries   key: id; value: alternating names and values of its fields
- *   members   metadata, by the first byte of the key:
+ *   metadata  by  the first byte of the key:
  *             (empty key)        the stream's own metadata, see `StreamMetadata`
  *             g, name            a consumer group (consumer-group.ts), with its group number
  *             c, group, name     a consumer of that group, with its consumer number
