@@ -195,6 +195,7 @@ export class EntryReader {
     return decodeRecord(bytes, this.partitioner, entryHeaderBytes + nameLength);
   }
 
+  /** Whether the bytes from `start` to `end` (exclusive) are exactly one intact entry. */
   #isIntact(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
     return (
       entryFits(bytes, start, end) &&

@@ -8,7 +8,7 @@ import { functionsPrelude } from '../functions/lua-functions.ts';
 
 export const prelude = `
 local host = ...
-local getinfo, compile, call, setglobals = debug.getinfo, loadstring, pcall, setfenv
+local getinfo, compile, rawPcall, setglobals = debug.getinfo, loadstring, pcall, setfenv
 debug, dofile, loadfile, print, module, require, package, io, getfenv, setfenv, newproxy = nil
 
 for path, run in pairs(host) do
@@ -29,37 +29,37 @@ json._NAME, json._VERSION = 'cjson', '2.1.0'
 function json.encode_keep_buffer(keep) return keep ~= false end
 
 -- A C long has 64 bits in Redis but 32 here, too few for millisecond timestamps. So string.format and tonumber emulate 64 bits.
-local format, floor, tonumber, count = string.format, math.floor, tonumber, select
-local function long(flags, kind, value)
+local format, floor, tonumber, rawSelect = string.format, math.floor, tonumber, select
+local function formatInt64(flags, kind, value)
   if kind == 'd' or kind == 'i' or kind == 'u' then
     return format('%' .. flags .. '.0f', value < 0 and -floor(-value) or floor(value))
   end
   local digits = format('%' .. kind .. '%08' .. kind, floor(value / 2^32) % 2^32, value % 2^32)
   return ('0'):rep((tonumber(flags:match('^0(%d+)')) or 0) - #digits) .. digits
 end
-local function withLong(text, ...)
+local function formatInt64Args(text, ...)
   if type(text) ~= 'string' or not text:find('%%[-+ #%d.]*[diuxX]') then return text, ... end
   local values, index = { ... }, 0
   text = text:gsub('%%([-+ #%d.]*)([%a%%])', function(flags, kind)
     if kind == '%' then return end
     index = index + 1
     local value = kind:find('[diuxX]') and tonumber(values[index])
-    local least = kind:find('[di]') and -2^31 or 0
-    if not value or (value < 2^31 and value >= least) or value >= 2^63 or not (value >= -2^63) then return end
-    values[index] = long(flags:match('^[^.]*'), kind, value)
+    local min = kind:find('[di]') and -2^31 or 0
+    if not value or (value < 2^31 and value >= min) or value >= 2^63 or not (value >= -2^63) then return end
+    values[index] = formatInt64(flags:match('^[^.]*'), kind, value)
     return '%s'
   end)
-  return text, unpack(values, 1, count('#', ...))
+  return text, unpack(values, 1, rawSelect('#', ...))
 end
 function string.format(...)
-  local ok, text = call(format, withLong(...))
+  local ok, text = rawPcall(format, formatInt64Args(...))
   if not ok then error((text:gsub("'%?'", "'format'")), 2) end
   return text
 end
 
 function _G.tonumber(...)
   local value = tonumber(...)
-  if value ~= 2^32 - 1 or count('#', ...) < 2 then return value end
+  if value ~= 2^32 - 1 or rawSelect('#', ...) < 2 then return value end
   local text, base = ...
   local sign, digits = tostring(text):match('^%s*(-?)%+?(%w+)')
   value = 0
@@ -85,12 +85,12 @@ function load(read, name)
 end
 
 -- A failed command raises a table, but pcall returns only the error text to the script.
-local function caught(ok, ...)
+local function unwrapError(ok, ...)
   local failure = ...
   if not ok and type(failure) == 'table' and type(failure.err) == 'string' then return false, failure.err end
   return ok, ...
 end
-function pcall(...) return caught(call(...)) end
+function pcall(...) return unwrapError(rawPcall(...)) end
 
 redis.LOG_DEBUG, redis.LOG_VERBOSE, redis.LOG_NOTICE, redis.LOG_WARNING = 0, 1, 2, 3
 redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
@@ -119,37 +119,37 @@ function redis.acl_check_cmd() error({ err = 'ERR redis.acl_check_cmd is not sup
 function redis.set_repl() end
 
 -- Scripts get read-only proxies of the libraries and of _G.
-local contents = {}
-local readonly = 'Attempt to modify a readonly table'
-local function show(content)
-  local shown = setmetatable({}, {
-    __index = content,
-    __newindex = function() error(readonly, 2) end,
+local proxyTargets = {}
+local readOnlyError = 'Attempt to modify a readonly table'
+local function readOnlyProxy(target)
+  local proxy = setmetatable({}, {
+    __index = target,
+    __newindex = function() error(readOnlyError, 2) end,
     __metatable = false,
   })
-  contents[shown] = content
-  return shown
+  proxyTargets[proxy] = target
+  return proxy
 end
-local function seeing(name, read)
-  return function(shown, ...)
-    if type(shown) ~= 'table' then
-      error(("bad argument #1 to '%s' (table expected, got %s)"):format(name, type(shown)), 2)
+local function throughProxy(name, read)
+  return function(proxy, ...)
+    if type(proxy) ~= 'table' then
+      error(("bad argument #1 to '%s' (table expected, got %s)"):format(name, type(proxy)), 2)
     end
-    return read(contents[shown] or shown, ...)
+    return read(proxyTargets[proxy] or proxy, ...)
   end
 end
 local set = rawset
-function rawset(shown, ...)
-  if contents[shown] then error(readonly, 2) end
-  return set(shown, ...)
+function rawset(proxy, ...)
+  if proxyTargets[proxy] then error(readOnlyError, 2) end
+  return set(proxy, ...)
 end
 
-local globals, list = _G, pairs
-next, pairs, rawget = seeing('next', next), seeing('pairs', pairs), seeing('rawget', rawget)
-for name, value in list(globals) do
-  if type(value) == 'table' then globals[name] = show(value) end
+local globals, rawPairs = _G, pairs
+next, pairs, rawget = throughProxy('next', next), throughProxy('pairs', pairs), throughProxy('rawget', rawget)
+for name, value in rawPairs(globals) do
+  if type(value) == 'table' then globals[name] = readOnlyProxy(value) end
 end
-getmetatable('').__metatable = show({ __index = string })
+getmetatable('').__metatable = readOnlyProxy({ __index = string })
 setmetatable(globals, {
   __index = function(_, name)
     error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
@@ -158,13 +158,13 @@ setmetatable(globals, {
 setglobals(0, globals._G)
 
 ${functionsPrelude}
-local function complete(thread, failure)
+local function addErrorPosition(thread, failure)
   if type(failure) ~= 'table' then failure = { err = 'ERR ' .. tostring(failure) } end
   for level = 0, 20 do
-    local place = getinfo(thread, level, 'Sl')
-    if place == nil then break end
-    if place.source == '@user_script' or place.source == '@user_function' then
-      failure.source, failure.line = place.source, place.currentline
+    local frame = getinfo(thread, level, 'Sl')
+    if frame == nil then break end
+    if frame.source == '@user_script' or frame.source == '@user_function' then
+      failure.source, failure.line = frame.source, frame.currentline
       break
     end
   end
@@ -174,5 +174,5 @@ end
 collectgarbage('setpause', 1000)
 collectgarbage()
 collectgarbage('setpause', 200)
-return complete, math.randomseed, globals, string.dump
+return addErrorPosition, math.randomseed, globals, string.dump
 `;
