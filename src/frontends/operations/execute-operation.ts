@@ -281,7 +281,7 @@ function createPlainWrite(
   const [{ value, contentType }, { expiresAtMs }, originalDot] = [content, mutation, version?.dot];
   return createWrite(
     partitioner,
-    { key, client, context, value, contentType, expiresAtMs, writtenAs: originalDot },
+    { key, client, context, value, contentType, expiresAtMs, originalVersion: originalDot },
     onOutcome,
   );
 }

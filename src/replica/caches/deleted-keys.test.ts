@@ -210,7 +210,7 @@ for (const groups of [[], ['restored:']]) {
       await stage.world.sleep(10 * second);
       await key.update(key.replicas[1], () => ({ kind: 'delete' }));
       await key.write(stage.machine(1), 'imported', {
-        writtenAs: { ...dot, wallMs: dot.wallMs + 1 },
+        originalVersion: { ...dot, wallMs: dot.wallMs + 1 },
         context: dot,
       });
       assert.equal(await key.healAndRead(), 'missing');
@@ -227,7 +227,7 @@ test('an import replaces an older value that was only rewritten since', () =>
     await stage.world.sleep(10 * second);
     await key.rewrite(key.replicas[1]);
     await key.write(stage.machine(1), 'imported', {
-      writtenAs: { ...dot, wallMs: dot.wallMs + 1 },
+      originalVersion: { ...dot, wallMs: dot.wallMs + 1 },
       context: dot,
     });
     assert.equal(await key.healAndRead(), 'imported');

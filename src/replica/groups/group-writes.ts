@@ -167,9 +167,9 @@ function previousDot({ wallMs, counter, actor }: Dot): Dot {
  */
 function findSupersedingDot(write: WriteRequest, getValue: KeyValues): Dot | undefined {
   const { options } = write;
-  if (options?.writtenAs === undefined) return undefined;
+  if (options?.originalVersion === undefined) return undefined;
   const currentDot = getValue(keyView(write))?.dot;
-  const { context, writtenAs: originalVersion } = options;
+  const { context, originalVersion } = options;
   if (currentDot === undefined) return context;
   const isInContext = context !== undefined && compareDots(currentDot, context) <= 0;
   return isInContext || compareWriteTimes(currentDot, originalVersion) < 0 ? undefined : currentDot;

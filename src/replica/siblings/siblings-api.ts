@@ -30,7 +30,7 @@ export type SiblingsOutcome =
 /** The outcome of a sibling write, with the causal context for the same client's next write. */
 export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 
-type SiblingOptions = Omit<RequestOptions, 'context' | 'writtenAs' | 'onDotAssigned'>;
+type SiblingOptions = Omit<RequestOptions, 'context' | 'originalVersion' | 'onDotAssigned'>;
 
 export interface SiblingsApi {
   /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */

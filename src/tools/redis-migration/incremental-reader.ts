@@ -39,10 +39,7 @@ export class IncrementalReader {
   }
 
   /** Reads a piece. Throws `ItemTooLargeError`, or `TruncatedInputError` if the input ends before the piece is complete. */
-  async read<Item>(
-    parse: (reader: DumpReader) => Item,
-    { isLong: isLarge = this.#isLive } = {},
-  ): Promise<Item> {
+  async read<Item>(parse: (reader: DumpReader) => Item, { isLarge = this.#isLive } = {}): Promise<Item> {
     for (;;) {
       const reader = this.#reader;
       const start = reader.offset;

@@ -232,7 +232,7 @@ async function* readValueEntries(
         ? await input.read(
             (reader) => readStreamMetadata(reader, type, { ...limits, entries: firstIndex + items.length }),
             {
-              isLong: true,
+              isLarge: true,
             },
           )
         : provisionalMetadata(items, firstIndex);

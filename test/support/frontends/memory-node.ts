@@ -555,7 +555,7 @@ export class MemoryNode implements NodeApi {
     return { 'puts.acknowledged': this.puts.length };
   }
 
-  #mintDot({ writtenAs: originalVersion, context: stored }: RequestOptions = {}): Dot {
+  #mintDot({ originalVersion, context: stored }: RequestOptions = {}): Dot {
     if (originalVersion !== undefined && originalVersion.wallMs <= this.wallMs) {
       return chooseImportedDot(originalVersion, { stored, beforeMs: this.wallMs - 4_500, actor: 'n1.test' });
     }

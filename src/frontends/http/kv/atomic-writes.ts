@@ -70,13 +70,7 @@ export function parseRetryOf({ 'x-retry-of': header }: IncomingHttpHeaders): rea
 }
 
 /** Throws `BAD_REQUEST` if an atomic update has options that apply only to non-atomic writes. */
-export function checkAtomicOptions({
-  r,
-  w,
-  quorumMode,
-  context,
-  writtenAs: originalVersion,
-}: PutRequest): void {
+export function checkAtomicOptions({ r, w, quorumMode, context, originalVersion }: PutRequest): void {
   const hasQuorumOption = r !== undefined || w !== undefined || quorumMode === 'sloppy';
   if (!hasQuorumOption && context === undefined && originalVersion === undefined) return;
   const header = context === undefined ? 'X-Unless-Newer-Than' : 'X-Causal-Context';

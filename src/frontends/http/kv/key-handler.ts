@@ -216,7 +216,7 @@ export class KeyHandler {
       const precondition = parsePrecondition(headers);
       if (precondition !== undefined) checkAtomicOptions(request);
       const body = kind === 'put' ? reply.bufferedBody : noValue;
-      if (body !== undefined && precondition === undefined && request.writtenAs === undefined) {
+      if (body !== undefined && precondition === undefined && request.originalVersion === undefined) {
         request.value = this.#validateValue(body, contentType);
         return this.#options.batcher.write(new BatchedKeyRequest(this.#options, reply, request));
       }
@@ -224,7 +224,7 @@ export class KeyHandler {
         if (kind === 'put') request.value = this.#validateValue(value, contentType);
         if (precondition !== undefined)
           return await writeAtomically(this.#options, reply, { kind, request, ...precondition });
-        const { writtenAs: originalVersion } = request;
+        const { originalVersion } = request;
         if (originalVersion === undefined) return sendWriteOutcome(reply, await this.#node.put(request));
         const writer = createRestoreWriter(this.#node, request);
         const outcome = await writeUnlessNewer(writer, request, {
@@ -290,7 +290,7 @@ export class KeyHandler {
     const context = parseCausalContext(reply.requestHeaders);
     if (context !== undefined) request.context = context;
     const originalVersion = parseOriginalVersion(reply.requestHeaders);
-    if (originalVersion !== undefined) request.writtenAs = originalVersion;
+    if (originalVersion !== undefined) request.originalVersion = originalVersion;
     return request;
   }
 }

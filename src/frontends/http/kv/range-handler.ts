@@ -129,7 +129,7 @@ export class RangeHandler {
 
   /** Appends the items in the body to the collection. */
   async append(reply: KeyRequestContext, request: PutRequest): Promise<void> {
-    const { value, contentType = '', writtenAs: originalVersion } = request;
+    const { value, contentType = '', originalVersion } = request;
     const itemRange = parseContentRange(reply.requestHeaders);
     const chunk = decodeCollection({ value, contentType });
     if (chunk === undefined || chunk.size !== itemRange.end - itemRange.start) {

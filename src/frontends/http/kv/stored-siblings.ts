@@ -43,10 +43,11 @@ export function createRestoreWriter(node: NodeApi, { key, value, contentType }: 
       if (contentType === siblingsContentType) return node.put(withSiblingContext(request));
       // Store a single value as a sibling. Otherwise the next write through this node would overwrite it, even if that write's client had
       // never read it.
-      const { context: _context, writtenAs: _originalVersion, ...write } = request;
+      const { context: _context, originalVersion: _originalVersion, ...write } = request;
       return siblings.write(write);
     },
-    delete: ({ context: _context, writtenAs: _originalVersion, ...request }) => siblings.delete(request),
+    delete: ({ context: _context, originalVersion: _originalVersion, ...request }) =>
+      siblings.delete(request),
   };
 }
 

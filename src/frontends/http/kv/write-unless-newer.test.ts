@@ -16,7 +16,11 @@ test('a version is restored unless the key has a newer version', async (t) => {
     return (await request('PUT', `/kv/${key}`, { body: 'old', headers })).status;
   };
   assert.equal(await put('a', before), 204);
-  assert.deepEqual(node.puts.at(-1)?.writtenAs, { wallMs: 1_600_000_000_000, counter: 3, actor: 'n9.other' });
+  assert.deepEqual(node.puts.at(-1)?.originalVersion, {
+    wallMs: 1_600_000_000_000,
+    counter: 3,
+    actor: 'n9.other',
+  });
 
   const written = await request('PUT', '/kv/a', { body: 'new' });
   const refused = await request('PUT', '/kv/a', { body: 'old', headers: { 'X-Unless-Newer-Than': before } });

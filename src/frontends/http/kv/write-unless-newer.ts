@@ -71,7 +71,7 @@ export async function writeUnlessNewer(
     if (order > 0 || isAlreadyStored) return { kind: 'newer', dot, answered, required };
   }
   if (isDelete && read.kind === 'missing') return { kind: 'same', dot: undefined, answered, required };
-  const write = { ...request, writtenAs: originalVersion, context: dot ?? request.context };
+  const write = { ...request, originalVersion, context: dot ?? request.context };
   return isDelete ? writer.delete(write) : writer.put(write);
 }
 

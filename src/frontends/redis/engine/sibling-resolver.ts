@@ -120,12 +120,12 @@ export class SiblingResolver implements ClientRequests {
 }
 
 /** A request without the options that refer to a dot. One dot is not enough to describe a key with several siblings. */
-type SiblingRequest = Omit<KeyRequest, 'context' | 'writtenAs' | 'onDotAssigned'>;
+type SiblingRequest = Omit<KeyRequest, 'context' | 'originalVersion' | 'onDotAssigned'>;
 
 function toSiblingRequest(request: ReadRequest | WriteRequest): SiblingRequest {
   const {
     context: _context,
-    writtenAs: _writtenAs,
+    originalVersion: _originalVersion,
     onDotAssigned: _onDotAssigned,
     ...options
   } = request.options ?? {};

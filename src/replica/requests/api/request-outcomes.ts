@@ -37,9 +37,9 @@ export interface RequestOptions {
   readonly context?: Dot | undefined;
   /**
    * For imported data: the version id of the original write, in this or another cluster. The new write is backdated by a few seconds, so it
-   * loses to all later writes (core/record/imported-dot.ts). If `writtenAs` is set, `context` is the version that the new write replaces.
+   * loses to all later writes (core/record/imported-dot.ts). If `originalVersion` is set, `context` is the version that the new write replaces.
    */
-  readonly writtenAs?: Dot | undefined;
+  readonly originalVersion?: Dot | undefined;
   /** Called with the dot of a write before its value is encoded, so the callback may still modify the value. */
   readonly onDotAssigned?: (dot: Dot) => void;
   /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */

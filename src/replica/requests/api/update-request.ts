@@ -109,7 +109,7 @@ export function writeToMutation(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Mutation {
   const { value, tombstone, contentType, expiresAtMs, options } = write;
-  const written = options?.writtenAs && originalWriteTime(options.writtenAs);
+  const written = options?.originalVersion && originalWriteTime(options.originalVersion);
   return tombstone === true
     ? { kind: 'delete', written }
     : { kind: 'put', value, contentType, expiresAtMs, written };

@@ -121,7 +121,7 @@ test('an imported version keeps its time, or gets a time that loses to all recen
     const nowMs = node(1).wallNow();
     const dotOf = async (index: number, wallMs: number): Promise<number> => {
       const originalVersion = { wallMs, counter: 7, actor: 'n9.other' };
-      const outcome = await node(2).put({ key: keyOf(index), value: someValue, writtenAs: originalVersion });
+      const outcome = await node(2).put({ key: keyOf(index), value: someValue, originalVersion });
       assert.ok(outcome.kind === 'stored', JSON.stringify(outcome));
       return outcome.dot.wallMs;
     };

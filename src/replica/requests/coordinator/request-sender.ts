@@ -184,7 +184,7 @@ export class RequestSender {
   #needsConsensus(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
     if (!replica.hasConsensusVersion(write.token)) return false;
-    const { writtenAs: originalVersion, onDotAssigned, context } = write.options ?? {};
+    const { originalVersion, onDotAssigned, context } = write.options ?? {};
     if (
       originalVersion !== undefined ||
       onDotAssigned !== undefined ||
@@ -245,7 +245,7 @@ export class RequestSender {
       this.#retryAfterPlacement(nodeContext, write, startedAtMs, retry);
     };
     const startBatch = (replicaSet: ReplicaSet, batch: readonly WriteRequest[]): void => {
-      const isImported = batch[0]?.options?.writtenAs !== undefined;
+      const isImported = batch[0]?.options?.originalVersion !== undefined;
       const dot = originalDot ?? this.#allocateDot(batch);
       if ('code' in dot) {
         for (const write of batch) onOutcome(write, dot);
@@ -359,7 +359,7 @@ export class RequestSender {
    */
   #allocateDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
-    const { writtenAs: originalVersion, context: replacedDot } = writes[0]?.options ?? {};
+    const { originalVersion, context: replacedDot } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;
     const isRewrite =
       originalVersion !== undefined &&
@@ -379,7 +379,7 @@ export class RequestSender {
 function needsOwnBatch({ options, span }: Pick<ReadRequest, 'options' | 'span'>): boolean {
   if (span !== undefined) return true;
   if (options === undefined) return false;
-  const { r, w, quorumMode, timeoutMs, writtenAs: originalVersion, onDotAssigned } = options;
+  const { r, w, quorumMode, timeoutMs, originalVersion, onDotAssigned } = options;
   if (originalVersion !== undefined || onDotAssigned !== undefined) return true;
   return r !== undefined || w !== undefined || quorumMode !== undefined || timeoutMs !== undefined;
 }
