@@ -505,12 +505,15 @@ class MembershipOperator {
     const node = nodes.find((candidate) => candidate.id === id);
     // The remaining voters must form a majority, so that they can commit the removal.
     const voters = coordinator.api === undefined ? [] : listVoters(coordinator.api.members.record);
+    // A member that has left may keep running until its hints are delivered, but it is no replica any more.
+    const stayingCount =
+      coordinator.api?.members.record.members.filter((member) => !isLeaving(member)).length ?? 0;
     const isForcedOut =
       toleratesNodeLoss &&
-      voters.length > 2 &&
+      voters.length >= Math.max(3, n) &&
       id !== coordinator.id &&
       node !== undefined &&
-      nodes.length > n;
+      Math.min(nodes.length, stayingCount) > n;
     if (isForcedOut) {
       this.#unreachableIds.add(id);
       if (this.#random.below(2) === 0) void this.#isolate(id);
