@@ -38,7 +38,7 @@ export const limits = {
    * Maximum number of key prefixes that can be assigned a home region. The limit is low because each record's key is compared with every
    * prefix.
    */
-  homesMax: 64,
+  homePrefixesMax: 64,
   /**
    * Maximum bytes in a group commit (one write, one fsync). A log entry above this size is written alone, so that small entries need not
    * wait for it.

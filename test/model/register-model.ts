@@ -27,7 +27,7 @@ import {
   type State,
 } from './register-state.ts';
 import type { Model, Step } from './search.ts';
-import { at, Draft, hasBit } from './state-draft.ts';
+import { at, Draft, hasFilterBit } from './state-draft.ts';
 import { cutoffName, dotAt, firstTime, nameFor, timesAbove } from './timestamps.ts';
 import { plainVersion, update, withHistory, type Round, type Version } from './versions.ts';
 
@@ -57,7 +57,7 @@ function initialState({ replicas, initial, clients }: Configuration): State {
     plain: plainVersion(firstTime, '0'),
     consensus: update(first, { value: '0', isExpiryOnly: false }),
   }[initial];
-  const promises = { promised: undefined, promisedOnDisk: undefined, lostPromisesMs: 0 };
+  const promises = { promised: undefined, promisedOnDisk: undefined, assumePromisedUpToMs: 0 };
   const replica = { stored, ...promises, floorMs: 0, cutoffMs: 0, granted: 0, took: 0, evicted: 0, hosts: 0 };
   const actor = (name: string, { command, rounds, isFast = false }: Client, writerIndex?: number): Actor => ({
     name,
@@ -179,7 +179,7 @@ class Steps {
     const { ballot, name } = actor;
     if (
       ballot === undefined ||
-      hasBit(replica.granted, actorIndex) ||
+      hasFilterBit(replica.granted, actorIndex) ||
       this.#rules.judgePrepare(replica, ballot)
     )
       return;
@@ -252,7 +252,7 @@ class Steps {
     if (!isWritten || !rules.mayProposeFast(replica, base)) return;
     for (const { draft, ballot } of this.#issueTimestamp(
       actorIndex,
-      Math.max(base?.wallMs ?? 0, replica.lostPromisesMs),
+      Math.max(base?.wallMs ?? 0, replica.assumePromisedUpToMs),
     )) {
       const round = { ballot, base, cutoffMs: replica.cutoffMs };
       const version = isRewrite
@@ -283,11 +283,11 @@ class Steps {
     const replica = at(replicas, to);
     const { phase, ballot, outcome, writerIndex, rounds } = at(actors, actorIndex);
     const isAwaited =
-      phase === path && ballot?.wallMs === version.wallMs && !hasBit(replica.granted, actorIndex);
+      phase === path && ballot?.wallMs === version.wallMs && !hasFilterBit(replica.granted, actorIndex);
     if (!isAwaited && version.wallMs <= (replica.stored?.wallMs ?? 0)) return;
     // The proposer stores its own copy once another replica has the version.
-    const isOwn = path === 'fast' && hasBit(replica.hosts, actorIndex);
-    if (isOwn && !(isAwaited && replicas.some(({ granted }) => hasBit(granted, actorIndex)))) return;
+    const isOwn = path === 'fast' && hasFilterBit(replica.hosts, actorIndex);
+    if (isOwn && !(isAwaited && replicas.some(({ granted }) => hasFilterBit(granted, actorIndex)))) return;
     const nack =
       path === 'fast'
         ? this.#rules.judgeFastAccept(replica, { ballot: version.dot, base: getBase(version) })
@@ -330,7 +330,7 @@ class Steps {
     const { phase, rounds } = at(actors, actorIndex);
     const holder = actors.findIndex(({ writerIndex, holdsHint }) => writerIndex === actorIndex && holdsHint);
     const isAwaited =
-      (phase === 'plain' || holder >= 0) && !hasBit(replica.took | replica.evicted, actorIndex);
+      (phase === 'plain' || holder >= 0) && !hasFilterBit(replica.took | replica.evicted, actorIndex);
     if (!isAwaited && version.wallMs <= Math.max(replica.stored?.wallMs ?? 0, replica.cutoffMs)) return;
     if (this.#rules.judgePlainWrite(replica) !== undefined) return;
     const draft = this.#draft();
@@ -377,7 +377,7 @@ class Steps {
     const draft = this.#draft().begin(actorIndex);
     let base = known;
     if (draft.count('granted', actorIndex) < this.#quorums.read) {
-      if (hasBit(replica.granted, actorIndex)) return;
+      if (hasFilterBit(replica.granted, actorIndex)) return;
       base = this.#higher(known, stored);
       if (base !== known) draft.clearMark('took', actorIndex);
       draft
@@ -388,7 +388,7 @@ class Steps {
     } else {
       if (
         known === undefined ||
-        hasBit(replica.took, actorIndex) ||
+        hasFilterBit(replica.took, actorIndex) ||
         this.#rules.judgeWriteBack(replica, known)
       )
         return;
@@ -404,8 +404,11 @@ class Steps {
   #crash(to: number): void {
     const { promised, promisedOnDisk, hosts } = at(this.#state.replicas, to);
     if (promised === undefined || promised === promisedOnDisk) return;
-    const draft = this.#draft().setReplica(to, { promised: promisedOnDisk, lostPromisesMs: promised.wallMs });
-    for (const actorIndex of draft.actors.keys()) if (hasBit(hosts, actorIndex)) draft.end(actorIndex);
+    const draft = this.#draft().setReplica(to, {
+      promised: promisedOnDisk,
+      assumePromisedUpToMs: promised.wallMs,
+    });
+    for (const actorIndex of draft.actors.keys()) if (hasFilterBit(hosts, actorIndex)) draft.end(actorIndex);
     this.#steps.push(draft.describe(() => `R${to + 1} crashes, and loses its promise`).step());
   }
 

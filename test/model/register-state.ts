@@ -128,7 +128,7 @@ export function fingerprint({ replicas, actors, messages, times, observedAt }: S
     stored,
     promised,
     promisedOnDisk,
-    lostPromisesMs,
+    assumePromisedUpToMs,
     cutoffMs,
     granted,
     took,
@@ -137,7 +137,7 @@ export function fingerprint({ replicas, actors, messages, times, observedAt }: S
   } of replicas) {
     const promise = nameOf(promised?.wallMs);
     const onDisk = nameOf(promisedOnDisk?.wallMs);
-    const lost = nameOf(lostPromisesMs);
+    const lost = nameOf(assumePromisedUpToMs);
     const replicaHash = new Fingerprint()
       .add(stored?.hash ?? 0)
       .add(promise | (onDisk << 5) | (lost << 10) | (nameOf(cutoffMs) << 15));

@@ -25,7 +25,7 @@ export type Removal =
 
 const unpromised = { promised: undefined } as const;
 const empty = { stored: undefined } as const;
-const neverCrashed = { lostPromisesMs: 0 } as const;
+const neverCrashed = { assumePromisedUpToMs: 0 } as const;
 
 type Judge = Extract<keyof Rules, `judge${string}`> | 'mayProposeFast';
 type AcceptorState = Parameters<Rules[Judge]>[0];

@@ -47,7 +47,7 @@ export class Draft implements State {
 
   count(mark: Mark, actorIndex: number): number {
     let count = 0;
-    for (const replica of this.replicas) if (hasBit(replica[mark], actorIndex)) count++;
+    for (const replica of this.replicas) if (hasFilterBit(replica[mark], actorIndex)) count++;
     return count;
   }
 
@@ -57,7 +57,7 @@ export class Draft implements State {
 
   clearMark(mark: Mark, actorIndex: number): this {
     this.replicas.forEach((replica, to) => {
-      if (hasBit(replica[mark], actorIndex))
+      if (hasFilterBit(replica[mark], actorIndex))
         this.setReplica(to, { [mark]: replica[mark] & ~(1 << actorIndex) });
     });
     return this;
@@ -170,7 +170,7 @@ class Formatter {
   }
 }
 
-export function hasBit(mask: number, actorIndex: number): boolean {
+export function hasFilterBit(mask: number, actorIndex: number): boolean {
   return (mask & (1 << actorIndex)) !== 0;
 }
 

@@ -32,7 +32,7 @@ export interface AcceptorState {
   /** The highest ballot promised, on disk or in memory. */
   readonly promised: Dot | undefined;
   /** Upper bound on the timestamps of ballots that were promised only in memory and lost in the last crash; 0 if there were none. */
-  readonly lostPromisesMs: number;
+  readonly assumePromisedUpToMs: number;
   /** The tombstone floor. Promises at or below it have expired, and tombstones at or below it may have been purged. */
   readonly floorMs: number;
   /** The eviction cutoff of the key's cache: versions at or below it are evicted. 0 if the key is not in a cache. */
@@ -201,12 +201,12 @@ function isAboveStored({ stored }: AcceptorState, dot: Dot): boolean {
   return stored === undefined || compareDots(dot, stored.dot) > 0;
 }
 
-function mayHavePromised({ lostPromisesMs, floorMs }: AcceptorState, { wallMs }: Dot): boolean {
-  return wallMs <= lostPromisesMs && wallMs > floorMs;
+function mayHavePromised({ assumePromisedUpToMs, floorMs }: AcceptorState, { wallMs }: Dot): boolean {
+  return wallMs <= assumePromisedUpToMs && wallMs > floorMs;
 }
 
-function lostPromiseNack({ lostPromisesMs }: AcceptorState): Nack {
-  return preempted({ wallMs: lostPromisesMs, counter: 0, actor: '' });
+function lostPromiseNack({ assumePromisedUpToMs }: AcceptorState): Nack {
+  return preempted({ wallMs: assumePromisedUpToMs, counter: 0, actor: '' });
 }
 
 /** Whether a version has been evicted, or may have been replaced by a tombstone that this replica has since purged. */

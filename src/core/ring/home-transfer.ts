@@ -119,10 +119,10 @@ export function startTransfers(
     }
     return { prefix, home, from: regions.here, state: 'ending', sinceMs: 0, term };
   });
-  if (mergeHomeEntries(regions.homes, transfers).length <= limits.homesMax) return transfers;
+  if (mergeHomeEntries(regions.homes, transfers).length <= limits.homePrefixesMax) return transfers;
   throw new StoreError(
     'LIMIT_EXCEEDED',
-    `at most ${limits.homesMax} key prefixes can have their own home region`,
+    `at most ${limits.homePrefixesMax} key prefixes can have their own home region`,
   );
 }
 

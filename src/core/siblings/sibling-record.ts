@@ -87,7 +87,7 @@ export function readSiblings(record: StoredRecord): SiblingState {
  * joined only when both hold siblings. In all other cases the later record wins. If `siblingKeys` is omitted, the key is assumed to keep siblings,
  * so that nothing is lost.
  */
-export function mergeOrJoin(
+export function reconcileRecords(
   left: StoredRecord,
   right: StoredRecord,
   checksum: Checksum,

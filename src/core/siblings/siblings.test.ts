@@ -25,7 +25,7 @@ import {
   patchPreviousWriteTime,
 } from './sibling-codec.ts';
 import { SiblingKeys } from './sibling-keys.ts';
-import { joinRecords, mergeOrJoin, visibleVersion, readSiblings } from './sibling-record.ts';
+import { joinRecords, reconcileRecords, visibleVersion, readSiblings } from './sibling-record.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 import { murmur3 } from '../ring/partitioner.ts';
 
@@ -364,15 +364,15 @@ test('a key that no longer keeps siblings has one value: the newest sibling, or 
   const both = joinRecords(write(1, 10), write(2, 20), crc32);
   const other = joinRecords(write(3, 15), write(3, 15), crc32);
   const [kept, ended] = [new SiblingKeys([{ prefix: 'cart/', redis: 'refuse' }]), new SiblingKeys()];
-  const joined = mergeOrJoin(other, both, crc32, ended);
+  const joined = reconcileRecords(other, both, crc32, ended);
   assert.deepEqual(valuesOf(readSiblings(joined)), [1, 2, 3], 'none is lost while the owners differ');
   assert.deepEqual(visibleVersion(joined.version, 0).value, Uint8Array.of(2));
   const plain = plainOf(4, { wallMs: 30, counter: 0, actor: 'n1.a' });
-  assert.equal(mergeOrJoin(joined, plain, crc32, ended), plain);
+  assert.equal(reconcileRecords(joined, plain, crc32, ended), plain);
   // When the key keeps siblings again, a replica that has missed the plain value must not resurrect the old siblings.
   const again = new SiblingKeys([{ prefix: 'cart/', redis: 'refuse', sinceMs: 40 }]);
-  assert.deepEqual(valuesOf(readSiblings(mergeOrJoin(joined, plain, crc32, again))), [4]);
-  const present = mergeOrJoin(
+  assert.deepEqual(valuesOf(readSiblings(reconcileRecords(joined, plain, crc32, again))), [4]);
+  const present = reconcileRecords(
     write(5, 41),
     plainOf(7, { wallMs: 42, counter: 0, actor: 'n1.a' }),
     crc32,
@@ -383,7 +383,7 @@ test('a key that no longer keeps siblings has one value: the newest sibling, or 
     [5, 7],
     'a plain write that came late replaces no sibling',
   );
-  assert.deepEqual(valuesOf(readSiblings(mergeOrJoin(joined, plain, crc32, kept))), [1, 2, 3, 4]);
+  assert.deepEqual(valuesOf(readSiblings(reconcileRecords(joined, plain, crc32, kept))), [1, 2, 3, 4]);
 });
 
 test('a sibling replaced by a plain write stays replaced, even if a replica sends it while the key is plain', () => {
@@ -394,6 +394,6 @@ test('a sibling replaced by a plain write stays replaced, even if a replica send
     { value: 5, seen: readSiblings(plain).causalContext },
     { wallMs: 41, counter: 0, actor: 'n3.a' },
   );
-  const held = mergeOrJoin(old, written, crc32, new SiblingKeys());
+  const held = reconcileRecords(old, written, crc32, new SiblingKeys());
   assert.deepEqual(valuesOf(readSiblings(held)), [5]);
 });

@@ -281,6 +281,6 @@ const defaultPipelineLimits: Omit<PipelineLimits, 'replyBytesMax'> = {
   outputBytesMax: clientLimits.clientOutputBytesMax,
   requestsMax: clientLimits.requestsInFlightMax,
   stallMs: clientLimits.clientStallMs,
-  readStallMs: clientLimits.clientReadStallMs,
+  unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
   lingerMs: clientLimits.httpLingerMs,
 };

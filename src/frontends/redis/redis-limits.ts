@@ -22,7 +22,7 @@ export interface RedisLimits extends RequestLimits {
   /** How many times the commands queued by `MULTI` count toward that limit. They take heap, so they count more if the heap is small. */
   readonly queuedBytesWeight: number;
   /** How long a client may leave its replies unread before it is disconnected. */
-  readonly readStallMs: number;
+  readonly unreadReplyTimeoutMs: number;
   /** How long a client may pause in the middle of a request before it is disconnected. */
   readonly stallMs: number;
   /** How long the server keeps reading and discarding a rejected client's input before it closes the connection. */
@@ -67,7 +67,7 @@ export function computeRedisLimits(valueBytesMax: number): RedisLimits {
       1,
       Math.min(6, Math.round((6 * clientLimits.bodyBytesInFlightMax) / heapLimitBytes())),
     ),
-    readStallMs: clientLimits.clientReadStallMs,
+    unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,
   };

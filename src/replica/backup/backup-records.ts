@@ -14,7 +14,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, nextToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
-import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
+import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -213,7 +213,7 @@ export class BackupRecords implements AsyncDisposable {
 function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
   const [consensusRecord, other] = stored.isConsensus ? [stored, record] : [record, stored];
   if (!other.isConsensus && isGroupRecord(consensusRecord)) return consensusRecord;
-  return mergeOrJoin(stored, record, checksum);
+  return reconcileRecords(stored, record, checksum);
 }
 
 /** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */

@@ -14,7 +14,7 @@ import { compareDots } from '../../core/record/dot.ts';
 import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { mergeOrJoin, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
+import { reconcileRecords, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, ReplicaRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
@@ -114,7 +114,7 @@ export class PaxosPhases {
           newest =
             newest === undefined
               ? promise.newest
-              : mergeOrJoin(newest, promise.newest, checksum, siblingKeys);
+              : reconcileRecords(newest, promise.newest, checksum, siblingKeys);
           if (promise.newest.isIntent && (intent === undefined || compareDots(promise.newest, intent) > 0))
             intent = promise.newest;
           if (

@@ -13,7 +13,7 @@ export function channelBit(channel: Uint8Array): number {
 }
 
 /** Whether `bit` is set. A filter with a non-standard length, such as `allChannels`, matches every channel. */
-export function hasBit(filter: Uint8Array, bit: number): boolean {
+export function hasFilterBit(filter: Uint8Array, bit: number): boolean {
   return filter.length !== filterBits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
 }
 

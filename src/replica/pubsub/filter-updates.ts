@@ -6,7 +6,7 @@
  * confirmed only after the peer has acknowledged an updated filter.
  */
 
-import { hasBit } from './channel-filter.ts';
+import { hasFilterBit } from './channel-filter.ts';
 
 export interface FilterUpdatesOptions {
   readonly filter: () => Uint8Array;
@@ -31,7 +31,7 @@ export class FilterUpdates {
 
   /** Called when the peer has sent a message that this node's filter excludes. */
   onUnmatchedMessage(bit: number): void {
-    if (this.#waiters === undefined && (this.#lastSent === undefined || hasBit(this.#lastSent, bit)))
+    if (this.#waiters === undefined && (this.#lastSent === undefined || hasFilterBit(this.#lastSent, bit)))
       void this.#sendAll([]);
   }
 
@@ -39,7 +39,7 @@ export class FilterUpdates {
   whenIncluded(bit: number | 'all'): Promise<void> | undefined {
     const lastSent = this.#lastSent;
     if (lastSent === undefined || this.#isClosed) return undefined;
-    const isIncluded = bit === 'all' ? lastSent.length === 0 : hasBit(lastSent, bit);
+    const isIncluded = bit === 'all' ? lastSent.length === 0 : hasFilterBit(lastSent, bit);
     if (isIncluded && this.#waiters === undefined) return undefined;
     return new Promise((resolve) => {
       if (this.#waiters?.push(resolve) === undefined) void this.#sendAll([resolve]);

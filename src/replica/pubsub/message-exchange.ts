@@ -29,7 +29,7 @@ import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
-import { channelBit, hasBit } from './channel-filter.ts';
+import { channelBit, hasFilterBit } from './channel-filter.ts';
 import { FilterUpdates } from './filter-updates.ts';
 import { KeyNotifications } from './key-notifications.ts';
 import { ReorderBuffer } from './reorder-buffer.ts';
@@ -163,7 +163,12 @@ export class MessageExchange implements MessagesApi {
         const outbound = this.#outbound.get(id);
         if (outbound === undefined || recipients?.has(id) === false) continue;
         // Ignore the filter of a peer that is down, since it may be out of date.
-        if (bit !== undefined && isUp && outbound.filter !== undefined && !hasBit(outbound.filter.bits, bit))
+        if (
+          bit !== undefined &&
+          isUp &&
+          outbound.filter !== undefined &&
+          !hasFilterBit(outbound.filter.bits, bit)
+        )
           continue;
         const isAwaited = isResponsive && !outbound.isSilent;
         if (isAwaited) pendingCount++;
@@ -308,7 +313,7 @@ export class MessageExchange implements MessagesApi {
     if (outbound === undefined) return false;
     if (isInternal !== true) {
       const bit = channelBit(channel);
-      if (!this.#subscriptions.hasBit(bit)) outbound.filterUpdates.onUnmatchedMessage(bit);
+      if (!this.#subscriptions.hasFilterBit(bit)) outbound.filterUpdates.onUnmatchedMessage(bit);
       return false;
     }
     if (!equalBytes(channel, filterChannel)) return false;

@@ -43,7 +43,7 @@ export class Subscriptions {
   }
 
   /** Whether this bit is set in the result of `toFilter`. */
-  hasBit(bit: number): boolean {
+  hasFilterBit(bit: number): boolean {
     return this.#byKind.patterns.size > 0 || this.#channels.has(bit);
   }
 

@@ -18,7 +18,7 @@ import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
+import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { compareTokens, formatToken, type Token } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
@@ -279,7 +279,7 @@ function newestPerKey(
     const index = newest.findIndex(({ key }) => equalBytes(key, record.key));
     const existing = newest[index];
     if (existing === undefined) newest.push(record);
-    else newest[index] = mergeOrJoin(existing, record, checksum, siblingKeys);
+    else newest[index] = reconcileRecords(existing, record, checksum, siblingKeys);
   }
   return newest;
 }

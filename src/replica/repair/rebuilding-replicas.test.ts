@@ -22,7 +22,7 @@ const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<
 test('a replica that is being rebuilt takes a later plain version over a consensus version', () => {
   const dotAt = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
   const stored = { dot: dotAt(10), isConsensus: true, isIntent: false };
-  const state = { stored, promised: undefined, lostPromisesMs: 0, floorMs: 0, cutoffMs: 0 };
+  const state = { stored, promised: undefined, assumePromisedUpToMs: 0, floorMs: 0, cutoffMs: 0 };
   const plain = { dot: dotAt(20), isConsensus: false };
   assert.equal(checkRepair(state, plain)?.needsRound, true);
   assert.equal(checkRepair({ ...state, isRebuilding: true }, plain), undefined);

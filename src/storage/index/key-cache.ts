@@ -106,7 +106,7 @@ export class KeyCache {
   }
 
   /** Reads a word of the first slot that a lookup of this token probes. `LogIndex.prefetch` uses this to prefetch the slot. */
-  homeWord({ high, low }: Token): number {
+  prefetchSlot({ high, low }: Token): number {
     return (
       this.#words[((low & this.#mask & -associativity) + (high & (associativity - 1))) * slotWords] ??
       outOfRange()

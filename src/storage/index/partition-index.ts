@@ -150,7 +150,7 @@ export class PartitionIndex {
   }
 
   /** Reads one word of a token's home slot. `LogIndex.prefetch` uses it to prefetch the slot into the CPU cache. */
-  homeWord(token: Token): number {
+  prefetchSlot(token: Token): number {
     return this.#word(this.#homeOffset(token.high, token.low) + 7);
   }
 

@@ -11,7 +11,7 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import { Fingerprints, tokenWords } from '../../core/record/fingerprint.ts';
 import { errorCodeOf, outOfRange } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { mergeOrJoin } from '../../core/siblings/sibling-record.ts';
+import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { rejectWith, type MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { StoredRecord, VersionFingerprint } from '../../core/record/record.ts';
@@ -242,7 +242,7 @@ export class LogReader {
       const record = await this.get(space, key, token);
       if (record !== undefined)
         newest =
-          newest === undefined ? record : mergeOrJoin(newest, record, this.#checksum, this.#siblingKeys);
+          newest === undefined ? record : reconcileRecords(newest, record, this.#checksum, this.#siblingKeys);
     }
     return newest;
   }

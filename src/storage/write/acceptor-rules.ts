@@ -80,7 +80,7 @@ export class AcceptorRules {
     return {
       stored: newestVersion(index.replicaSpace, key),
       promised: this.#highestPromise(key),
-      lostPromisesMs: isRebuilding ? 0 : this.inMemoryPromises.lostPromisesMs,
+      assumePromisedUpToMs: isRebuilding ? 0 : this.inMemoryPromises.assumePromisedUpToMs,
       isRebuilding,
       floorMs: floors.partitionFloor(partition),
       cutoffMs: index.cutoffs.cutoffFor(key),

@@ -4,7 +4,7 @@
  *
  * An in-memory promise works like a stored promise: this node rejects versions of the key with a lower ballot. The promise is released once
  * a version or a stored promise with at least that ballot is on disk. A crash loses all in-memory promises. After a restart, the node
- * therefore acts as if it had promised, for every key, all ballots with timestamps up to `lostPromisesMs`.
+ * therefore acts as if it had promised, for every key, all ballots with timestamps up to `assumePromisedUpToMs`.
  *
  * Keys with the same token share one promise, with the higher of their ballots. This can only cause a few unnecessary rejections.
  */
@@ -14,7 +14,7 @@ import type { Token } from '../../core/ring/token.ts';
 
 export class InMemoryPromises {
   /** Upper bound (wall ms) on the timestamps of ballots that this node may have promised in memory before it restarted. */
-  lostPromisesMs = 0;
+  assumePromisedUpToMs = 0;
   readonly #ballots = new Map<number, Dot>();
 
   get hasAny(): boolean {

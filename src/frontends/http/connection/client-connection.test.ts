@@ -175,7 +175,7 @@ test('a client that pipelines and never reads is disconnected at the byte cap', 
   const outputBytesMax = 8 << 20;
   const harness = await startHarness(t, {
     valueBytesMax: valueBytes,
-    limits: { outputBytesMax, readStallMs: 150 },
+    limits: { outputBytesMax, unreadReplyTimeoutMs: 150 },
   });
   const value = new Uint8Array(valueBytes);
   let running = 0;
@@ -206,7 +206,7 @@ test('a slow reader at the byte cap is served to the end', async (t) => {
   const valueBytes = 256 * 1024;
   const harness = await startHarness(t, {
     valueBytesMax: valueBytes,
-    limits: { outputBytesMax: 2 * valueBytes, readStallMs: 5_000 },
+    limits: { outputBytesMax: 2 * valueBytes, unreadReplyTimeoutMs: 5_000 },
   });
   const value = new Uint8Array(valueBytes);
   harness.node.read = async () => found(value);
@@ -221,7 +221,7 @@ test('a slow reader at the byte cap is served to the end', async (t) => {
 });
 
 /** Starts a frontend whose budget is filled by one client that does not read. Every key except `small` has a large value. */
-async function withFullBudget(t: TestContext, limits: { readonly readStallMs: number }) {
+async function withFullBudget(t: TestContext, limits: { readonly unreadReplyTimeoutMs: number }) {
   const valueBytes = 16 << 20;
   const replyBudget = createBudget(1.5 * valueBytes);
   const harness = await startHarness(t, {
@@ -240,7 +240,9 @@ async function withFullBudget(t: TestContext, limits: { readonly readStallMs: nu
 }
 
 test('a large read waits while unread replies fill the budget; small reads and writes do not', async (t) => {
-  const { harness, replyBudget, client, valueBytes } = await withFullBudget(t, { readStallMs: 60_000 });
+  const { harness, replyBudget, client, valueBytes } = await withFullBudget(t, {
+    unreadReplyTimeoutMs: 60_000,
+  });
   const waiting = harness.request('GET', '/kv/a');
   await until(() => replyBudget.waiterCount === 1);
   assert.equal((await harness.request('GET', '/kv/small')).status, 200);
@@ -251,7 +253,7 @@ test('a large read waits while unread replies fill the budget; small reads and w
 });
 
 test('a read that waits for memory is refused at its timeout', async (t) => {
-  const { harness, replyBudget } = await withFullBudget(t, { readStallMs: 60_000 });
+  const { harness, replyBudget } = await withFullBudget(t, { unreadReplyTimeoutMs: 60_000 });
   const refused = await harness.request('GET', '/kv/a?timeout=50');
   assert.equal(refused.status, 503);
   assert.match(
@@ -262,7 +264,7 @@ test('a read that waits for memory is refused at its timeout', async (t) => {
 });
 
 test('a client that holds memory and reads nothing is disconnected early, but only if another request waits', async (t) => {
-  const { harness, valueBytes } = await withFullBudget(t, { readStallMs: 20 });
+  const { harness, valueBytes } = await withFullBudget(t, { unreadReplyTimeoutMs: 20 });
   await sleep(100);
   assert.equal(harness.counts.get('http.disconnected.not_reading'), undefined);
   const client = await harness.connect();

@@ -8,7 +8,7 @@
  * value in the connection's output buffer. This enforces the output limit before any value is fetched. Requests that do not fit are held
  * (queued), and the socket is paused until they have started.
  *
- * A client that reaches the output limit and reads nothing for `readStallMs` is disconnected.
+ * A client that reaches the output limit and reads nothing for `unreadReplyTimeoutMs` is disconnected.
  */
 
 import type { Socket } from 'node:net';
@@ -35,7 +35,7 @@ export interface PipelineLimits {
   /** Maximum size of a reply body. */
   readonly replyBytesMax: number;
   readonly stallMs: number;
-  readonly readStallMs: number;
+  readonly unreadReplyTimeoutMs: number;
   /** How long a refused client's input is read and discarded before the connection is closed. */
   readonly lingerMs: number;
 }
@@ -58,7 +58,7 @@ export const replyOverheadBytes = 1_024;
 const { unreservedBytesMax, replySmallBytesMax } = clientLimits;
 
 /**
- * Times a client that holds reply memory and reads nothing. It has `stallMs`, like any client, but only `readStallMs` while other requests
+ * Times a client that holds reply memory and reads nothing. It has `stallMs`, like any client, but only `unreadReplyTimeoutMs` while other requests
  * are waiting for memory.
  */
 export class ReadStallTimer {
@@ -78,7 +78,7 @@ export class ReadStallTimer {
   }
 
   get #periodMs(): number {
-    return Math.min(this.#context.limits.readStallMs, this.#context.limits.stallMs);
+    return Math.min(this.#context.limits.unreadReplyTimeoutMs, this.#context.limits.stallMs);
   }
 
   /** Called when the socket times out. Restarts the timeout if the client has time left. */
@@ -295,7 +295,7 @@ export class ClientConnection implements ReplyConnection {
     if (isReadStalled !== this.#isReadStalled) {
       this.#isReadStalled = isReadStalled;
       const { limits } = this.#context;
-      this.#socket.setTimeout(isReadStalled ? limits.readStallMs : limits.stallMs);
+      this.#socket.setTimeout(isReadStalled ? limits.unreadReplyTimeoutMs : limits.stallMs);
     }
   }
 

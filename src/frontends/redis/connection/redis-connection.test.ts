@@ -193,7 +193,7 @@ test('fewer reads run concurrently after large values, and more again after smal
 
 test('a client that sends requests and never reads is disconnected, and little is buffered for it', async (context) => {
   const harness = await startRedisHarness(context, {
-    limits: { readStallMs: 50, outputBytesMax: 1 << 20, pipelineMax: 8 },
+    limits: { unreadReplyTimeoutMs: 50, outputBytesMax: 1 << 20, pipelineMax: 8 },
   });
   const value = Buffer.alloc(1 << 19, 'v');
   harness.node.read = () => Promise.resolve(found(value));
@@ -210,7 +210,7 @@ test('a client that sends requests and never reads is disconnected, and little i
 });
 
 test('replies buffered for one client are not overwritten by replies to another client', async (context) => {
-  const harness = await startRedisHarness(context, { limits: { readStallMs: 30_000 } });
+  const harness = await startRedisHarness(context, { limits: { unreadReplyTimeoutMs: 30_000 } });
   harness.node.read = ({ key }) => Promise.resolve(found(Buffer.from(key).toString().repeat(10_000)));
   const slow = await harness.connect();
   const quick = await harness.connect();

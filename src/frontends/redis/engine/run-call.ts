@@ -132,7 +132,7 @@ const fastArgsMax = 64;
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
 function withYield(work: OperationBody, meter: OperationMeter): OperationBody {
   return (handle) =>
-    meter.isReadOnly && meter.hasRealClient && isTickOverBudget()
+    meter.isReadOnly && meter.hasClientConnection && isTickOverBudget()
       ? runAfterYield(work, handle)
       : work(handle);
 }

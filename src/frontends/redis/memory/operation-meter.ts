@@ -81,7 +81,7 @@ export class OperationMeter implements ReadMemoryBudget {
     return this.#client.protocol;
   }
 
-  get hasRealClient(): boolean {
+  get hasClientConnection(): boolean {
     return this.#request !== undefined && this.#request.isSimulated !== true;
   }
 

@@ -16,7 +16,7 @@ import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
 import { runPortCommand } from './port-commands.ts';
 import type { SentinelSession } from './sentinel-session.ts';
 
-export type SentinelTimeouts = Pick<RedisLimits, 'stallMs' | 'readStallMs' | 'lingerMs'>;
+export type SentinelTimeouts = Pick<RedisLimits, 'stallMs' | 'unreadReplyTimeoutMs' | 'lingerMs'>;
 
 export interface SentinelConnectionContext {
   readonly timeouts: SentinelTimeouts;
@@ -146,7 +146,7 @@ export class SentinelConnection implements ClientSocket {
   /** Stops reading until `schedule` calls its argument. */
   #waitFor(schedule: (resume: () => void) => unknown): void {
     this.#stage = 'waiting';
-    this.#socket.pause().setTimeout(this.#context.timeouts.readStallMs);
+    this.#socket.pause().setTimeout(this.#context.timeouts.unreadReplyTimeoutMs);
     schedule(() => {
       if (this.#stage === 'waiting') this.#stage = 'reading';
       this.#serve();

@@ -253,7 +253,9 @@ test('a login can be required, and a removed user hears no more events', async (
 });
 
 test('large, stalled and HTTP requests end the connection, and subscriptions are limited', async (context) => {
-  const stage = await start(context, { timeouts: { stallMs: 50, readStallMs: 60_000, lingerMs: 1_000 } });
+  const stage = await start(context, {
+    timeouts: { stallMs: 50, unreadReplyTimeoutMs: 60_000, lingerMs: 1_000 },
+  });
   const endOf = async (bytes: string): Promise<string> => {
     const client = await stage.connect();
     client.send(bytes);
@@ -276,7 +278,9 @@ test('large, stalled and HTTP requests end the connection, and subscriptions are
 });
 
 test('a client that reads no replies is throttled, and then disconnected', async (context) => {
-  const stage = await start(context, { timeouts: { stallMs: 60_000, readStallMs: 200, lingerMs: 1_000 } });
+  const stage = await start(context, {
+    timeouts: { stallMs: 60_000, unreadReplyTimeoutMs: 200, lingerMs: 1_000 },
+  });
   const client = await stage.connect();
   client.socket.pause();
   client.send('INFO\r\n'.repeat(200_000));

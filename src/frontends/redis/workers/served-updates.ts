@@ -21,7 +21,7 @@ import {
   type ResultsHeader,
   type UpdateResult,
   type UpdatesHeader,
-} from './updates-content.ts';
+} from './forwarded-update-format.ts';
 
 const needsMemoryError = new StoreError(
   'OVERLOADED',

@@ -20,7 +20,7 @@ import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
 import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { writeErrorToReply } from '../engine/store-replies.ts';
-import { updatesService, type ResultsHeader, type UpdatesHeader } from './updates-content.ts';
+import { updatesService, type ResultsHeader, type UpdatesHeader } from './forwarded-update-format.ts';
 
 /** A call or a transaction that needs consensus. */
 export interface RoutedUpdate {

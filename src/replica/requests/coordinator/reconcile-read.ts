@@ -14,7 +14,7 @@ import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import { buildRun } from '../../../core/record/entry-run.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
-import { mergeOrJoin } from '../../../core/siblings/sibling-record.ts';
+import { reconcileRecords } from '../../../core/siblings/sibling-record.ts';
 import { ReadTally, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
@@ -176,7 +176,7 @@ class ReconciledRead {
   #mergeWithNewest(record: StoredRecord): StoredRecord {
     const newest = this.#newest;
     const { checksum, siblingKeys } = this.#nodeContext;
-    return newest === undefined ? record : mergeOrJoin(newest, record, checksum, siblingKeys);
+    return newest === undefined ? record : reconcileRecords(newest, record, checksum, siblingKeys);
   }
 
   /** Sends the newest version to lagging replicas. Returns false if too few of them stored it in time. */
