@@ -119,6 +119,9 @@ async function bundleForRequire(name, folder) {
     entryPoints: [path.join(source, `${name}.ts`)],
     outdir: folder,
     format: 'cjs',
+    // Three of these bundles each contain the whole store. Names and short lines keep their stack traces readable.
+    minifyWhitespace: true,
+    lineLimit: 200,
     define: { 'import.meta.url': 'bundleUrl' },
     banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
     plugins: [sharedClientPlugin, rewritePlugin(rewriteImportMeta)],
