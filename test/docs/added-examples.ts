@@ -29,7 +29,7 @@ test('the command is served to who may read its key, and documented', async (con
 test('the route is served to who may see figures', async (context) => {
   const { request, node } = await startHarness(context, { access });
   const ask = (name: string): ReturnType<typeof request> =>
-    request('GET', '/debug/life', { headers: { Authorization: `Bearer ${name}-token` } });
+    request('GET', '/debug/incarnation', { headers: { Authorization: `Bearer ${name}-token` } });
   const reply = await ask('prometheus');
   assert.deepEqual(JSON.parse(reply.body.toString()), { id: node.id, incarnation: node.incarnation });
   assert.equal((await ask('alice')).status, 403);

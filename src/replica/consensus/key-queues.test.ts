@@ -141,7 +141,7 @@ test('a slow change function keeps its records locked, and extends the timeouts 
   played.batches[0]?.onSlow();
   assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax - 1), []);
   played.batches[0]?.onRoundDone();
-  assert.deepEqual(behind?.renewed, ['long', 'short']);
+  assert.deepEqual(behind?.renewed, ['slow-queue', 'fast-queue']);
 });
 
 test('an update that times out leaves no queue behind', () => {

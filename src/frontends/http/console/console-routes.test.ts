@@ -52,16 +52,16 @@ test('the playground is served beside the console, under the same policy', async
 });
 
 test('each key has a unique single-line name', async () => {
-  const { nameOf, pathOf } = (await import(String(new URL('key-names.ts', folder)))) as {
-    readonly nameOf: (entry: { readonly key?: string; readonly key_base64?: string }) => string;
-    readonly pathOf: (name: string) => string;
+  const { toDisplayName, toKeyPath } = (await import(String(new URL('key-names.ts', folder)))) as {
+    readonly toDisplayName: (entry: { readonly key?: string; readonly key_base64?: string }) => string;
+    readonly toKeyPath: (name: string) => string;
   };
   const keys = ['cart/1', 'a\nb', 'a\r', 'ab', ' ü ', 'base64:YQ=='];
   for (const key of keys) {
-    const name = nameOf({ key });
+    const name = toDisplayName({ key });
     assert.doesNotMatch(name, /[\r\n]/);
-    assert.equal(decodeURIComponent(pathOf(name)), `kv/${key}`);
+    assert.equal(decodeURIComponent(toKeyPath(name)), `kv/${key}`);
   }
-  assert.equal(nameOf({ key: 'cart/1' }), 'cart/1');
-  assert.equal(pathOf(nameOf({ key_base64: '/w==' })), 'kv/%ff');
+  assert.equal(toDisplayName({ key: 'cart/1' }), 'cart/1');
+  assert.equal(toKeyPath(toDisplayName({ key_base64: '/w==' })), 'kv/%ff');
 });

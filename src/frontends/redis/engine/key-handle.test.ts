@@ -37,7 +37,7 @@ test('a key with an unreadable value can be deleted, and every other access fail
   assert.deepEqual(handle.mutation, { kind: 'delete' });
 });
 
-test('the key of an empty cell does not exist until a value is put', () => {
+test('the key of an empty handle does not exist until a value is put', () => {
   const handle = handleOf(undefined);
   assert.deepEqual([handle.exists, handle.value, handle.expiresAtMs], [false, undefined, 0]);
   handle.put({ kind: 'string', bytes: Buffer.from('a'), contentType: '' });

@@ -167,7 +167,7 @@ test('each request has its own random numbers, which stay the same when its Paxo
   const replyAt = (nowMs: number): Reply => {
     const run = change?.decide(() => undefined, exactTime(nowMs), someDot);
     assert.ok(run !== undefined && run !== 'unfinished');
-    return (run.result as { answer: { answer: Reply } }).answer.answer;
+    return (run.result as { result: { value: Reply } }).result.value;
   };
   assert.equal(replyAt(0).kind, 'bulk');
   assert.deepEqual(replyAt(1), replyAt(0));
