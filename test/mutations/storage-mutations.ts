@@ -278,7 +278,7 @@ export const storageMutations: readonly Mutation[] = [
     guarantee: 'a compaction keeps the drop of a hint as long as an older file may hold the hint',
     file: 'src/storage/maintenance/compaction.ts',
     find: 'const keepsDrop = keepsDrops && !isReplicaSpace;',
-    replace: 'const keepsDrop = keepsDrops && !isReplicaSpace && payload.length < 0;',
+    replace: 'const keepsDrop = keepsDrops && !isReplicaSpace && bytes.length < 0;',
     tests: ['src/storage/maintenance/compaction.test.ts'],
   },
   {
