@@ -35,6 +35,11 @@ export class ReleaseRunbook {
   async #goLive(): Promise<void> {
     const [init = '', install = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
     await this.machines.run(admin, `${init}npm install --global mini-dynamo-old.tgz`);
+    // Releases before level 6 know no partitioner.
+    await this.machines.run(
+      admin,
+      `find shop -name nodes.json -exec sed -i 's/, "partitioner": "redis-slots"//' {} +`,
+    );
     await this.machines.run(admin, install.replaceAll('mini-dynamo.tgz', 'mini-dynamo-old.tgz'));
     const version = (await this.#type('mini-dynamo --version')).trim();
     assert.notEqual(version, manifest.version);
