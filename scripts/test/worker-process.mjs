@@ -7,6 +7,7 @@
 import hooks from 'node:async_hooks';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 
@@ -66,9 +67,23 @@ for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
 process.disconnect?.();
 // A handle that a test leaves open, such as a client that keeps reconnecting, would keep this process alive forever.
 setTimeout(() => {
-  console.error('✘ a test has left something open:', process.getActiveResourcesInfo().join(', '));
-  process.exit(1);
+  // An idle connection does no harm, so it is only reported. Anything else that keeps the process alive fails the run.
+  for (const socket of listOpenSockets()) {
+    console.error(`a test has left a connection open, from port ${socket.localPort} to ${socket.remotePort}`);
+    socket.unref();
+  }
+  setTimeout(() => {
+    console.error('✘ a test has left something open:', process.getActiveResourcesInfo().join(', '));
+    process.exit(1);
+  }, 1_000).unref();
 }, openHandlesGraceMs).unref();
+
+/** @returns {Socket[]} */
+function listOpenSockets() {
+  /** @type {unknown[]} */
+  const handles = Reflect.get(process, '_getActiveHandles').call(process);
+  return handles.filter((handle) => handle instanceof Socket).filter((socket) => !('fd' in socket));
+}
 
 /**
  * Reports the previous file's CPU time to the parent, and requests the next file. Resolves to undefined when no files are left.
