@@ -80,8 +80,12 @@ setTimeout(() => {
 
 /** @returns {Socket[]} */
 function listOpenSockets() {
+  /** @type {unknown} */
+  const getHandles = Reflect.get(process, '_getActiveHandles');
+  /** @type {unknown} */
+  const result = typeof getHandles === 'function' ? Reflect.apply(getHandles, process, []) : [];
   /** @type {unknown[]} */
-  const handles = Reflect.get(process, '_getActiveHandles').call(process);
+  const handles = Array.isArray(result) ? result : [];
   return handles.filter((handle) => handle instanceof Socket).filter((socket) => !('fd' in socket));
 }
 
