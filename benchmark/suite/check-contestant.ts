@@ -55,14 +55,22 @@ async function checkLength(
       problems.push(`${what} of ${bytes} bytes: another value`);
     return answer;
   };
+  // Empty values are all equal, so a stale read can return the right value with an old version. Only the conflict reveals that.
+  const writeBack = async (): Promise<Reply> => {
+    const lateUntilMs = performance.now() + (readsLate ? lateMsMax : 0);
+    for (;;) {
+      const { version } = await expectValue('read before a write-back', 2);
+      const reply = await ask({ kind: 'write-back', key, salt: 3, version });
+      if (reply.isConflict !== true || performance.now() >= lateUntilMs) return reply;
+    }
+  };
   try {
     expect('read of no key', await ask({ kind: 'read', key: key + valueBytes.length }), 'not found');
     for (const salt of [1, 2]) {
       expect('write', await ask({ kind: 'write', key, salt }));
       await expectValue('read', salt);
     }
-    const { version } = await expectValue('read before a write-back', 2);
-    const written = await ask({ kind: 'write-back', key, salt: 3, version });
+    const written = await writeBack();
     expect('write-back', written);
     if (written.isConflict === true) problems.push('a write-back that nobody disturbed was refused');
     await expectValue('read after a write-back', 3);
