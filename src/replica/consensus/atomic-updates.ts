@@ -315,8 +315,6 @@ export class AtomicUpdates implements Consensus {
       return { mutations: isUnchanged ? [{ key, mutation }] : [], result: isUnchanged };
     };
     const outcome = await this.#propose({ key, decide }, 'settle');
-    // A value above this region's size limit can never be adopted, and must not hold up the reconciliation of the other keys.
-    if (outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE') return 'settled';
     if (outcome.kind !== 'done') return 'failed';
     if (outcome.result) observer.count('regions.adopted');
     return outcome.result ? 'settled' : 'changed';

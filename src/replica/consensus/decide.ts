@@ -16,6 +16,7 @@ import { determineOutcome, nextHistory, isPlainValue, type WriteOutcome } from '
 import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import { yieldToEventLoop } from '../../ports/clock.ts';
+import { storageLimits } from '../../storage/storage-limits.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { DelegatingPageLoader, withPages, type PageLoader, type TreePages } from '../pages/tree-pages.ts';
@@ -95,6 +96,13 @@ const roundMsMax = 200;
 /** A round writes at most this many times the maximum value size. */
 const valuesPerRound = 4;
 
+/** A value that was acknowledged may exceed this node's `valueBytesMax`: the setting was higher then, or is higher in another region. */
+const storedValueLimits = { valueBytesMax: storageLimits.valueBytesCeiling };
+
+function storesAcknowledgedValue({ purpose }: PendingUpdate): boolean {
+  return purpose === 'settle';
+}
+
 /**
  * Applies as many updates as fit in one round, fetching any B+tree pages that this node lacks. An update fails if it exceeds the size
  * limits even when it is alone in the round. Returns a promise only if it has to wait for pages or for a slow update function.
@@ -146,7 +154,8 @@ class Decider {
     if (proposal === 'unfinished' || this.#elapsedMs >= slowMsMin) batch.onSlow();
     if (proposal === undefined) return undefined;
     if (proposal === 'unfinished') return this.#resume(updates);
-    const problem = validateSize(proposal, valueBytesMax);
+    const limits = updates.every(storesAcknowledgedValue) ? storedValueLimits : nodeContext.config;
+    const problem = validateSize(proposal, limits.valueBytesMax);
     // Updates whose pages need several RPCs are split over several rounds, unless they are a transaction.
     const isIndivisible = updates.length === 1 || proposal.isTransaction;
     const fits = problem === undefined && (isIndivisible || pagesFitInAccepts(proposal, valueBytesMax));
@@ -328,8 +337,9 @@ function apply(
   if (decisionIfAbsent !== undefined) assertBlindWrite(mutations, decisionIfAbsent.mutations);
   for (const { key } of mutations) update.findOrRequestRecord(key);
   if (update.missingKeys.length > 0) return undefined;
+  const limits = storesAcknowledgedValue(update) ? storedValueLimits : nodeContext.config;
   for (const keyMutation of mutations) {
-    const problem = validateMutation(nodeContext.config, keyMutation.mutation);
+    const problem = validateMutation(limits, keyMutation.mutation);
     if (problem !== undefined) return { kind: 'refused', ...problem };
   }
   for (const { key, mutation } of mutations) {

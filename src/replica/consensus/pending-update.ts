@@ -35,7 +35,8 @@ export interface NamedKey extends TokenKey {
  *   if a later blind write has superseded that write.
  * - `ledger`: it adds or removes an entry of a ledger.
  * - `resolve intent`: it resolves a transaction's intent.
- * - `settle`: it clears Paxos promises that other proposers abandoned, or applies a blind write that arrived late.
+ * - `settle`: it clears Paxos promises that other proposers abandoned, or applies a write that arrived late, as a hint or from
+ *   a former home region.
  */
 export type UpdatePurpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settle';
 

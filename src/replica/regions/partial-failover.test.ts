@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
 
 import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
 import { bytes } from '../../../test/support/replica/sim-harness.ts';
@@ -96,6 +97,43 @@ for (const nodes of [3, 5]) {
         const expected = Array.from({ length: index === 2 ? 701 : 601 }, () => entry);
         assert.deepEqual(await ask(us.nodes[1], `LRANGE ${key} 0 -1`), expected, key);
       }
+    }));
+}
+
+for (const nodes of [3, 5]) {
+  test(`values above the size limit of the new home region are applied, on ${nodes} nodes`, () =>
+    withTwoRegions({ nodes, usSettings: { valueBytesMax: 20_000 } }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      const ask = await linked(regions);
+      const large = 'x'.repeat(300_000);
+      await ask(eu.nodes[0], 'INCR order:replaced', `APPEND order:contested ${large}`);
+      await until(() => areInSync(regions));
+      regions.partition();
+      await ask(
+        eu.nodes[0],
+        `SET order:plain ${large}`,
+        `APPEND order:appended ${large}`,
+        `SET order:replaced ${large}`,
+        `HSET order:hash field ${large}`,
+        `RPUSH order:list ${large} ${large} ${large}`,
+        `SADD order:set ${large.slice(0, 30_000)}`,
+        'APPEND order:contested y',
+      );
+      await takeOver(regions, 'order:');
+      await ask(us.nodes[0], 'SET order:contested small');
+      await reconcile(regions);
+      regions.partition();
+      await world.sleep(30 * second);
+      const expectedReplies = new Map<string, unknown>([
+        ['MGET order:plain order:appended order:replaced', [large, large, large]],
+        ['HGET order:hash field', large],
+        ['LRANGE order:list 0 -1', [large, large, large]],
+        ['SMEMBERS order:set', [large.slice(0, 30_000)]],
+        ['GET order:contested', 'small'],
+      ]);
+      for (const [command, expected] of expectedReplies)
+        assert.ok(isDeepStrictEqual(await ask(us.nodes[1], command), expected), command);
+      assert.match(JSON.stringify(await ask(us.nodes[1], 'APPEND order:appended y')), /VALUE_TOO_LARGE/);
     }));
 }
 

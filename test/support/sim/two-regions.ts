@@ -36,12 +36,15 @@ export function withTwoRegions(
     nodes = 3,
     timing = {},
     startsNearWraparound = false,
+    usSettings = {},
     ...settings
   }: {
     readonly seed?: number;
     readonly nodes?: number;
     readonly timing?: Partial<Timing>;
     readonly startsNearWraparound?: boolean;
+    /** The settings in which `us` differs from `eu`. */
+    readonly usSettings?: Partial<Pick<NodeConfig, 'valueBytesMax'>>;
   } & Pick<NodeConfig, 'foundingLevel' | 'upgrade'> &
     Partial<Pick<NodeConfig, 'valueBytesMax'>>,
   run: (regions: TwoRegions) => Promise<void>,
@@ -53,7 +56,7 @@ export function withTwoRegions(
     const eu = createDefaultCluster(world, { names: nodeNames('e'), config, startsNearWraparound });
     const us = createDefaultCluster(world, {
       names: nodeNames('u'),
-      config,
+      config: { ...config, ...usSettings },
       startsNearWraparound,
       network: eu.network,
     });
