@@ -22,15 +22,21 @@ export async function takeBackup({
 }: ScenarioContext): Promise<readonly StoredRecord[] | undefined> {
   const random = world.random.fork('backup');
   const client = new SimClient({ world, history: new History(), random });
-  const copies = (await Promise.all(cluster.nodes.map((node) => backUpNode(client, node)))).flatMap(
-    (copy) => copy ?? [],
+  const disks = await Promise.all(cluster.nodes.map((node) => backUpNode(client, node)));
+  const copies = new Map(
+    cluster.nodes.flatMap(({ id }, index) =>
+      disks[index] === undefined ? [] : [[id, disks[index]] as const],
+    ),
   );
-  if (cluster.nodes.length - copies.length >= plan.quorum.w) return undefined;
+  if (cluster.nodes.length - copies.size >= plan.quorum.w) return undefined;
   const { scheduler } = world;
   const scope = new ProcessScope('backup', scheduler);
   const clock = new SimClock({ hardware: new SimClockHardware({ scheduler }), scheduler, random, scope });
   const { partitions } = plan;
-  const backup = await BackupRecords.open(copies, { partitions, checksum: crc32, clock, random });
+  const replicaTable = Array.from({ length: partitions }, (_, partition) =>
+    cluster.placement.replicaIds(partition),
+  );
+  const backup = await BackupRecords.open(copies, { replicaTable, checksum: crc32, clock, random });
   const records: StoredRecord[] = [];
   for (let partition = 0; partition < partitions; partition++) {
     for await (const batch of backup.readBatches(partition)) records.push(...batch);

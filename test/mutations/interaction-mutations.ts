@@ -112,4 +112,20 @@ export const interactionMutations: readonly Mutation[] = [
     replace: 'return record.wallMs < 0;',
     tests: ['src/tools/backup/merge-backup.test.ts'],
   },
+  {
+    name: 'merge-skips-strays',
+    guarantee: 'merging a backup revives no value that survived only on an outdated disk',
+    file: 'src/replica/backup/backup-records.ts',
+    find: 'return replicasWithoutKey.length >= majority;',
+    replace: 'return replicasWithoutKey.length < 0;',
+    tests: ['src/tools/backup/merge-backup.test.ts'],
+  },
+  {
+    name: 'failover-adopts-large-values',
+    guarantee: 'a partial failover keeps a value above the size limit of the new home region',
+    file: 'src/replica/consensus/decide.ts',
+    find: "return purpose === 'settle';",
+    replace: "return purpose === 'ledger';",
+    tests: ['src/replica/regions/partial-failover.test.ts'],
+  },
 ];

@@ -114,7 +114,12 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
   const cluster = await callRoute(seed, 'GET /debug/cluster');
   const isSingleNode = options.node !== undefined && options.all !== true;
   const nodes = isSingleNode ? [seed] : await findLiveMembers(seed, cluster, options);
-  const { nodes: backedUpNodes, missing } = await takeBackup({
+  const {
+    nodes: backedUpNodes,
+    missing,
+    rebuilding,
+    isComplete,
+  } = await takeBackup({
     folder,
     nodes,
     writeQuorum: cluster.quorum.w,
@@ -138,6 +143,12 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
   const scope =
     missing.length === 0 ? 'the whole cluster' : `${partialScope} (not included: ${missing.join(', ')})`;
   printLine(`${folder} is a backup of ${scope}.`);
+  if (!isComplete && rebuilding.length > 0) {
+    printDiagnostic(
+      `The backup may lack acknowledged writes, because these nodes are being rebuilt: ${rebuilding.join(', ')}. Take another backup when they are done.`,
+    );
+    return;
+  }
   if (missing.length > 0 && isSingleNode) return;
   // Report the completed backup to the nodes. The backup-age alert uses the newest time recorded on any node, so it is harmless if some
   // nodes are unreachable or run an older release.
@@ -184,10 +195,7 @@ async function findLiveMembers(
       `${down.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
     );
   }
-  if (down.length > 0)
-    printDiagnostic(
-      `Skipping nodes that are down: ${down.join(', ')}. The other nodes have every acknowledged write.`,
-    );
+  if (down.length > 0) printDiagnostic(`Skipping nodes that are down: ${down.join(', ')}.`);
   return candidates
     .filter(({ isDown }) => !isDown)
     .map(({ id, address }) => {

@@ -22,13 +22,13 @@ import {
   initialVersion,
   type ClusterMember,
   type ClusterRecord,
+  type ReplicaTable,
   type StagedChange,
 } from './cluster-record.ts';
 import { isHomeState } from './home-transfer.ts';
 import type { RemovedRegion, RemoteRegion, PrefixHome, RegionNode, Regions } from './regions.ts';
 
 type Fields = ReadonlyMap<string, unknown>;
-type ReplicaTable = ClusterRecord['owners'];
 
 /** Serialises a record canonically: equal records give identical JSON. */
 export function serializeClusterRecord(record: ClusterRecord): string {

@@ -46,7 +46,8 @@ export interface ClusterMember extends Member {
   readonly wish?: StagedChange;
 }
 
-type ReplicaTable = readonly (readonly NodeId[])[];
+/** The replicas of each partition, in preference order. */
+export type ReplicaTable = readonly (readonly NodeId[])[];
 
 export interface ClusterRecord {
   readonly version: number;

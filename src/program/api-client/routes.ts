@@ -32,6 +32,8 @@ const jobSchemas = {
     folder: z.string(),
     files: z.array(z.object({ path: z.string().transform(checkDiskPath), bytes: z.number() })),
     replicas: z.number(),
+    /** Whether the node had lost data. Earlier releases omit this field. */
+    rebuilding: z.boolean().optional(),
     /** The compatibility level. Earlier releases omit this field, and report the level only in `record`. */
     level: z.number().optional(),
     record: z.looseObject({}).transform((value): ClusterRecord => parseClusterRecord(JSON.stringify(value))),

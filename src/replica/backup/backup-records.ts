@@ -1,17 +1,19 @@
 /**
  * Reads the records of a backup. For each key, the result is the newest version among the records and hints of all nodes, so no
  * acknowledged write is missed. Siblings are merged. A version that any node's cache has evicted counts as absent,
- * because the delete that superseded it may have been evicted too.
+ * because the delete that superseded it may have been evicted too. So does a stray, whose tombstone the replicas have purged.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
+import { noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { compareTokens, nextToken, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { compareTokens, nextToken, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
+import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
@@ -24,7 +26,7 @@ import type { Random } from '../../ports/random.ts';
 import type { CacheCutoffs } from '../../storage/caches/cache-cutoffs.ts';
 import { StoreCaches } from '../../storage/caches/store-caches.ts';
 import { openLogStore } from '../../storage/log-store.ts';
-import { StoreError } from '../../core/errors.ts';
+import { outOfRange, StoreError } from '../../core/errors.ts';
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import { mergeRecords } from '../../core/record/merge.ts';
 import {
@@ -40,7 +42,8 @@ import type { Store } from '../../storage/store.ts';
 const batchBytes = 4 * 1024 * 1024;
 
 export interface BackupOptions {
-  readonly partitions: number;
+  /** The replicas of each partition when the backup was taken. */
+  readonly replicaTable: ReplicaTable;
   readonly checksum: Checksum;
   readonly clock: Clock;
   readonly random: Random;
@@ -49,33 +52,46 @@ export interface BackupOptions {
 export class BackupRecords implements AsyncDisposable {
   readonly partitions: number;
   readonly #stores: readonly Store[];
+  /** The stores that have lost no acknowledged write. */
+  readonly #intactStores: ReadonlyMap<NodeId, Store>;
+  readonly #replicaTable: ReplicaTable;
   readonly #pages: OfflinePages;
   /** The eviction cutoffs of each node. */
   readonly #cutoffs: readonly CacheCutoffs[];
   readonly #checksum: Checksum;
   readonly #partitioner: Partitioner;
 
-  private constructor(stores: readonly Store[], cutoffs: readonly CacheCutoffs[], options: BackupOptions) {
+  private constructor(
+    storesById: ReadonlyMap<NodeId, Store>,
+    cutoffs: readonly CacheCutoffs[],
+    options: BackupOptions,
+  ) {
+    const stores = [...storesById.values()];
     this.#stores = stores;
+    this.#intactStores = new Map([...storesById].filter(([, store]) => store.status().lossReason === false));
+    this.#replicaTable = options.replicaTable;
     this.#pages = new OfflinePages(stores.map(({ pages }) => pages));
     this.#cutoffs = cutoffs;
     this.#checksum = options.checksum;
     this.#partitioner = stores[0]?.partitioner ?? murmur3;
-    this.partitions = options.partitions;
+    this.partitions = options.replicaTable.length;
   }
 
   /** Opens the store of each node. Recovery may write to `disks`, so pass copies or read-only views. */
-  static async open(disks: readonly Disk[], options: BackupOptions): Promise<BackupRecords> {
-    const [stores, cutoffs]: [Store[], CacheCutoffs[]] = [[], []];
-    const partitioner = disks[0] && (await readPartitioner(disks[0]));
-    for (const disk of disks) {
+  static async open(disks: ReadonlyMap<NodeId, Disk>, options: BackupOptions): Promise<BackupRecords> {
+    const stores = new Map<NodeId, Store>();
+    const cutoffs: CacheCutoffs[] = [];
+    const [firstDisk] = disks.values();
+    const partitioner = firstDisk && (await readPartitioner(firstDisk));
+    const partitions = options.replicaTable.length;
+    for (const [id, disk] of disks) {
       await refuseNewerFormats(disk);
-      const ports = { ...options, partitioner, disk, observer: silentObserver };
+      const ports = { ...options, partitions, partitioner, disk, observer: silentObserver };
       const caches = new StoreCaches(ports);
       const problem = await caches.load();
       if (problem !== undefined) throw new StoreError('RECORD_CORRUPT', `the backup is corrupt: ${problem}`);
       cutoffs.push(caches.cuts);
-      stores.push(await openLogStore({ ...ports, durability: { mode: 'never' } }));
+      stores.set(id, await openLogStore({ ...ports, durability: { mode: 'never' } }));
     }
     return new BackupRecords(stores, cutoffs, options);
   }
@@ -139,24 +155,46 @@ export class BackupRecords implements AsyncDisposable {
     readonly blindWrites: ReadonlyMap<string, StoredRecord>;
     readonly next: Token | undefined;
   }> {
-    const reads = [
-      ...this.#stores.map((store) => store.readRange(range, batchBytes)),
-      ...this.#stores.flatMap((store) =>
-        store.hints().map(({ target }) => readHintBatch(store, target, range)),
-      ),
-    ];
-    const batches = await Promise.all(reads);
+    const batches = await Promise.all(
+      this.#stores.flatMap((store) => [
+        store.readRange(range, batchBytes).then((batch) => ({ ...batch, holder: store })),
+        ...store.hints().map(({ target }) => readHintBatch(store, target, range)),
+      ]),
+    );
     const [next] = batches.flatMap((batch) => batch.next ?? []).toSorted(compareTokens);
     const newest = new Map<string, StoredRecord>();
     const blindWrites = new Map<string, StoredRecord>();
-    for (const record of batches.flatMap(({ records }) => records)) {
+    const holders = new Map<string, readonly Store[]>();
+    for (const { record, holder } of batches.flatMap(listCopies)) {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
       const keyId = keyToString(record);
+      if (holder !== undefined) holders.set(keyId, [...(holders.get(keyId) ?? []), holder]);
       const stored = newest.get(keyId);
       newest.set(keyId, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
       if (!record.isConsensus) blindWrites.set(keyId, mergeRecords(blindWrites.get(keyId) ?? record, record));
     }
-    return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), blindWrites, next };
+    const records = [...newest].flatMap(([keyId, record]) =>
+      this.#isEvicted(record) || this.#isStray(record, holders.get(keyId) ?? []) ? [] : record,
+    );
+    return { records, blindWrites, next };
+  }
+
+  /**
+   * Whether a version survives only on an outdated disk: a majority of its replicas are in sync beyond its timestamp, and lack its key.
+   * `holders` must be a minority, because a replica's copy may have been taken just before the partition moved to it.
+   */
+  #isStray(record: StoredRecord, holders: readonly Store[]): boolean {
+    const partition = partitionOf(record.token, this.partitions);
+    const replicaIds = this.#replicaTable[partition] ?? outOfRange();
+    const majority = Math.floor(replicaIds.length / 2) + 1;
+    if (holders.length >= majority) return false;
+    const replicasWithoutKey = replicaIds.filter((id) => {
+      const store = this.#intactStores.get(id);
+      if (store === undefined || holders.includes(store)) return false;
+      const floorMs = store.partitionFloor(partition);
+      return floorMs !== noFloorMs && record.wallMs <= floorMs;
+    });
+    return replicasWithoutKey.length >= majority;
   }
 
   #isEvicted(record: StoredRecord): boolean {
@@ -207,6 +245,17 @@ export class BackupRecords implements AsyncDisposable {
   }
 }
 
+interface StoreBatch {
+  readonly records: readonly StoredRecord[];
+  readonly next: Token | undefined;
+  /** The store that holds the records as a replica; absent for hints. */
+  readonly holder?: Store;
+}
+
+function listCopies({ records, holder }: StoreBatch): { record: StoredRecord; holder: Store | undefined }[] {
+  return records.map((record) => ({ record, holder }));
+}
+
 /**
  * Merges two records of one key. As in a Paxos round, a blind write never replaces a key group that has the same name as the written key.
  */
@@ -231,11 +280,7 @@ function applyLateWrite(
 /**
  * Reads a batch of hints. The store may return only some of the hints in the range, so the next batch starts after the last hint returned.
  */
-async function readHintBatch(
-  store: Store,
-  target: NodeId,
-  range: TokenRange,
-): Promise<{ readonly records: readonly StoredRecord[]; readonly next: Token | undefined }> {
+async function readHintBatch(store: Store, target: NodeId, range: TokenRange): Promise<StoreBatch> {
   const records = await store.readHints(target, Number.MAX_SAFE_INTEGER, range);
   const last = records.at(-1);
   const next = last && nextToken(last.token);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
+import type { NodeId } from '../../core/config.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, ledgerKey } from '../../core/transactions/ledger.ts';
@@ -20,8 +21,9 @@ import { openBackup } from './backup-folders.ts';
 test('a backup has all of a multi-key transaction or none of it, as its transaction record says', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'backup-'));
   t.after(() => rm(root, { recursive: true }));
+  const id = 'n1' as NodeId;
   const store = await openLogStore({
-    disk: new FileDisk({ root }),
+    disk: new FileDisk({ root: join(root, id) }),
     partitions: 1,
     checksum: zlibChecksum,
     clock: new SystemClock(),
@@ -52,7 +54,7 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
   const value = encodeLedger([{ dot: at(7), isCommitted: true, keys: [] }]);
   await store.merge(encodeRecord({ key: ledger, dot: at(9), value, history }, zlibChecksum, murmur3));
   await store.close();
-  await using records = await openBackup([root], 1);
+  await using records = await openBackup(root, [id], [[id]]);
   const found: string[] = [];
   const decoder = new TextDecoder();
   for await (const page of records.readBatches(0)) {

@@ -1,6 +1,10 @@
 /** Opens the folders of a backup for reading, and reads its large collections in the parts that the HTTP API accepts. */
 
+import { join } from 'node:path';
+
+import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
+import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
 import { readChunk, type CollectionChunk } from '../../frontends/values/collection-chunks.ts';
 import { openLargeValue } from '../../frontends/values/redis-value.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
@@ -13,10 +17,14 @@ import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { readOnlyDisk } from './read-only-disk.ts';
 
 /** Opens the nodes' folders without modifying them. */
-export function openBackup(folders: readonly string[], partitions: number): Promise<BackupRecords> {
+export function openBackup(
+  folder: string,
+  nodeIds: readonly NodeId[],
+  replicaTable: ReplicaTable,
+): Promise<BackupRecords> {
   return BackupRecords.open(
-    folders.map((root) => readOnlyDisk(new FileDisk({ root }))),
-    { partitions, checksum: zlibChecksum, clock: new SystemClock(), random: new SystemRandom() },
+    new Map(nodeIds.map((id) => [id, readOnlyDisk(new FileDisk({ root: join(folder, id) }))])),
+    { replicaTable, checksum: zlibChecksum, clock: new SystemClock(), random: new SystemRandom() },
   );
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
 import {
   backUpNodes,
@@ -249,4 +249,36 @@ test('a version that the cache of any node has evicted is not merged, since its 
   using client = new RetryingClient({ host: '127.0.0.1', port });
   await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
   assert.deepEqual([...target.records.keys()].toSorted(), ['cache:later', 'kept']);
+});
+
+/** Merges a backup of three replicas, of which only `holderIds` have the key, and of which `syncedIds` have a floor above its version. */
+async function isMerged(
+  t: TestContext,
+  { holderIds, syncedIds, rebuildingId }: { holderIds: string[]; syncedIds: string[]; rebuildingId?: string },
+): Promise<boolean> {
+  const folder = await temporaryFolder(t);
+  const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => startStoredNode(t, { id, folder })));
+  const floors = Array.from({ length: 16 }, (_, partition) => ({ partition, floorMs: 2_000 }));
+  for (const { name, store } of nodes) {
+    if (holderIds.includes(name)) await store.merge(createRecord({ key: 'a', value: 'x', wallMs: 1_000 }));
+    if (syncedIds.includes(name)) await store.raiseFloors(floors);
+    if (name === rebuildingId) await store.recordLoss('lost');
+  }
+  const { backup, manifest } = await backUpNodes(folder, nodes);
+  const { port, node } = await startHarness(t);
+  using client = new RetryingClient({ host: '127.0.0.1', port });
+  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
+  return node.records.has('a');
+}
+
+test('a deleted value that survives only on an outdated disk is not merged', async (t) => {
+  assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2'] }), false);
+  assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2', 'n3'] }), false);
+});
+
+test('a value that replicas lack is merged unless a majority proves that it was deleted', async (t) => {
+  const syncedIds = ['n1', 'n2', 'n3'];
+  assert.ok(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1'] }));
+  assert.ok(await isMerged(t, { holderIds: ['n2', 'n3'], syncedIds }));
+  assert.ok(await isMerged(t, { holderIds: ['n3'], syncedIds, rebuildingId: 'n2' }));
 });

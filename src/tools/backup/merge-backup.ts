@@ -1,7 +1,5 @@
 /** Merges the records of a backup into a running cluster, which may have different members and partitions. */
 
-import { join } from 'node:path';
-
 import { StoreError } from '../../core/errors.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
@@ -55,9 +53,9 @@ export interface MergeBackupResult {
 export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBackupResult> {
   const { folder, manifest, client, task, from, overwrite } = options;
   await verifyFiles(folder, manifest.nodes, task);
-  const folders = manifest.nodes.map(({ id }) => join(folder, id));
-  const partitions = manifest.record.owners.length;
-  await using records = await openBackup(folders, partitions);
+  const nodeIds = manifest.nodes.map(({ id }) => id);
+  await using records = await openBackup(folder, nodeIds, manifest.record.owners);
+  const { partitions } = records;
   const counts: Record<ImportOutcome, number> = { ...zeroCounts };
   const refused = new RefusedKeys();
   const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};

@@ -48,13 +48,26 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   assert.deepEqual(new Set(linked), new Set([0, files.length]));
   for (const { dataDirectory } of nodes)
     assert.deepEqual(await readdir(join(dataDirectory, snapshotsFolder)), []);
-  await using records = await openBackup([join(backup, 'n2')], 16);
+  const { record } = await readManifest(backup);
+  await using records = await openBackup(backup, ['n2' as NodeId], record.owners);
   let found = 0;
   for (let partition = 0; partition < 16; partition++) {
     for await (const page of records.readBatches(partition)) found += page.length;
   }
   assert.equal(found, 5);
   for (const { store } of nodes) await store.close();
+});
+
+test('a node that is being rebuilt counts as missing from a backup', async (t) => {
+  for (const [ids, isComplete] of [
+    [['n1', 'n2', 'n3'], true],
+    [['n1', 'n2'], false],
+  ] as const) {
+    const folder = await temporaryFolder(t);
+    const nodes = await Promise.all(ids.map((id) => startStoredNode(t, { id, folder })));
+    await nodes[1]?.store.recordLoss('lost');
+    assert.equal((await backUpNodes(folder, nodes)).manifest.isComplete, isComplete);
+  }
 });
 
 test('a backup with a node that fails leaves nothing, and names the node', async (t) => {

@@ -43,6 +43,9 @@ export interface BackupResult {
   readonly nodes: readonly NodeBackup[];
   /** Members that the backup does not include. */
   readonly missing: readonly NodeId[];
+  /** Members that had lost data. Their copies may lack acknowledged writes. */
+  readonly rebuilding: readonly NodeId[];
+  readonly isComplete: boolean;
 }
 
 export interface TakeBackupOptions {
@@ -85,9 +88,10 @@ export async function takeBackup({
     }
     const nodeBackups = copies.map(({ backup }) => backup);
     const missing = findMissingMembers({ record, nodes: nodeBackups });
-    const isComplete = missing.length < writeQuorum;
+    const rebuilding = copies.flatMap(({ copy }) => (copy.rebuilding === true ? copy.id : []));
+    const isComplete = missing.length + rebuilding.length < writeQuorum;
     await writeManifest(folder, { made: startedAt, replicas, isComplete, record, nodes: nodeBackups });
-    return { nodes: nodeBackups, missing };
+    return { nodes: nodeBackups, missing, rebuilding, isComplete };
   } catch (error) {
     for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true, force: true });
     throw error;

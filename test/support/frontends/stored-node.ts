@@ -73,7 +73,11 @@ export async function startStoredNode(
     recordBackup: storeCopies.recordBackup.bind(storeCopies),
   };
   const node = new MemoryNode();
-  Object.assign(node, { id }, options.members && { members: memoryMembers(options.members) });
+  Object.assign(
+    node,
+    { id, storage: () => store.status() },
+    options.members && { members: memoryMembers(options.members) },
+  );
   Object.assign(node.operator, {
     backup: store.backup.bind(store),
     freezeLedgers: () => Promise.resolve(() => true),

@@ -27,6 +27,11 @@ interface BackupSnapshot {
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
+interface FinishedCopy extends BackupSnapshot {
+  /** True if the node had lost data when the copy began, so that the copy may lack acknowledged writes. */
+  readonly isRebuilding: boolean;
+}
+
 /** Manages the backup copies in the node's data directory. */
 export interface BackupSnapshotStore {
   create(copyTo: (path: string) => Promise<void>): Promise<BackupSnapshot>;
@@ -51,13 +56,14 @@ const fileQuery = z.strictObject({
 });
 
 export function backupRoutes(node: NodeApi, snapshots: BackupSnapshotStore): readonly Route[] {
-  const job = new MaintenanceJob<BackupSnapshot>('backup copy');
+  const job = new MaintenanceJob<FinishedCopy>('backup copy');
   const { operator } = node;
   const consistentCut = supportsCoordinatedBackup(operator) ? new ConsistentCut(operator) : undefined;
-  const snapshotJson = ({ name, folder, files }: BackupSnapshot): Record<string, unknown> => ({
+  const snapshotJson = ({ name, folder, files, isRebuilding }: FinishedCopy): Record<string, unknown> => ({
     copy: name,
     folder,
     files,
+    rebuilding: isRebuilding,
     id: node.id,
     replicas: node.ring().quorum.n,
     level: node.members.record.level,
@@ -67,7 +73,11 @@ export function backupRoutes(node: NodeApi, snapshots: BackupSnapshotStore): rea
     route('GET /debug/backup', 'admin', () => json(jobJson(job, snapshotJson))),
     routeWithBody('POST /debug/backup', 'admin', emptyBody, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
-      job.start(() => snapshots.create((path) => activeCut?.copyTo(path) ?? operator.backup(path)));
+      const { lossReason } = node.storage();
+      job.start(async () => ({
+        ...(await snapshots.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
+        isRebuilding: lossReason !== false && lossReason !== 'fresh',
+      }));
       return json(jobJson(job, snapshotJson), 202);
     }),
     routeWithBody('POST /debug/backup/moment', 'admin', cutBody, async ({ body: { to }, query }) => {
