@@ -100,7 +100,7 @@ export const uptimeMutations: readonly Mutation[] = [
     guarantee: 'a new subscription takes effect after the message number has wrapped',
     file: 'src/replica/pubsub/message-exchange.ts',
     find: 'inbound.reorderBuffer.unwrapSequence(position)',
-    replace: 'position.sequence',
+    replace: 'position.number',
     tests: wrapping,
   },
   {

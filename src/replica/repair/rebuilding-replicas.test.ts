@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
-import { bytes, kill, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
+import { bytes, kill, second, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
 import { checkRepair } from '../../core/consensus/acceptor.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -50,7 +50,10 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
         kill(node);
       }
       await c.store?.merge(versionAt(10));
+      // Both must meet the third replica first. Otherwise two empty disks count as a new cluster, and they vote at once.
+      stage.cluster.network.partition([a.id], [b.id]);
       for (const node of [a, b]) stage.cluster.start(node);
+      await stage.world.sleep(2 * second);
       await replicas.healAndRead();
       await replicas.update(a, set('new'));
       assert.equal(await replicas.healAndRead(), 'new');
