@@ -9,7 +9,7 @@ import { decodePage, referencedIds, type Entry, type Page } from '../../core/btr
 import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { nextHistory } from '../../core/record/history.ts';
+import { nextHistory, type History } from '../../core/record/history.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -170,6 +170,26 @@ test('a replica that has stored a version does not check older pages of versions
   );
   assert.equal(trees.isComplete(root), true);
   assert.ok(looked.some((name) => first.pages.has(name)));
+});
+
+test('the ballot of a rewrite vouches for no page, because a version adopted after a failover may have older ones', async () => {
+  const first = largeValue();
+  const second = appended(first, 2_000);
+  const { pages: store } = await openTestStore(new SimDisk().session());
+  const fetch = fetchingFrom(first.pages, Infinity);
+  const trees = new TreeCompleteness({ exchange: { store, fetch }, checksum: crc32 });
+  const copy = ({ root }: LargeValue, wallMs: number, history: History): StoredRecord =>
+    encodeRecord(
+      { key, dot: { ...dot, wallMs }, value: root.version.value, history, isTree: true },
+      crc32,
+      murmur3,
+    );
+  const rewrite = copy(first, 3_000, nextHistory(first.root, true));
+  const adopted = copy(second, 4_000, { ...nextHistory(rewrite), written: { wallMs: 2_000, counter: 0 } });
+  assert.equal(await trees.fill(rewrite), true);
+  trees.recordStored(rewrite);
+  assert.equal(trees.isComplete(adopted), false);
+  assert.equal(trees.isComplete(copy(second, 5_000, nextHistory(adopted))), false);
 });
 
 test('a partition is whole only once the versions that were accepted without pages are whole', async () => {

@@ -80,7 +80,9 @@ export class TreeCompleteness {
   /** Notes that this node has stored `record` and all its pages. */
   recordStored(record: StoredRecord): void {
     if (record.isIntent) for (const candidate of possibleRecords(record)) this.recordStored(candidate);
-    if (!record.isTree) return;
+    // A rewrite or a copy has a ballot later than its write time. After a partial failover, its successor may be a version of the former
+    // home region, whose new pages are older than that ballot.
+    if (!record.isTree || record.history?.written !== undefined) return;
     const tree = formatTreeName(record.token, splitTreeValue(record.version.value).createdBy);
     this.#lastCompleteDots.delete(tree);
     const [oldest] = this.#lastCompleteDots.size < trackedTreesMax ? [] : this.#lastCompleteDots.keys();
