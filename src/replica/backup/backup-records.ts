@@ -164,26 +164,36 @@ export class BackupRecords implements AsyncDisposable {
     const [next] = batches.flatMap((batch) => batch.next ?? []).toSorted(compareTokens);
     const newest = new Map<string, StoredRecord>();
     const blindWrites = new Map<string, StoredRecord>();
-    const holders = new Map<string, readonly Store[]>();
-    for (const { record, holder } of batches.flatMap(listCopies)) {
-      if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
-      const keyId = keyToString(record);
-      if (holder !== undefined) holders.set(keyId, [...(holders.get(keyId) ?? []), holder]);
-      const stored = newest.get(keyId);
-      newest.set(keyId, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
-      if (!record.isConsensus) blindWrites.set(keyId, mergeRecords(blindWrites.get(keyId) ?? record, record));
+    const copies = batches
+      .flatMap(listCopies)
+      .filter(({ record }) => next === undefined || compareTokens(record.token, next) < 0);
+    const copiesByKey = new Map<string, Copy[]>();
+    for (const copy of copies) {
+      const keyId = keyToString(copy.record);
+      copiesByKey.set(keyId, [...(copiesByKey.get(keyId) ?? []), copy]);
     }
-    const records = [...newest].flatMap(([keyId, record]) =>
-      this.#isEvicted(record) || this.#isStray(record, holders.get(keyId) ?? []) ? [] : record,
-    );
+    for (const [keyId, keyCopies] of copiesByKey) {
+      for (const { record } of keyCopies) {
+        if (this.#isStray(record, keyCopies)) continue;
+        const stored = newest.get(keyId);
+        newest.set(keyId, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
+        if (!record.isConsensus)
+          blindWrites.set(keyId, mergeRecords(blindWrites.get(keyId) ?? record, record));
+      }
+    }
+    const records = [...newest.values()].filter((record) => !this.#isEvicted(record));
     return { records, blindWrites, next };
   }
 
   /**
-   * Whether a version survives only on an outdated disk: a majority of its replicas are in sync beyond its timestamp, and lack its key.
-   * `holders` must be a minority, because a replica's copy may have been taken just before the partition moved to it.
+   * Whether a version survives only on an outdated disk: a majority of its replicas are in sync beyond its timestamp, and lack its key or
+   * have a later version. The other holders of the key must be a minority, because a replica's copy may have been taken just before the
+   * partition moved to it.
    */
-  #isStray(record: StoredRecord, holders: readonly Store[]): boolean {
+  #isStray(record: StoredRecord, keyCopies: readonly Copy[]): boolean {
+    const holders = keyCopies.flatMap((copy) =>
+      compareDots(copy.record, record) > 0 ? [] : (copy.holder ?? []),
+    );
     const partition = partitionOf(record.token, this.partitions);
     const replicaIds = this.#replicaTable[partition] ?? outOfRange();
     const majority = Math.floor(replicaIds.length / 2) + 1;
@@ -252,7 +262,12 @@ interface StoreBatch {
   readonly holder?: Store;
 }
 
-function listCopies({ records, holder }: StoreBatch): { record: StoredRecord; holder: Store | undefined }[] {
+interface Copy {
+  readonly record: StoredRecord;
+  readonly holder: Store | undefined;
+}
+
+function listCopies({ records, holder }: StoreBatch): Copy[] {
   return records.map((record) => ({ record, holder }));
 }
 

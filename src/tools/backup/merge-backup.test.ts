@@ -15,7 +15,7 @@ import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
 import { nextHistory } from '../../core/record/history.ts';
-import { decodeRecord, encodeRecord } from '../../core/record/record.ts';
+import { decodeRecord, encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { contextForDot } from '../../core/siblings/causal-context.ts';
 import { deriveJoinedDot, encodeSiblingRecord as siblingRecord } from '../../core/siblings/sibling-record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
@@ -281,4 +281,37 @@ test('a value that replicas lack is merged unless a majority proves that it was 
   assert.ok(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1'] }));
   assert.ok(await isMerged(t, { holderIds: ['n2', 'n3'], syncedIds }));
   assert.ok(await isMerged(t, { holderIds: ['n3'], syncedIds, rebuildingId: 'n2' }));
+});
+
+test('a deleted value on an outdated disk is not merged although its key has a later record', async (t) => {
+  const folder = await temporaryFolder(t);
+  const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => startStoredNode(t, { id, folder })));
+  const [cart, lock] = [Buffer.from('cart/1'), Buffer.from('lock')];
+  const createCart = (value: string, wallMs: number): StoredRecord => {
+    const dot = { wallMs, counter: 0, actor: `${value}.test` };
+    const sibling = { dot, contentType: '', expiresAtMs: 0, value: Buffer.from(value) };
+    const state = { siblings: [sibling], causalContext: contextForDot(dot) };
+    const key = { key: cart, token: murmurHash(cart) };
+    return siblingRecord(key, state, deriveJoinedDot(state, undefined), crc32);
+  };
+  // The tombstone that a round stores when it leaves an absent key unchanged.
+  const history = { ...nextHistory(undefined), written: { wallMs: 0, counter: 0 } };
+  const dot = { wallMs: 3_000, counter: 0, actor: 'n1.test' };
+  const rewrite = encodeRecord({ key: lock, dot, tombstone: true, history }, crc32, murmur3);
+  const floors = Array.from({ length: 16 }, (_, partition) => ({ partition, floorMs: 2_000 }));
+  for (const { name, store } of nodes) {
+    const records =
+      name === 'n3'
+        ? [createCart('deleted', 1_000), createRecord({ key: lock, value: 'deleted', wallMs: 1_000 })]
+        : [createCart('milk', 3_000), rewrite];
+    for (const record of records) await store.merge(record);
+    if (name !== 'n3') await store.raiseFloors(floors);
+  }
+  const { backup, manifest } = await backUpNodes(folder, nodes);
+
+  const { port, node } = await startHarness(t);
+  using client = new RetryingClient({ host: '127.0.0.1', port });
+  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: true });
+  const values = [...node.records].map(([key, { version }]) => [key, Buffer.from(version.value).toString()]);
+  assert.deepEqual(values, [['cart/1', 'milk']]);
 });
