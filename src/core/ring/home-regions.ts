@@ -10,7 +10,7 @@ import type { NodeId } from '../config.ts';
 import { actorNodeId } from '../record/dot.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
-import { isInternalKey, parseLedgerNode } from '../transactions/ledger.ts';
+import { isInternalKey, isLedgerKey, parseLedgerNode } from '../transactions/ledger.ts';
 import { anyRegion, isRegionReconciling } from './home-transfer.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
@@ -132,9 +132,11 @@ export class HomeRegions {
   detectLateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
-    if (this.#prefixes.length === 0 || this.getHome(version) !== here || isInternalKey(version))
+    if (this.#prefixes.length === 0 || this.getHome(version) !== here || isLedgerKey(version))
       return undefined;
     const entry = this.#findEntry(version);
+    // An internal key keeps its home region when its prefix becomes active-active.
+    if (entry?.home === activeActive) return undefined;
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
     if (entry === undefined || this.#localNodeIds.has(actorNodeId(version.actor))) return undefined;

@@ -158,6 +158,21 @@ test('a write of the former home is applied although the new home has rewritten 
       assert.deepEqual(await ask(nodes[1], `MGET ${keys.join(' ')}`), ['2', '2', '1']);
   }));
 
+test('a function library that the new home has loaded survives a later one of the former home', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    const load = (name: string): string =>
+      `FUNCTION LOAD "#!lua name=${name}\\nredis.register_function('${name}', function() return 1 end)"`;
+    regions.partition();
+    await takeOver(regions, '');
+    assert.equal(await ask(us.nodes[0], load('kept')), 'kept');
+    await world.sleep(second);
+    assert.equal(await ask(eu.nodes[0], load('dropped')), 'dropped');
+    await reconcile(regions);
+    for (const { nodes } of [us, eu]) assert.equal(await ask(nodes[1], 'FCALL kept 0'), 1);
+  }));
+
 test('a second failover keeps the writes to keys whose transactions had been replicated', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
