@@ -144,3 +144,15 @@ for (const [what, call] of Object.entries({
     assert.equal(await ask('GET', 'n'), '$1\r\n1\r\n');
   });
 }
+
+test('a script waits for the earlier writes if a command reaches a key that the command does not declare', async (context) => {
+  const sorting = await startAfterSlowWrite(context);
+  await sorting.call('SADD', 'names', 'slow');
+  const sort = "return redis.call('SORT_RO', KEYS[1], 'BY', 'nosort', 'GET', '*->n')";
+  assert.deepEqual((await sorting.send(evalOf(sort, 'names'))).replies, ['*1\r\n$1\r\n1\r\n']);
+
+  const moving = await startAfterSlowWrite(context);
+  await moving.call('RPUSH', 'q', 'job');
+  const { isOvertaken, replies } = await moving.send(evalOf("return redis.call('MOVE', KEYS[1], 1)", 'q'));
+  assert.deepEqual({ isOvertaken, replies }, { isOvertaken: false, replies: [':1\r\n'] });
+});
