@@ -277,3 +277,13 @@ test('once the replies of a pipeline are too large, it skips its reads and still
   assert.match(results.at(-1)?.error ?? '', /^ERR it was carried out/);
   assert.ok(http.node.gets.length <= 64, `${http.node.gets.length} reads`);
 });
+
+test('a write that fails after the replies have become too large keeps its error', async (t) => {
+  const { ask, http } = await startFrontend(t);
+  await http.request('PUT', '/kv/long', { body: 'x'.repeat(1 << 20) });
+  http.node.updateOverride = () =>
+    Promise.resolve({ kind: 'refused', code: 'QUORUM_NOT_MET', message: 'no quorum' });
+  const reads = Array.from({ length: 40 }, () => ['GET', 'long']);
+  const [, results] = (await ask('POST', '/pipeline', [...reads, ['INCR', 'long']])) as [number, unknown[]];
+  assert.deepEqual(results.at(-1), { error: 'TRYAGAIN no quorum' });
+});

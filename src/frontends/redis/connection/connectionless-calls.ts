@@ -30,6 +30,9 @@ interface OverflowOptions {
   readonly slices: TimeSlices;
 }
 
+/** The errors of the store are shorter than this. A script can return an error of any size. */
+const keptErrorBytesMax = 512;
+
 export class ConnectionlessCalls implements Requester {
   readonly session: Session;
   readonly #overflow: OverflowOptions | undefined;
@@ -85,7 +88,9 @@ export class ConnectionlessCalls implements Requester {
     this.#queue.end(pending);
     const bytes = measureReply(reply);
     this.#replyBytes += bytes;
-    const refusal = this.#isOverReplyLimit ? this.#overflow?.tooLargeReply : undefined;
+    // `tooLargeReply` says that the call was executed, so it must not hide a failure.
+    const isShortError = reply.kind === 'error' && bytes <= keptErrorBytesMax;
+    const refusal = this.#isOverReplyLimit && !isShortError ? this.#overflow?.tooLargeReply : undefined;
     const { request } = this.session;
     if (refusal !== undefined && request !== undefined)
       request.usedBytes = Math.max(0, request.usedBytes - bytes);
