@@ -142,10 +142,10 @@ export function planTransaction(
   // A pub/sub message must be sent only if the writes of its transaction take effect.
   const publishes = calls.some(({ command }) => command.publishes === true);
   const needsAtomicity = isWatching || publishes || keyedCalls.length > 1 || keys.length > 1;
-  // Even without declared keys, two scripts must run atomically, since they may access undeclared keys.
+  // Even without declared keys, a script must run atomically with the other calls, since it may access undeclared keys.
   const canRunAtomically =
     keys.length === 0
-      ? keyedCalls.length > 1 && session.node.supportsTransactions
+      ? keyedCalls.length > 0 && session.node.supportsTransactions
       : session.canRunAtomically(keys);
   const isReadOnly = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
   if (needsAtomicity && !(spansGroups && isRepeatable) && canRunAtomically) {

@@ -54,7 +54,10 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
     const librariesByCall = new WeakMap<Args, Libraries>();
     const prepare = async (session: Session, args: Args): Promise<void> => {
       runner.warmUp();
-      librariesByCall.set(args, await getLibraryStore(session).getCurrent(session.server));
+      // A function that is not cached may exist, so the rest of a transaction must not commit without it.
+      const hasFunction = (cached: Libraries): boolean =>
+        findFunction(cached, argToText(args[1]).toLowerCase()) !== undefined;
+      librariesByCall.set(args, await getLibraryStore(session).getCurrent(session.server, hasFunction));
     };
     const resolveFunction = (args: Args): LibraryFunction | undefined =>
       findFunction(librariesByCall.get(args) ?? new Map(), argToText(args[1]).toLowerCase());

@@ -58,13 +58,16 @@ export class LibraryStore {
 
   /**
    * Returns the current libraries. If no read quorum is available, returns the cached libraries instead, or throws `CommandError` if
-   * nothing is cached.
+   * nothing is cached, or if `isSufficient` rejects the cached libraries.
    */
-  async getCurrent(server: DatabaseContext): Promise<Libraries> {
+  async getCurrent(
+    server: DatabaseContext,
+    isSufficient?: (cached: Libraries) => boolean,
+  ): Promise<Libraries> {
     try {
       return (await this.#refresh(server)).libraries;
     } catch (error) {
-      if (this.#cached === emptySnapshot) throw error;
+      if (this.#cached === emptySnapshot || isSufficient?.(this.#cached.libraries) === false) throw error;
       return this.#cached.libraries;
     }
   }

@@ -117,10 +117,12 @@ export function crossSlotError(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }
 
-/** The error for a reply of several elements that exceeds the size limit. */
-export function replyTooLargeError(): CommandError {
+/** The error for a reply of several elements that exceeds the size limit. It aborts the operation, since a pop has already removed them. */
+export function replyTooLargeError(): OperationAbortedError {
   const limit = formatExactSize(clientLimits.clientOutputBytesMax);
-  return new CommandError(`ERR the reply exceeds ${limit}; request fewer elements at once`);
+  return new OperationAbortedError(
+    new CommandError(`ERR the reply exceeds ${limit}; request fewer elements at once`),
+  );
 }
 
 export function errorReply(text: string): ErrorReply {

@@ -3,7 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
+import {
+  collectPushes,
+  SimulatedRedis,
+  type SimulatedRedisClient,
+} from '../../../../test/support/redis/simulated-redis.ts';
+import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import {
   bytes,
   kill,
@@ -15,6 +20,7 @@ import { StoreError } from '../../../core/errors.ts';
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 import { tinyPageLimits } from '../../../sim/plans/planned-cluster.ts';
 import type { Store } from '../../../storage/store.ts';
+import { clientLimits } from '../../client-limits.ts';
 
 function clientsOf(stage: SimHarness): (number: number) => SimulatedRedisClient {
   const redis = new SimulatedRedis(stage.world);
@@ -153,6 +159,62 @@ test('a transaction is aborted if its script cannot be looked up, or if its serv
     assert.match(String(await transact(client, ...increments, `EVALSHA ${'f'.repeat(40)} 0`)), /^-NOSCRIPT/);
     assert.deepEqual(await transact(client, ...increments), [1, 2]);
   }));
+
+test('a transaction is aborted if its function is not cached, and the libraries cannot be read', () =>
+  withSimCluster({ nodes: 5 }, async (stage) => {
+    const connect = clientsOf(stage);
+    const load = (name: string): Promise<unknown> =>
+      connect(2).call(
+        `FUNCTION LOAD "#!lua name=${name}\\nredis.register_function('${name}', function() return 7 end)"`,
+      );
+    assert.equal(await load('old'), 'old');
+    assert.equal(await connect(1).call('FCALL old 0'), 7);
+    assert.equal(await load('new'), 'new');
+    const stored = stage.node(1).placementOf(bytes('@db0/functions')).owners;
+    const down = stored.filter((id) => id !== 'n1').slice(0, 2);
+    const key = nameWith(
+      stage,
+      (at) => `key${at}`,
+      (owners) => !down.every((id) => owners.includes(id)),
+    );
+    for (const machine of stage.nodes) if (down.includes(machine.id)) kill(machine);
+    await stage.world.sleep(5 * second);
+    assert.match(String(await transact(connect(1), `INCR ${key}`, 'FCALL new 0')), /^-NOQUORUM/);
+    assert.deepEqual(await transact(connect(1), `INCR ${key}`, 'FCALL old 0'), [1, 7]);
+  }));
+
+test('a transaction publishes nothing if its only script, which declares no key, is aborted', () =>
+  withSimCluster({}, async (stage) => {
+    const connect = clientsOf(stage);
+    const subscriber = connect(1);
+    await subscriber.call('SUBSCRIBE news');
+    const messages = collectPushes(subscriber);
+    poison(stage, new StoreError('NOT_READY', 'not now'));
+    const announce = (key: string): Promise<unknown> =>
+      transact(connect(1), `EVAL "return redis.call('INCR', '${key}')" 0`, `PUBLISH news ${key}`);
+    assert.equal(await announce('poison'), '-TRYAGAIN not now; nothing was changed');
+    assert.deepEqual(await announce('count'), [1, 1]);
+    await stage.world.sleep(second);
+    assert.deepEqual(messages, [['message', 'news', 'count']]);
+  }));
+
+test('a pop whose reply is too large removes nothing, and the others of its batch commit once', async (context) => {
+  const { node, call, connect } = await startRedisHarness(context);
+  node.treeThresholdBytes = 4_096;
+  // The elements are within the limit, but their encoded reply is not.
+  const count = 1_024;
+  const element = Buffer.alloc(clientLimits.clientOutputBytesMax / count - 8);
+  const half = Array.from({ length: count / 2 }, () => element);
+  for (const elements of [half, half]) await call('RPUSH', 'list', ...elements);
+  const client = await connect();
+  const send = (...requests: readonly string[]): Promise<string[]> => {
+    client.send(Buffer.concat(requests.map((request) => multibulk(...request.split(' ')))));
+    return client.replies(requests.length);
+  };
+  const tooLarge = '-ERR the reply exceeds 32 MiB; request fewer elements at once\r\n';
+  const pop = `LPOP list ${count}`;
+  assert.deepEqual(await send('RPUSH list a', pop, 'RPUSH list b'), [':1025\r\n', tooLarge, ':1026\r\n']);
+});
 
 /** Runs `play` with a long list that n1 does not store. While `pages.areUnavailable` is set, no replica serves its pages. */
 function withRemoteList(
