@@ -6,6 +6,7 @@ import { test } from 'node:test';
 
 import { createDeferred } from '../../src/core/async/deferred.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
+import { Users } from '../../src/frontends/access/users.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import { injectMemoryPressure } from '../../src/sim/clients/memory-pressure.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
@@ -235,4 +236,18 @@ test('a worker that is stopped finishes the updates that it has begun', () =>
     assert.ok(await cluster.waitUntil(() => count('workers.served') === 1, second));
     await replica.stop();
     assert.deepEqual([await reply, await client.call('INCR k')], [1, 2]);
+  }));
+
+test('a script that is forwarded after its user was removed has no permissions', () =>
+  withPair('k', async ({ client, connect, replica, count }) => {
+    const { session } = client;
+    const rights = { read: [], write: ['k'], isMonitor: false, isAdmin: false };
+    const users = new Users([{ name: 'shop', token: 'hash', ...rights }]);
+    session.server.access.users = users;
+    session.user = users.findByName('shop');
+    const reply = client.call('EVAL return(redis.call([[set]],[[secret]],1)) 1 k');
+    session.server.access.users = new Users([]);
+    assert.match(String(await reply), /NOPERM/);
+    assert.equal(count('workers.forwarded'), 1);
+    assert.equal(await connect(replica).call('EXISTS secret'), 0);
   }));

@@ -41,6 +41,9 @@ const singleItemHeader = '*1\r\n';
 /** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
 const blockTimeoutMsMax = 2 ** 31 - 1;
 
+/** The permissions of a user who was removed while a call was queued. A request without permissions would have full access. */
+const noRights: RequestHeader['rights'] = { name: '', read: [], write: [], isMonitor: false, isAdmin: false };
+
 /** Runs a call in another region. */
 export function forwardCall(session: Session, region: string, call: Call): Promise<Reply> {
   return getForwardingQueue(session).run({ region, calls: [call] });
@@ -177,7 +180,7 @@ export function encodeOperations(
     client: session.id,
     database: server.database.index,
     protocol: session.protocol,
-    rights: users && session.resolveUser(users)?.rights,
+    rights: users && (session.resolveUser(users)?.rights ?? noRights),
     steps: operations.map(({ calls, watched }) => ({
       words: calls.map(({ args }) => args.length),
       ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
