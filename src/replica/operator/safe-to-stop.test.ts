@@ -177,3 +177,22 @@ test('a node may not stop while the other nodes cannot reach each other', () =>
     await world.sleep(5 * second);
     assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
   }));
+
+test('a node may not stop while another of its workers has undelivered hints', () =>
+  withSimCluster({ nodes: 6, workers: 2 }, async ({ cluster, machine, node, slowDown, world }) => {
+    machine(5).crash({ kind: 'killed', unsynced: 'lose' });
+    await world.sleep(5 * second);
+    for (let index = 0; index < 500; index++) await node(2).put({ key: keyOf(index), value: someValue });
+    await world.sleep(7 * second);
+    slowDown(5, 300);
+    cluster.start(machine(5));
+    const areAllUp = (): boolean =>
+      cluster.nodes.every(({ api }) => api?.peers().every(({ up }) => up) === true);
+    assert.equal(await cluster.waitUntil(areAllUp, 10 * second), true);
+    const { waitingFor } = await node(1).operator.checkSafeToStop();
+    const reason = `${machine(2).id} has undelivered hints for ${machine(5).id}`;
+    assert.ok(waitingFor.includes(reason), waitingFor.join());
+    slowDown(5, 0);
+    await world.sleep(20 * second);
+    assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
+  }));

@@ -79,6 +79,9 @@ export class SafeToStopCheck {
     const otherMembers = config.members.map(({ id }) => id).filter(isStaying);
     const problems = await Promise.all([
       this.#store.oldestHint().then((oldest) => this.#describeOldHints(config.id, oldest)),
+      ...[...stoppingMembers]
+        .filter((id) => id !== config.id && isUp(id))
+        .map((id) => this.#findWorkerHints(id)),
       ...otherMembers.map((id) =>
         isUp(id) ? this.#findPeerProblems(id, otherMembers.filter(isUp)) : [`${id} is down`],
       ),
@@ -98,6 +101,14 @@ export class SafeToStopCheck {
       id,
       ...members.filter(({ node }) => node !== undefined && node === localNode).map((member) => member.id),
     ]);
+  }
+
+  /** Checks another worker of this node. If it does not reply, it can't deliver its hints either, and a restart may be the remedy. */
+  async #findWorkerHints(worker: NodeId): Promise<readonly string[]> {
+    const { calls, config } = this.#nodeContext;
+    const timeoutMs = config.timing.requestTimeoutMs;
+    const reply = await calls.callOne(worker, { kind: 'floor-report', timeoutMs }, timeoutMs);
+    return reply.kind === 'floor-report' ? this.#describeOldHints(worker, reply.oldestHint) : [];
   }
 
   async #findPeerProblems(peer: NodeId, otherMembers: readonly NodeId[]): Promise<readonly string[]> {
