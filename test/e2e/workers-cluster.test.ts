@@ -5,6 +5,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { callRoute } from '../../src/program/api-client/typed-request.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
@@ -56,12 +58,25 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       assert.deepEqual(machines.toSorted(), ['n1', 'n2'], `${key} is on ${owners.join(' and ')}`);
     }
 
+    // A backup counts the workers of a node as one copy only at the latest compatibility level.
+    const seed = { name: 'n2', address: { host: '127.0.0.1', port: peer2 ?? 0 } };
+    const isUpgraded = async (): Promise<boolean> =>
+      (await callRoute(seed, 'GET /cluster')).level === latestLevel;
+    assert.ok(await waitUntil(isUpgraded, { timeoutMs: waitTimeoutMs }), 'the level did not rise');
+
     // One worker dies and is restarted. Then its whole machine dies, and the other machine serves its keys.
     assert.match(await onCluster('kill', 'n1-2'), /n1-2 killed/);
     assert.match(await onCluster('start', 'n1'), /already running/);
     assert.match(await onCluster('kill', 'n1'), /n1 killed/);
     assert.match(await onCluster('ps'), /^n1 .* not running\nn1-2 .* not running\nn2 /m);
     assert.ok(await found(addr2), 'a key was missing while one machine of two was down');
+    const backup = await runCommand([
+      'backup',
+      join(cluster.local.dataRoot, 'backup'),
+      '--addr',
+      `127.0.0.1:${addr2}`,
+    ]);
+    assert.match(backup.stdout, /not included: n1, n1-2/, backup.stderr);
     assert.match(await onCluster('start', 'n1'), /n1 .* started/);
 
     await onCluster('down');

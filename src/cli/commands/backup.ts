@@ -4,6 +4,9 @@ import { rmdir } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { isNodeId } from '../../core/config.ts';
+import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { countCopies, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
@@ -162,8 +165,8 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
 }
 
 /**
- * Returns the members that are up. Every acknowledged write is on W nodes, so if fewer than W members are down, the others together have
- * all acknowledged writes. Throws if W or more members are down.
+ * Returns the members that are up. Every acknowledged write is on W nodes, so if fewer than W nodes are down, the others together have
+ * all acknowledged writes. Throws if W or more nodes are down.
  */
 async function findLiveMembers(
   seed: InspectedNode,
@@ -190,7 +193,10 @@ async function findLiveMembers(
     }),
   );
   const down = candidates.filter(({ isDown }) => isDown).map(({ id }) => id);
-  if (down.length >= quorum.w) {
+  if (
+    down.length >= quorum.w &&
+    countCopies(await fetchRecord(seed), down.filter(isNodeId), quorum.n) >= quorum.w
+  ) {
     throw new CommandFailure(
       `${down.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
     );
@@ -204,4 +210,9 @@ async function findLiveMembers(
         `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
       );
     });
+}
+
+async function fetchRecord(seed: InspectedNode): Promise<ClusterRecord> {
+  const { record, level } = await callRoute(seed, 'GET /cluster');
+  return { ...parseClusterRecord(JSON.stringify(record)), level };
 }

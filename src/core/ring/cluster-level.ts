@@ -69,4 +69,6 @@ export const featureLevels = {
   reconciledFailovers: 6,
   /** A worker forwards an atomic update to the worker of its node that is a replica of the key. */
   workerForwarding: 6,
+  /** Every coordinator counts the workers of a node as one copy of a write. */
+  separateMachines: 6,
 } as const;

@@ -11,6 +11,7 @@ import {
   addMembers,
   dropDepartedMember,
   countOwnedPartitions,
+  createInitialRecord,
   toPlacement,
   planRebalance,
   raiseLevel,
@@ -124,6 +125,42 @@ test('under sloppy quorums, members that are removed together may hold the only 
   assert.equal(inDanger([5, 6], 'sloppy'), 64);
   assert.ok(inDanger([5, 6], 'strict') < 64, 'only where they own most copies');
   assert.equal(inDanger([6, 7], 'sloppy'), 0, 'n7 has never been here');
+});
+
+describe('the workers of a removed node', () => {
+  /** Nodes of two workers: n1 and n2, n3 and n4, and so on. */
+  const workers = (nodes: number): ClusterMember[] =>
+    Array.from({ length: 2 * nodes }, (_, index) => {
+      const node = id(index - (index % 2) + 1);
+      return { ...member(index + 1), node, zone: node };
+    });
+  const found = (nodes: number, level = latestLevel): ClusterRecord =>
+    createInitialRecord(workers(nodes), { partitions: 64, replicas, level });
+  const remove = (record: ClusterRecord, numbers: readonly number[]): ClusterRecord =>
+    stageChanges(
+      withDisks({ ...record, followsFile: false }, () => 'known'),
+      new Map(numbers.map((number) => [id(number), { go: 'remove' as const }])),
+      quorum,
+    );
+  const inDanger = (record: ClusterRecord): number =>
+    planRebalance(record, { quorum, quorumMode: 'sloppy' }).endangered.length;
+
+  test('count as one lost copy', () => {
+    assert.equal(inDanger(remove(found(3), [1, 2])), 0);
+    assert.equal(inDanger(remove(found(5), [1, 2])), 0);
+    assert.equal(inDanger(remove(found(5), [1, 2, 3, 4])), 64);
+    assert.equal(
+      inDanger(remove(finishRebalance(apply(remove(found(5), [1, 2]))), [3, 4])),
+      64,
+      'one after the other',
+    );
+  });
+
+  test('count singly where one machine may have acknowledged a write alone', () => {
+    assert.equal(inDanger(remove(found(5, 5), [1, 2])), 64, 'an earlier release may be running');
+    assert.equal(inDanger(remove(found(2), [1, 2])), 64, 'fewer machines than replicas');
+    assert.equal(inDanger(remove(addMembers(found(2), workers(3)), [1, 2])), 64, 'not rebalanced yet');
+  });
 });
 
 test('after a member is removed without a replacement, each owner may have the only copy of a write', () => {

@@ -21,6 +21,7 @@ import { limits } from '../limits.ts';
 import type { Member, NodeConfig, NodeId, QuorumSettings, SharedSettings } from '../config.ts';
 import { firstLevel, featureLevels } from './cluster-level.ts';
 import { computePlacement, placementFingerprint, createPlacement, type PlacementTable } from './placement.ts';
+import { mapMachines } from './placement-machines.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 /** A staged change to a member. It takes effect when the staged changes are applied and the partitions have moved. */
@@ -292,8 +293,10 @@ function findAtRiskPartitions(
   const membersToRemove = record.members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove');
   const removedIds = new Set(membersToRemove.map(({ id }) => id));
   // A member with no recorded disk id has never run in this cluster, so it holds no data.
-  const lostCount = membersToRemove.filter(({ disk }) => disk !== '').length;
-  const absentCount = lostCount + (record.removed?.length ?? 0);
+  const lostMembers = membersToRemove.filter(({ disk }) => disk !== '');
+  const lostCount = lostMembers.length;
+  const absentIds = [...lostMembers, ...(record.removed ?? [])].map(({ id }) => id);
+  const absentCount = countCopies(record, absentIds, quorum.n);
   if (quorumMode === 'sloppy' && lostCount > 0 && absentCount >= quorum.w && hasFallbacks(record)) {
     return [...record.owners.keys()];
   }
@@ -302,6 +305,26 @@ function findAtRiskPartitions(
     const sourceCount = replicaIds.filter((replicaId) => !removedIds.has(replicaId)).length;
     return isGaining && sourceCount < requiredSourceCount(replicaIds.length, quorum) ? [partition] : [];
   });
+}
+
+/**
+ * How many of the W copies of an acknowledged write these members, current or removed, can hold together. The workers of a node hold at
+ * most one, unless a member may run a release that counts each worker, or two replicas of a partition share a machine.
+ */
+export function countCopies(
+  record: ClusterRecord,
+  ids: readonly NodeId[],
+  replicationFactor: number,
+): number {
+  const { level, members, removed = [], owners, next } = record;
+  if (level < featureLevels.separateMachines || mapMachines(members, replicationFactor) === undefined)
+    return ids.length;
+  const machines = new Map([...members, ...removed].map(({ id, node = id }) => [id, node]));
+  const countMachines = (memberIds: readonly NodeId[]): number =>
+    new Set(memberIds.map((id) => machines.get(id) ?? id)).size;
+  const replicaSets = [...owners, ...(next?.owners ?? [])];
+  const isSpread = replicaSets.every((replicaIds) => countMachines(replicaIds) === replicaIds.length);
+  return isSpread ? countMachines(ids) : ids.length;
 }
 
 /** Whether any partition has a fallback: a member that does not own the partition, and so can stand in for an owner that is down. */

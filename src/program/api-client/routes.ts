@@ -16,7 +16,7 @@ const replySchemas = {
   // Validate only the fields that commands need, which nodes of earlier releases also report.
   'GET /debug/cluster': z.object({
     id,
-    quorum: quorum.pick({ w: true }),
+    quorum: quorum.pick({ n: true, w: true }),
     members: z.array(members.element.pick({ id: true, state: true, url: true })),
   }),
 } as const;

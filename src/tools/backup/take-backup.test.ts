@@ -15,7 +15,7 @@ import { createRecord } from '../../../test/support/storage/store-contract-recor
 import { snapshotsFolder, listFiles, BackupSnapshots } from '../../platform/disk/backup-snapshots.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { createInitialRecord, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
 import { findFreePorts } from '../../server/local-cluster/free-ports.ts';
@@ -66,6 +66,22 @@ test('a node that is being rebuilt counts as missing from a backup', async (t) =
     const folder = await temporaryFolder(t);
     const nodes = await Promise.all(ids.map((id) => startStoredNode(t, { id, folder })));
     await nodes[1]?.store.recordLoss('lost');
+    assert.equal((await backUpNodes(folder, nodes)).manifest.isComplete, isComplete);
+  }
+});
+
+test('the workers of a node count as one missing copy', async (t) => {
+  const members = ['n1', 'n1-2', 'n2', 'n2-2', 'n3', 'n3-2'].map((id) => {
+    const node = id.slice(0, 2) as NodeId;
+    return { id: id as NodeId, node, zone: node, weight: 1, address: 'host:1', clients: 'host:1' };
+  });
+  const record = createInitialRecord(members, { partitions: 16, replicas: 3, level: 6 });
+  for (const [ids, isComplete] of [
+    [['n1', 'n1-2', 'n2', 'n2-2'], true],
+    [['n1', 'n1-2', 'n2', 'n3'], false],
+  ] as const) {
+    const folder = await temporaryFolder(t);
+    const nodes = await Promise.all(ids.map((id) => startStoredNode(t, { id, folder, record })));
     assert.equal((await backUpNodes(folder, nodes)).manifest.isComplete, isComplete);
   }
 });

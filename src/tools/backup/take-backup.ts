@@ -8,6 +8,7 @@ import { link, mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 import type { NodeId } from '../../core/config.ts';
+import { countCopies } from '../../core/ring/cluster-record.ts';
 import { lockDirectory } from '../../platform/disk/directory-lock.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
@@ -89,7 +90,7 @@ export async function takeBackup({
     const nodeBackups = copies.map(({ backup }) => backup);
     const missing = findMissingMembers({ record, nodes: nodeBackups });
     const rebuilding = copies.flatMap(({ copy }) => (copy.rebuilding === true ? copy.id : []));
-    const isComplete = missing.length + rebuilding.length < writeQuorum;
+    const isComplete = countCopies(record, [...missing, ...rebuilding], replicas) < writeQuorum;
     await writeManifest(folder, { made: startedAt, replicas, isComplete, record, nodes: nodeBackups });
     return { nodes: nodeBackups, missing, rebuilding, isComplete };
   } catch (error) {

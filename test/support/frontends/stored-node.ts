@@ -16,6 +16,7 @@ import { openTestStore } from '../storage/log-store-harness.ts';
 import { memoryMembers } from './memory-members.ts';
 import { MemoryNode } from './memory-node.ts';
 import { startHarness } from './test-harness.ts';
+import type { ClusterRecord } from '../../../src/core/ring/cluster-record.ts';
 import type { PartitionerName } from '../../../src/core/ring/partitioner.ts';
 
 export interface StoredNode extends InspectedNode {
@@ -55,6 +56,8 @@ export async function startStoredNode(
     readonly partitioner?: PartitionerName;
     /** The ids of the cluster's members; n1, n2 and n3 by default. */
     readonly members?: readonly string[];
+    /** Overrides the node's cluster record. */
+    readonly record?: ClusterRecord;
     /** Overrides the node's backup operations. */
     readonly operator?: Partial<CoordinatedBackup>;
   },
@@ -78,6 +81,8 @@ export async function startStoredNode(
     { id, storage: () => store.status() },
     options.members && { members: memoryMembers(options.members) },
   );
+  if (options.record !== undefined)
+    Object.assign(node, { members: { ...node.members, record: options.record } });
   Object.assign(node.operator, {
     backup: store.backup.bind(store),
     freezeLedgers: () => Promise.resolve(() => true),
