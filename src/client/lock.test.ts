@@ -25,7 +25,7 @@ class LockStore {
       environment: {
         fetch: async (url, init) => {
           this.asked = new URL(url).host;
-          const ended = silence(init);
+          const ended = neverReply(init);
           return await (this.asked === this.hanging ? ended : Promise.race([this.#answer(init), ended]));
         },
         now: () => this.nowMs,
@@ -97,7 +97,7 @@ class LockStore {
   }
 }
 
-async function silence({ signal }: RequestInit): Promise<never> {
+async function neverReply({ signal }: RequestInit): Promise<never> {
   return await new Promise((_, reject) =>
     signal?.addEventListener('abort', () => reject(new TypeError('aborted'))),
   );

@@ -236,7 +236,7 @@ export class EpochState {
     this.handler = new RequestHandler({
       ...services,
       replica: this.replica,
-      calls: this.#calls,
+      rpc: this.#calls,
       pages,
       antiEntropy: this.antiEntropyRequests,
       floor: this.floor,

@@ -145,6 +145,6 @@ function createServingGate({
     liveMemberCount: () => currentEpoch().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
     isEpochStale: () => listPeers(currentEpoch().config).some((peer) => liveness.hasNewerEpoch(peer)),
-    awaitsGroups: () => pipeline().groups.arePending,
+    isAwaitingGroups: () => pipeline().groups.arePending,
   });
 }

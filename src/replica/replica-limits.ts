@@ -40,7 +40,7 @@ export const replicaLimits = {
    * When the advertised node becomes unable to serve, it keeps disconnecting Sentinel clients for this multiple of
    * `timing.peerDownAfterMs`. After that time, no peer advertises it any more.
    */
-  shedClientsFactor: 3,
+  sentinelDisconnectFactor: 3,
   /**
    * How long a peer may be silent before a consensus round probes it, and also the timeout of that probe. Under load, peers are rarely
    * silent for this long.
@@ -292,7 +292,7 @@ export const replicaLimits = {
    * How often the replicas of a watched key are polled again, in case a reply was lost. If very many keys are watched, the interval grows,
    * so that at most `watchesPerSecond` keys are polled per second.
    */
-  rewatchMsMin: 10_000,
+  watchRepollMsMin: 10_000,
   /** How often a watching client re-reads the key if a replica does not support watch requests. */
   watchPollMs: 1_000,
   watchesPerSecond: 50,

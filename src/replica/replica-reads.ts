@@ -26,12 +26,12 @@ const largeRecordBytes = 64 * 1024;
 
 export interface ReplicaReadsOptions {
   readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'evictionCutoffFor'>;
-  readonly partitions: number;
+  readonly partitionCount: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
   readonly isAuthoritative: (partition: number) => boolean;
   /** Called with the error of each failed read. */
-  readonly onRefused: (error: unknown) => void;
+  readonly onReadError: (error: unknown) => void;
 }
 
 export type ReadOptions = Pick<GetRequest, 'omitsLargeValues'>;
@@ -51,7 +51,7 @@ export class ReplicaReads {
       records: new Array<undefined>(keys.length).fill(undefined),
       nonAuthoritativeIndexes: noIndexes,
     };
-    let pending: Promise<void>[] | undefined;
+    let pendingReads: Promise<void>[] | undefined;
     let index = 0;
     for (const key of keys) {
       const position = index++;
@@ -62,10 +62,10 @@ export class ReplicaReads {
         continue;
       }
       const record = this.#readOne(key, position, result);
-      if (record instanceof Promise) (pending ??= []).push(this.#addWhenRead(record, position, result));
+      if (record instanceof Promise) (pendingReads ??= []).push(this.#addWhenRead(record, position, result));
       else result.records[position] = record;
     }
-    return pending === undefined ? result : resolveAfter(pending, result);
+    return pendingReads === undefined ? result : resolveAfter(pendingReads, result);
   }
 
   async #addWhenRead(
@@ -77,7 +77,7 @@ export class ReplicaReads {
       result.records[position] = await pendingRead;
     } catch (error) {
       markNonAuthoritative(result, position);
-      this.#options.onRefused(error);
+      this.#options.onReadError(error);
     }
   }
 
@@ -100,7 +100,7 @@ export class ReplicaReads {
     return stored.then(
       (resolved) => maskNonAuthoritative(resolved, authorityFlags),
       (error: unknown) => {
-        this.#options.onRefused(error);
+        this.#options.onReadError(error);
         return maskNonAuthoritative(
           new Fingerprints(),
           new Array<boolean>(tokens.length / tokenWords).fill(false),
@@ -111,9 +111,9 @@ export class ReplicaReads {
 
   /** For each token, whether this node is authoritative for it. Undefined in the usual case that it is for all. */
   #authorityFlags(tokens: readonly number[]): readonly boolean[] | undefined {
-    const { partitions, owns, isAuthoritative } = this.#options;
+    const { partitionCount, owns, isAuthoritative } = this.#options;
     const isAuthoritativeAt = (position: number): boolean => {
-      const partition = partitionOfHighBits(tokens[position] ?? 0, partitions);
+      const partition = partitionOfHighBits(tokens[position] ?? 0, partitionCount);
       return owns(partition) && isAuthoritative(partition);
     };
     let position = 0;
@@ -126,9 +126,9 @@ export class ReplicaReads {
 
   /** Reads one key, and marks a non-authoritative answer. */
   #readOne(key: TokenKey, position: number, result: RecordsBuilder): MaybePromise<StoredRecord | undefined> {
-    const { store, partitions, owns, isAuthoritative } = this.#options;
+    const { store, partitionCount, owns, isAuthoritative } = this.#options;
     const { token } = key;
-    const partition = partitionOfHighBits(token.high, partitions);
+    const partition = partitionOfHighBits(token.high, partitionCount);
     if (!owns(partition)) return this.#readHint(key, position, result);
     if (!isAuthoritative(partition)) markNonAuthoritative(result, position);
     const record = store.get(this.#keyBuffers.borrow(key), token);
@@ -167,10 +167,10 @@ function markNonAuthoritative(result: RecordsBuilder, position: number): void {
 }
 
 async function resolveAfter(
-  pending: readonly Promise<void>[],
+  pendingReads: readonly Promise<void>[],
   result: ReplicaRecords,
 ): Promise<ReplicaRecords> {
-  await Promise.all(pending);
+  await Promise.all(pendingReads);
   return result;
 }
 

@@ -60,7 +60,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   const store = await openTestStore(disk);
   const nodeClock = createNodeClock(clock);
   const shared = { transport: transport as Transport, nodeClock, observer: counters, epoch: initialVersion };
-  const calls = new RemoteCalls({
+  const rpc = new RemoteCalls({
     ...shared,
     clock,
     incarnation: 1,
@@ -80,7 +80,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     partitioner: murmur3,
     ...shared,
     replica,
-    calls,
+    rpc,
     antiEntropy,
     floor: { handle: antiEntropy.handle },
     pages: { handle: () => Promise.resolve({ kind: 'pages', records: [] }) },

@@ -50,7 +50,7 @@ interface RequestHandlerOptions {
   readonly transport: Transport;
   readonly partitioner: Partitioner;
   readonly replica: Replica;
-  readonly calls: RemoteCalls;
+  readonly rpc: RemoteCalls;
   /** Serves anti-entropy requests. */
   readonly antiEntropy: Pick<AntiEntropyRequests, 'onPing' | 'handle'>;
   /** Serves requests from the nodes that advance the tombstone GC watermarks. */
@@ -98,7 +98,7 @@ export class RequestHandler {
       // Keeps the clocks of communicating nodes close. A timestamp too far ahead is not adopted.
       if (!nodeClock.observePeer(from.id, message.header.clock)) observer.count('clock.refused');
       if (message.type === 'reply') {
-        this.#findCaller(message).onReply(from, message.header, message.reply);
+        this.#findRequester(message).onReply(from, message.header, message.reply);
         return;
       }
       const { header, request, traceparent } = message;
@@ -133,8 +133,11 @@ export class RequestHandler {
   }
 
   /** The component that sent the request to which this reply belongs. */
-  #findCaller({ header, reply }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
-    if (header.epoch !== anyEpoch) return this.#options.calls;
+  #findRequester({
+    header,
+    reply,
+  }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
+    if (header.epoch !== anyEpoch) return this.#options.rpc;
     const { keyWatch, messages, workers } = this.#options;
     if (workers !== undefined && (reply.kind === 'forwarded' || reply.kind === 'declined')) return workers;
     return reply.kind === 'fingerprints' ? keyWatch : messages;
@@ -162,15 +165,16 @@ export class RequestHandler {
   ): void {
     const { workers } = this.#options;
     if (workers !== undefined && (request.kind === 'forward' || request.kind === 'forward-end')) {
-      return workers.handle(from, request, ageMs, (reply) => this.#send(from, header, reply, span));
+      return workers.handle(from, request, ageMs, (reply) => this.#sendReply(from, header, reply, span));
     }
     const reply = this.#execute(from, header, request, ageMs);
-    if (reply instanceof Promise) void reply.then((resolved) => this.#send(from, header, resolved, span));
-    else this.#send(from, header, reply, span);
+    if (reply instanceof Promise)
+      void reply.then((resolved) => this.#sendReply(from, header, resolved, span));
+    else this.#sendReply(from, header, reply, span);
   }
 
   /** Returns false if the transport has dropped the reply. */
-  #send(
+  #sendReply(
     from: PeerIdentity,
     { epoch, incarnation, sequence, sentTick }: MessageHeader,
     reply: Reply,
@@ -178,8 +182,8 @@ export class RequestHandler {
   ): boolean {
     span?.end({ problem: describeFailure(reply) });
     const { nodeClock, transport, observer } = this.#options;
-    const clock: HlcTime = nodeClock.last;
-    const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock }, reply);
+    const clockReading: HlcTime = nodeClock.last;
+    const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading }, reply);
     const isSent = transport.send(from.id, frame, largeTail(reply));
     if (!isSent) observer.count('replies.dropped');
     return isSent;

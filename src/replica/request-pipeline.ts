@@ -19,7 +19,7 @@ import type { NodeServices, EpochState } from './epoch-state.ts';
 
 interface RequestPipelineDependencies {
   readonly services: NodeServices;
-  readonly currentEpoch: () => EpochState;
+  readonly epochState: () => EpochState;
   readonly node: NodeGroupsOptions['node'];
   readonly isClusterNew: () => boolean;
 }
@@ -29,14 +29,14 @@ export class RequestPipeline {
   readonly requests: ClientRequests;
   readonly groups: NodeGroups;
   readonly coordinator: Coordinator;
-  readonly #updates: AtomicUpdates;
+  readonly #atomicUpdates: AtomicUpdates;
 
   constructor(
     options: NodeOptions,
-    { services, currentEpoch, node, isClusterNew }: RequestPipelineDependencies,
+    { services, epochState, node, isClusterNew }: RequestPipelineDependencies,
   ) {
     const { store, groupKeys, keyWatch, nodeClock } = services;
-    const commonOptions = { nodeContext: currentEpoch().nodeContext, actor: options.identity.actor };
+    const commonOptions = { nodeContext: epochState().nodeContext, actor: options.identity.actor };
     const coordinator = new Coordinator({
       ...commonOptions,
       groupKeys,
@@ -44,22 +44,22 @@ export class RequestPipeline {
     });
     const updates = new AtomicUpdates({ ...commonOptions, coordinator, homes: store.homes });
     this.coordinator = coordinator;
-    this.#updates = updates;
+    this.#atomicUpdates = updates;
     this.groups = new NodeGroups({
       keys: groupKeys,
       records: {
         requests: coordinator,
         updateRecords: (request) => updates.update(request),
-        supportsTransactions: () => currentEpoch().placement.level >= featureLevels.transactions,
-        storesWriteTimes: () => currentEpoch().placement.level >= featureLevels.lateWrites,
-        scan: (request) => coordinator.scan(request, () => currentEpoch().merkle),
+        supportsTransactions: () => epochState().placement.level >= featureLevels.transactions,
+        storesWriteTimes: () => epochState().placement.level >= featureLevels.lateWrites,
+        scan: (request) => coordinator.scan(request, () => epochState().merkle),
         watch: (...args) => keyWatch.watch(...args),
         wallNow: () => nodeClock.wallNow,
-        pagesOf: (record) => currentEpoch().nodeContext.pages.pagesOf(record),
+        pagesOf: (record) => epochState().nodeContext.pages.pagesOf(record),
       },
       store,
       fileConfig: options.config,
-      config: () => currentEpoch().config,
+      config: () => epochState().config,
       node,
       isUp: services.isUp,
       isNew: isClusterNew,
@@ -71,17 +71,17 @@ export class RequestPipeline {
 
   switchEpoch(nodeContext: NodeContext): void {
     this.coordinator.switchEpoch(nodeContext);
-    this.#updates.switchEpoch(nodeContext);
+    this.#atomicUpdates.switchEpoch(nodeContext);
   }
 
   /** Returns the entry to consensus for components that are built before the pipeline, and that the pipeline depends on. */
   static lazyConsensus(pipeline: () => RequestPipeline): NodeContext['consensus'] {
     return {
-      completePlainWrite: (...args) => pipeline().#updates.completePlainWrite(...args),
+      completePlainWrite: (...args) => pipeline().#atomicUpdates.completePlainWrite(...args),
       replay: async (write, signal) =>
-        (await pipeline().#updates.replay(write, signal)) && (await pipeline().groups.replay(write)),
-      adopt: (...args) => pipeline().#updates.adopt(...args),
-      settle: (...args) => pipeline().#updates.settle(...args),
+        (await pipeline().#atomicUpdates.replay(write, signal)) && (await pipeline().groups.replay(write)),
+      adopt: (...args) => pipeline().#atomicUpdates.adopt(...args),
+      settle: (...args) => pipeline().#atomicUpdates.settle(...args),
     };
   }
 }

@@ -14,7 +14,7 @@ test('clients of a node that has started wait for a majority, and until it serve
     liveMemberCount: () => 3,
     hasVoterReading: () => true,
     isEpochStale: () => isBehind,
-    awaitsGroups: () => false,
+    isAwaitingGroups: () => false,
   });
   serving.start({ open: () => void (isOpen = true), close: () => void (isOpen = false) });
   assert.equal(isOpen, false);

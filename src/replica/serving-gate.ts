@@ -34,7 +34,7 @@ interface ServingGateOptions {
   /** True if a peer already uses a newer cluster configuration. */
   readonly isEpochStale: () => boolean;
   /** True if the cluster is new, and has yet to enable its key groups. */
-  readonly awaitsGroups: () => boolean;
+  readonly isAwaitingGroups: () => boolean;
 }
 
 export class ServingGate {
@@ -42,7 +42,7 @@ export class ServingGate {
   readonly #reachedPeers = new Set<NodeId>();
   /** Queued requests from peers that are already in a later epoch. */
   readonly #deferredRequests: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
-  #gate: Pick<AdmissionGate, 'open' | 'close'> | undefined;
+  #admissionGate: Pick<AdmissionGate, 'open' | 'close'> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
   #isReady = false;
   #isWaitingForPeers = false;
@@ -54,7 +54,7 @@ export class ServingGate {
 
   /** Takes control of the admission gate, and keeps it closed until enough peers have been reached. */
   start(gate: Pick<AdmissionGate, 'open' | 'close'>): void {
-    this.#gate = gate;
+    this.#admissionGate = gate;
     this.#reevaluate();
     if (this.#isReady) return;
     this.#isWaitingForPeers = true;
@@ -94,13 +94,13 @@ export class ServingGate {
 
   /** Holds client requests during a placement change. */
   pause(): void {
-    this.#gate?.close();
+    this.#admissionGate?.close();
   }
 
   /** Called when this node has entered the next epoch. Admits the waiting clients, and passes the queued peer requests to `onFrame`. */
   resume(onFrame: (from: PeerIdentity, frame: Uint8Array) => void): void {
     if (!this.#isReady) this.#reevaluate();
-    this.#gate?.open();
+    this.#admissionGate?.open();
     for (const { from, frame } of this.#deferredRequests.splice(0)) onFrame(from, frame);
   }
 
@@ -119,14 +119,14 @@ export class ServingGate {
   }
 
   #reevaluate(): void {
-    const { config, liveMemberCount, hasVoterReading, isEpochStale, awaitsGroups } = this.#options;
+    const { config, liveMemberCount, hasVoterReading, isEpochStale, isAwaitingGroups } = this.#options;
     const { members, quorum } = config();
     const hasReachedMajority = this.#reachedPeers.size + 1 > members.length / 2 && hasVoterReading();
     this.#isReady =
       hasReachedMajority &&
       liveMemberCount() >= Math.max(quorum.r, quorum.w) &&
       !isEpochStale() &&
-      !awaitsGroups();
+      !isAwaitingGroups();
     if (this.#isReady) this.#open();
   }
 
@@ -135,6 +135,6 @@ export class ServingGate {
     if (!this.#isWaitingForPeers) return;
     this.#isWaitingForPeers = false;
     this.#firstContact.resolve();
-    this.#gate?.open();
+    this.#admissionGate?.open();
   }
 }

@@ -106,7 +106,7 @@ export const batchMutations: readonly Mutation[] = [
     guarantee:
       'requests whose keys have the same replicas share a message, whatever the order of their preference lists',
     file: 'src/replica/requests/coordinator/request-routes.ts',
-    find: 'this.#members.filter((member) => nodes.includes(member))',
+    find: 'this.#memberIds.filter((member) => nodes.includes(member))',
     replace: '[...nodes]',
     tests: ['src/replica/requests/coordinator/request-routes.test.ts'],
   },
@@ -122,7 +122,7 @@ export const batchMutations: readonly Mutation[] = [
     name: 'together-owners-take-turns',
     guarantee: 'batched reads are spread over the replicas that reply equally fast',
     file: 'src/replica/requests/coordinator/request-routes.ts',
-    find: 'route.orders[route.rotation]',
+    find: 'route.orders[route.orderIndex]',
     replace: 'route.orders[0]',
     tests: ['src/replica/requests/coordinator/request-routes.test.ts'],
   },

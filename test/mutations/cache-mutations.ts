@@ -99,7 +99,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'reads-wait-for-a-cut',
     guarantee: 'a read waits while only some replicas know that its key was evicted',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: "return this.#hasStaleVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();",
+    find: "return this.#hasPurgedVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();",
     replace: 'return this.#toUnavailable();',
     tests: ofTrimmer,
   },

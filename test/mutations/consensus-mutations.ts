@@ -16,7 +16,7 @@ export const consensusMutations: readonly Mutation[] = [
     name: 'direct-write-keeps-order',
     guarantee: 'a write that goes straight to consensus is ordered after earlier plain writes of its key',
     file: 'src/replica/requests/coordinator/write-order.ts',
-    find: 'if (this.#inFlight[slot] === 0) send();',
+    find: 'if (this.#inFlightCounts[slot] === 0) send();',
     replace: 'if (slot >= 0) send();',
     tests: ['test/simulation/cost-of-requests.test.ts'],
   },

@@ -7,8 +7,8 @@ export const floorMutations: readonly Mutation[] = [
     name: 'past-version-not-shown',
     guarantee: 'a version that a replica refuses as stale is not returned',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: '    if (isStale) {',
-    replace: '    if (isStale && this.#replyCount < 0) {',
+    find: '    if (isPurged) {',
+    replace: '    if (isPurged && this.#replyCount < 0) {',
     tests: ['src/replica/floor/floor-advancer.test.ts'],
   },
   {

@@ -102,7 +102,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'serving-latest-record',
     guarantee: 'clients of a node that was away wait until it serves the record of the others',
     file: 'src/replica/serving-gate.ts',
-    find: '&&\n      !isEpochStale() &&\n      !awaitsGroups();',
+    find: '&&\n      !isEpochStale() &&\n      !isAwaitingGroups();',
     replace: ';',
     tests: ['src/replica/serving-gate.test.ts'],
   },

@@ -195,8 +195,8 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'skew-refused-on-write',
     guarantee: 'a version stamped too far ahead is refused, not stored',
     file: 'src/replica/replica.ts',
-    find: 'if (!this.#clock.observe(record, wallMs)) {',
-    replace: 'if (!this.#clock.observe(record, wallMs) && record.length === 0) {',
+    find: 'if (!this.#nodeClock.observe(record, wallMs)) {',
+    replace: 'if (!this.#nodeClock.observe(record, wallMs) && record.length === 0) {',
     tests: [nodeContext, stories],
   },
   {
@@ -243,8 +243,8 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'context-observed',
     guarantee: 'a write with the context of what it replaces is stamped later than that',
     file: 'src/replica/requests/coordinator/request-sender.ts',
-    find: 'if (context !== undefined && !nodeClock.observe(context)) {',
-    replace: 'if (context !== undefined && context.wallMs < 0) {',
+    find: 'if (causalContext !== undefined && !nodeClock.observe(causalContext)) {',
+    replace: 'if (causalContext !== undefined && causalContext.wallMs < 0) {',
     tests: [nodeContext],
   },
   {

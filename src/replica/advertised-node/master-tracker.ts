@@ -228,7 +228,7 @@ export class MasterTracker implements MasterApi {
     if (choice.master !== previousView.master && previousView.master === this.#localNode)
       this.#wasDeposed = choice.isForced === true;
     if (previousView.isEligible && !canServe) {
-      this.#shedClientsUntilMs = nowMs + replicaLimits.shedClientsFactor * timing.peerDownAfterMs;
+      this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * timing.peerDownAfterMs;
     }
     if (isQueried && announcedFields.some((field) => previousView[field] !== this.#localView[field]))
       this.#announceSoon();

@@ -183,7 +183,7 @@ export class KeyWatch {
     watchedKey: WatchedKey,
     replicaId: NodeId,
     knownVersion: Fingerprints,
-    timeoutMs: number = replicaLimits.rewatchMsMin,
+    timeoutMs: number = replicaLimits.watchRepollMsMin,
   ): void {
     const { id, replicasOf, supportsWatch } = this.#options;
     const { token, pendingPolls, listeners } = watchedKey;
@@ -229,8 +229,8 @@ export class KeyWatch {
 
   /** The timeout of a poll for a key that has stayed unchanged. It grows with the number of watched keys. */
   get #longPollMs(): number {
-    const { rewatchMsMin, watchesPerSecond } = replicaLimits;
-    return Math.max(rewatchMsMin, Math.ceil((1_000 * this.#watchedKeys.size) / watchesPerSecond));
+    const { watchRepollMsMin, watchesPerSecond } = replicaLimits;
+    return Math.max(watchRepollMsMin, Math.ceil((1_000 * this.#watchedKeys.size) / watchesPerSecond));
   }
 
   /** Forgets a key that has no listeners and no pending polls. Pending polls are reused by the next client that watches the key. */

@@ -86,14 +86,14 @@ export class SiblingRequests implements SiblingsApi {
   }
 
   async delete({ context, ...request }: Parameters<SiblingsApi['delete']>[0]): Promise<SiblingWriteOutcome> {
-    let contextText = context;
-    if (contextText === undefined) {
-      const current = await this.read(request);
-      if (current.kind === 'unavailable')
-        return { kind: 'refused', code: current.code, message: current.message };
-      if (current.kind === 'found') contextText = current.context;
+    let contextToken = context;
+    if (contextToken === undefined) {
+      const readOutcome = await this.read(request);
+      if (readOutcome.kind === 'unavailable')
+        return { kind: 'refused', code: readOutcome.code, message: readOutcome.message };
+      if (readOutcome.kind === 'found') contextToken = readOutcome.context;
     }
-    const write = { ...request, value: new Uint8Array(0), context: contextText };
+    const write = { ...request, value: new Uint8Array(0), context: contextToken };
     const causalContext = this.#parseContext(write);
     return 'kind' in causalContext ? causalContext : await this.#write(write, causalContext, true);
   }
@@ -142,10 +142,10 @@ export class SiblingRequests implements SiblingsApi {
     // The write's timestamp must be later than the time at which siblings were enabled for its key. Otherwise it could lose to a
     // last-write-wins write from before that time.
     const enabledAt = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
-    const latest = [latestTimestamp(causalContext) ?? enabledAt, enabledAt].reduce((left, right) =>
+    const latestTime = [latestTimestamp(causalContext) ?? enabledAt, enabledAt].reduce((left, right) =>
       compareTimes(left, right) > 0 ? left : right,
     );
-    let previousWrite: HlcTime | undefined;
+    let previousWriteTime: HlcTime | undefined;
     const outcome = await new Promise<WriteOutcome>((resolve) => {
       const write = createWrite(
         this.#node.partitioner,
@@ -155,10 +155,10 @@ export class SiblingRequests implements SiblingsApi {
           value: encoded,
           contentType: siblingsContentType,
           expiresAtMs,
-          ...(latest.wallMs === 0 ? {} : { context: { ...latest, actor: '' } }),
+          ...(latestTime.wallMs === 0 ? {} : { context: { ...latestTime, actor: '' } }),
           onDotAssigned: (dot) => {
-            previousWrite = this.#recordWrite(key, dot);
-            if (previousWrite !== undefined) patchPreviousWriteTime(encoded, previousWrite);
+            previousWriteTime = this.#recordWrite(key, dot);
+            if (previousWriteTime !== undefined) patchPreviousWriteTime(encoded, previousWriteTime);
           },
         },
         resolve,
@@ -168,7 +168,7 @@ export class SiblingRequests implements SiblingsApi {
     if (outcome.kind === 'refused') return outcome;
     const context = encodeContextToken(
       key,
-      joinContexts(causalContext, contextForDot(outcome.dot, previousWrite)),
+      joinContexts(causalContext, contextForDot(outcome.dot, previousWriteTime)),
       this.#checksum,
     );
     return { ...outcome, context };

@@ -6,12 +6,12 @@ import type { Observer } from '../../ports/observer.ts';
 
 /** Applies the currently configured prefixes, and logs a message if they have changed. */
 export function applySiblingSettings(
-  keys: SiblingKeys,
+  siblingKeys: SiblingKeys,
   { siblings = [] }: Pick<NodeConfig, 'siblings'>,
   observer: Observer,
 ): void {
-  const [previousText, currentText] = [describePrefixes(keys.prefixes), describePrefixes(siblings)];
-  keys.follow(siblings);
+  const [previousText, currentText] = [describePrefixes(siblingKeys.prefixes), describePrefixes(siblings)];
+  siblingKeys.follow(siblings);
   if (previousText === currentText) return;
   const message = `the key prefixes that keep siblings have changed to ${currentText} (before: ${previousText})`;
   observer.log('info', 'settings.changed', message);

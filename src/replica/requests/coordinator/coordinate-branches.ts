@@ -15,14 +15,14 @@ export async function coordinateBranches(
   { config, placement, calls, clock, isUp }: NodeContext,
   store: Pick<Store, 'branches'>,
 ): Promise<BranchList> {
-  const { id: self, members, quorum, timing } = config;
+  const { id: selfId, members, quorum, timing } = config;
   const request = {
     kind: 'list-branches',
     timeoutMs: timing.requestTimeoutMs,
     atMs: Math.floor(clock.wallNow()),
   } as const;
   const peers =
-    placement.level < featureLevels.keyFilters ? [] : members.filter(({ id }) => id !== self && isUp(id));
+    placement.level < featureLevels.keyFilters ? [] : members.filter(({ id }) => id !== selfId && isUp(id));
   const replies = await Promise.all(peers.map(({ id }) => calls.callOne(id, request, request.timeoutMs)));
   const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
   const copiesPerKey = (Math.min(quorum.n, members.length) * lists.length) / members.length;

@@ -161,7 +161,7 @@ async function startCoordinator(
         const route = routes.routeOf(read.token);
         coordinateReads(nodeContext, readRepair, {
           reads: [read],
-          largeFetches: new LargeFetchLimiter(),
+          largeFetchLimiter: new LargeFetchLimiter(),
           nodes: nodes ?? routes.nextOrder(route),
           replicaSet: holders ?? route.replicaSet,
           r,

@@ -39,7 +39,7 @@ export interface ReadBatch {
    */
   readonly strict: boolean;
   readonly timeoutMs: number;
-  readonly largeFetches: LargeFetchLimiter;
+  readonly largeFetchLimiter: LargeFetchLimiter;
   /** Set if the only read has been admitted for a large record. */
   readonly isLarge?: true;
   /** Called once for each read. */
@@ -138,14 +138,14 @@ class CoordinatedReads {
     if (refusal !== undefined)
       return onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
     const { clock } = this.#nodeContext;
-    const { largeFetches } = this.#batch;
+    const { largeFetchLimiter } = this.#batch;
     const onDone: ReadBatch['onOutcome'] = (_, outcome) => {
       onOutcome(read, outcome);
-      largeFetches.release(bytes);
+      largeFetchLimiter.release(bytes);
     };
     // A client's own timeout includes the wait.
     const deadlineMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
-    largeFetches.acquire(bytes, () => {
+    largeFetchLimiter.acquire(bytes, () => {
       const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - clock.monotonicNow());
       if (timeoutMs <= 0)
         return onDone(read, { kind: 'unavailable', ...queueTimeoutRefusal, answered: 0, required: r });

@@ -100,11 +100,11 @@ export async function coordinateScan(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
     limits.merkleRangesPerRequest,
   );
-  for (let passes = 0; passes < replicaLimits.scanPassesPerPage; passes++) {
+  for (let passCount = 0; passCount < replicaLimits.scanPassesPerPage; passCount++) {
     if (from === undefined || entries.length >= request.limit) break;
     const page: ScanOutcome = await scan.read({
       from,
-      partitions: partitionCount,
+      partitionCount,
       limit: request.limit - entries.length,
     });
     // On failure, return the keys found so far, if any. The next page starts at the failed partition, and reports the failure.
@@ -134,24 +134,25 @@ class PageScan {
     this.#timeoutMs = request.timeoutMs;
   }
 
-  /** Reads up to `limit` tokens from at most `partitions` partitions, starting at the token `from`. */
+  /** Reads up to `limit` tokens from at most `partitionCount` partitions, starting at the token `from`. */
   async read(request: {
     readonly from: Token;
-    readonly partitions: number;
+    readonly partitionCount: number;
     readonly limit: number;
   }): Promise<ScanOutcome> {
     const { from } = request;
     const { placement } = this.#nodeContext;
-    const first = partitionOf(from, placement.partitions);
-    const end = Math.min(first + request.partitions, placement.partitions);
+    const firstPartition = partitionOf(from, placement.partitions);
+    const endPartition = Math.min(firstPartition + request.partitionCount, placement.partitions);
     const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
-    const states = await this.#fetchPartitionStates(first, end);
+    const states = await this.#fetchPartitionStates(firstPartition, endPartition);
     const quoratePartitions: QuoratePartition[] = [];
-    let next = nextToken(this.#rangeOf(end - 1).last);
-    for (let partition = first; partition < end; partition++) {
+    let next = nextToken(this.#rangeOf(endPartition - 1).last);
+    for (let partition = firstPartition; partition < endPartition; partition++) {
       const authoritativeReplicas = this.#authoritativeReplicas(partition, states);
       if (authoritativeReplicas.length < this.#r) {
-        if (partition === first) return this.#unavailable(partition, authoritativeReplicas.length);
+        if (partition === firstPartition)
+          return this.#unavailableOutcome(partition, authoritativeReplicas.length);
         next = this.#rangeOf(partition).first;
         break;
       }
@@ -170,10 +171,10 @@ class PageScan {
       .filter(({ token }) => next === undefined || compareTokens(token, next) < 0);
     next = listedTokens[limit]?.token ?? next;
     listedTokens = listedTokens.slice(0, limit);
-    const read = await this.#fetchRecords(listedTokens);
+    const fetched = await this.#fetchRecords(listedTokens);
     if (this.#failedReplicas.size > previousFailedCount) return await this.read(request);
-    next = minToken(next, read.next);
-    const resolved = await this.#resolveIntents(newestPerKey(read.records, next));
+    next = minToken(next, fetched.next);
+    const resolved = await this.#resolveIntents(newestPerKey(fetched.records, next));
     return { kind: 'page', entries: resolved.map(toKeyEntry), next };
   }
 
@@ -193,9 +194,9 @@ class PageScan {
     const resolved = await Promise.all(
       records.map(async (record) => {
         if (!record.isIntent) return record;
-        const read = await readIntent(this.#nodeContext, baseOutcome, record, deadlineMs);
+        const outcome = await readIntent(this.#nodeContext, baseOutcome, record, deadlineMs);
         // A key whose transaction record is unavailable is still listed, because it may exist.
-        return read.kind === 'unavailable' ? record : read.record;
+        return outcome.kind === 'unavailable' ? record : outcome.record;
       }),
     );
     return resolved.flatMap((record) => record ?? []);
@@ -211,7 +212,7 @@ class PageScan {
     return { first: compareTokens(first, from) < 0 ? from : first, last };
   }
 
-  #unavailable(partition: number, answered: number): ScanOutcome {
+  #unavailableOutcome(partition: number, answered: number): ScanOutcome {
     return {
       kind: 'unavailable',
       code: 'QUORUM_NOT_MET',
@@ -347,10 +348,10 @@ class PageScan {
 
   /** Fetches the records for the listed tokens. */
   async #fetchRecords(listedTokens: readonly ListedToken[]): Promise<FetchedRecords> {
-    const self = this.#nodeContext.config.id;
+    const selfId = this.#nodeContext.config.id;
     const firstPass = await this.#readFrom(listedTokens, ({ replicaIds, hasSameVersion }) => {
       if (!hasSameVersion) return replicaIds;
-      return replicaIds.includes(self) ? [self] : replicaIds.slice(0, 1);
+      return replicaIds.includes(selfId) ? [selfId] : replicaIds.slice(0, 1);
     });
     // If no record was returned for a token, ask every replica that listed the token. The first replica may have failed to read its copy.
     const foundTokens = firstPass.records.map(({ token }) => token).sort(compareTokens);

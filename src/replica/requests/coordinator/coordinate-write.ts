@@ -99,14 +99,14 @@ class CoordinatedWrites {
   readonly #nodeContext: NodeContext;
   readonly #batch: WriteBatch;
   readonly #startMs: number;
-  readonly #timestampMs: number;
+  readonly #oldestTimestampMs: number;
   /** The batch indexes of all writes. */
   readonly #allIndexes: readonly number[];
   readonly #tallies: AckTallies;
   readonly #isAnswered: boolean[];
   #unansweredCount: number;
   /** The number of RPCs in flight, plus 1 while more may be sent. */
-  #inFlight = 1;
+  #inFlightCount = 1;
   #cancelDeadline: CancelTimer = () => undefined;
   /** Replicas that were up at the start, and so were sent every write. */
   #liveReplicas: readonly NodeId[] = [];
@@ -145,7 +145,7 @@ class CoordinatedWrites {
     this.#batch = batch;
     this.#startMs = nodeContext.clock.monotonicNow();
     // The writes have consecutive version ids, so the first write has the earliest timestamp.
-    this.#timestampMs = batch.run.records[0]?.wallMs ?? 0;
+    this.#oldestTimestampMs = batch.run.records[0]?.wallMs ?? 0;
     this.#allIndexes = getIndexes(length);
     this.#tallies = new AckTallies(batch.replicaSet, batch.w, length);
     this.#copies = new WriteCopies(batch.replicaSet, {
@@ -161,7 +161,7 @@ class CoordinatedWrites {
     const { clock, isUp, inFlightWrites } = this.#nodeContext;
     const { timeoutMs } = this.#batch;
     const { replicaIds } = this.#batch.replicaSet;
-    inFlightWrites.begin(this.#timestampMs);
+    inFlightWrites.begin(this.#oldestTimestampMs);
     this.#cancelDeadline = clock.startTimer(timeoutMs, () => {
       for (const index of this.#allIndexes) this.#fail(index, 'deadline');
     });
@@ -169,7 +169,7 @@ class CoordinatedWrites {
     this.#send(this.#liveReplicas, { hintFor: undefined, weight: 0, indexes: this.#allIndexes });
     for (const nodeId of replicaIds) {
       if (this.#liveReplicas.includes(nodeId)) continue;
-      this.#inFlight++;
+      this.#inFlightCount++;
       const target = {
         nodeId,
         hintFor: undefined,
@@ -186,19 +186,19 @@ class CoordinatedWrites {
   }
 
   /**
-   * Sends the same writes to several nodes, encoded once as one frame. `request.weight` applies only to hints: for a replica, it is derived
+   * Sends the same writes to several nodes, encoded once as one frame. `target.weight` applies only to hints: for a replica, it is derived
    * from the placement.
    */
-  #send(nodeIds: readonly NodeId[], request: Omit<WriteTarget, 'nodeId'>): void {
+  #send(nodeIds: readonly NodeId[], target: Omit<WriteTarget, 'nodeId'>): void {
     const { config, clock, checksum } = this.#nodeContext;
-    const { hintFor, indexes } = request;
+    const { hintFor, indexes } = target;
     const { run } = this.#batch;
     const isFullBatch = indexes.length === run.records.length;
     const sentRun = isFullBatch ? run : buildRun(pick(run.records, indexes), checksum);
     // A short client timeout does not shorten the RPC timeout.
     const timeoutMs = Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);
     const ageMs = this.#batch.timestampAgeMs + clock.monotonicNow() - this.#startMs;
-    this.#inFlight += nodeIds.length;
+    this.#inFlightCount += nodeIds.length;
     const isSmall = run.end - run.start <= replicaLimits.lateReplyRecordBytesMax;
     sendRecords(this.#nodeContext, {
       run: sentRun,
@@ -208,7 +208,7 @@ class CoordinatedWrites {
       ageMsMax: this.#isClockBehind ? undefined : timeoutMs + ageMs,
       timeoutMs,
       onResult: (nodeId, result) => {
-        const weight = hintFor === undefined ? this.#voteWeightOf(nodeId) : request.weight;
+        const weight = hintFor === undefined ? this.#voteWeightOf(nodeId) : target.weight;
         this.#onResult({ nodeId, hintFor, weight, indexes }, result);
       },
       onLateReply:
@@ -504,8 +504,8 @@ class CoordinatedWrites {
    * Marks one RPC as finished. The writes remain in flight until the last RPC finishes, which may be long after the clients were answered.
    */
   #onCallDone(): void {
-    this.#inFlight--;
-    if (this.#inFlight === 0) this.#nodeContext.inFlightWrites.end(this.#timestampMs);
+    this.#inFlightCount--;
+    if (this.#inFlightCount === 0) this.#nodeContext.inFlightWrites.end(this.#oldestTimestampMs);
   }
 
   #dotOf(index: number): Dot {

@@ -71,25 +71,25 @@ export class ReadFanOut {
   }
 
   /**
-   * Queries `required` nodes. The first is asked for full records, and the others for `kindForOthers`. Occasionally queries all nodes,
+   * Queries `requiredCount` nodes. The first is asked for full records, and the others for `kindForOthers`. Occasionally queries all nodes,
    * unless `queriesQuorumOnly` is set. Also probes a suspect node if a probe is due.
    */
-  start(required: number, kindForOthers: ReadKind): void {
+  start(requiredCount: number, kindForOthers: ReadKind): void {
     const { random, suspicion, clock, hedgePolicy } = this.#nodeContext;
     const { nodes, queriesQuorumOnly = false } = this.#options;
     const queriesAll = !queriesQuorumOnly && random.below(queryAllOneIn) === 0;
-    const queriedNodes = queriesAll ? nodes : nodes.slice(0, required);
+    const queriedNodes = queriesAll ? nodes : nodes.slice(0, requiredCount);
     this.#unqueriedNodes = nodes.slice(queriedNodes.length);
     this.#scheduleCheck(hedgePolicy.startRead());
     // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
     this.#register(queriedNodes, true);
     if (suspicion.hasDemotedPeers) {
       const nowMs = clock.monotonicNow();
-      const probe = this.#unqueriedNodes.find((node) => suspicion.tryProbe(node, nowMs));
-      if (probe !== undefined) {
-        this.#unqueriedNodes = this.#unqueriedNodes.filter((node) => node !== probe);
-        this.#register([probe], false);
-        this.#send([probe], kindForOthers);
+      const probedNode = this.#unqueriedNodes.find((node) => suspicion.tryProbe(node, nowMs));
+      if (probedNode !== undefined) {
+        this.#unqueriedNodes = this.#unqueriedNodes.filter((node) => node !== probedNode);
+        this.#register([probedNode], false);
+        this.#send([probedNode], kindForOthers);
       }
     }
     // Send to the peers first, because the first node may be this node, whose read is synchronous.

@@ -25,7 +25,7 @@ import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
 
 /** The delay before a read is retried after a replica has refused the write-back as stale. */
-const staleRetryMs = 10;
+const purgedRetryMs = 10;
 
 interface ReconcileRequest {
   readonly key: TokenKey;
@@ -50,7 +50,7 @@ export async function reconcileRead(
     const outcome = await new ReconciledRead(nodeContext, readRepair, request).run();
     if (outcome === 'stale') {
       // In a cache, the key has been evicted on some replicas but not yet on the others. Wait for them to catch up.
-      await sleep(clock, staleRetryMs);
+      await sleep(clock, purgedRetryMs);
       continue;
     }
     if (outcome !== 'blocked-by-promise') return outcome;
@@ -77,7 +77,7 @@ class ReconciledRead {
   #hasTimedOut = false;
   #isBlockedByPromise = false;
   /** True if a replica has refused a write-back as stale. */
-  #hasStaleVersion = false;
+  #hasPurgedVersion = false;
   #isFinished = false;
   #wake: () => void = () => undefined;
 
@@ -131,7 +131,7 @@ class ReconciledRead {
       while (!this.#tally.hasQuorum && !this.#fanOut.isExhausted && !this.#hasTimedOut)
         await this.#nextReply();
       if (!this.#tally.hasQuorum)
-        return this.#hasStaleVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();
+        return this.#hasPurgedVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();
       if (this.#tally.upToDateCount >= this.#tally.required) return this.#toOutcome();
       if (!(await this.#writeBack()))
         return this.#isBlockedByPromise ? 'blocked-by-promise' : this.#toUnavailable();
@@ -188,7 +188,7 @@ class ReconciledRead {
     const { replicaSet, timeoutMs } = this.#request;
     const staleReplicas = this.#tally.staleReplicas().filter((node) => replicaSet.replicaIds.includes(node));
     let pendingCount = staleReplicas.length;
-    let isStale = false;
+    let isPurged = false;
     observer.count('reads.written-back');
     // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.queryNext();
@@ -203,15 +203,15 @@ class ReconciledRead {
         pendingCount--;
         const refusal = result.kind === 'stored' ? result.refusals[0] : undefined;
         if (result.kind === 'stored' && refusal === undefined) this.#tally.recordAck(from, record.version);
-        isStale ||= refusal?.code === 'STALE_VERSION';
+        isPurged ||= refusal?.code === 'STALE_VERSION';
         this.#isBlockedByPromise ||= refusal?.code === 'CLAIMED';
         this.#wake();
       },
     });
     await this.#waitUntil(
-      () => isStale || this.#tally.upToDateCount >= this.#tally.required || pendingCount === 0,
+      () => isPurged || this.#tally.upToDateCount >= this.#tally.required || pendingCount === 0,
     );
-    if (isStale) {
+    if (isPurged) {
       this.#discard(record);
       return true;
     }
@@ -231,13 +231,13 @@ class ReconciledRead {
    * Discards a version that a replica refused as stale. The refusal means that the version was deleted and that the replica has already
    * purged the tombstone.
    */
-  #discard(staleRecord: StoredRecord): void {
+  #discard(purgedRecord: StoredRecord): void {
     this.#nodeContext.observer.count('reads.past-versions');
-    this.#hasStaleVersion = true;
-    this.#tally.discard(staleRecord.version);
+    this.#hasPurgedVersion = true;
+    this.#tally.discard(purgedRecord.version);
     this.#newest = undefined;
     for (const [from, record] of this.#recordsByNode) {
-      if (compareVersions(record.version, staleRecord.version) === 0) this.#recordsByNode.delete(from);
+      if (compareVersions(record.version, purgedRecord.version) === 0) this.#recordsByNode.delete(from);
       else this.#newest = this.#mergeWithNewest(record);
     }
     if (this.#newest !== undefined) this.#tally.observe(this.#newest.version);

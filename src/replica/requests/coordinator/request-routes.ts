@@ -32,7 +32,7 @@ export interface Route {
    */
   readonly orders: readonly (readonly NodeId[])[];
   /** The index in `orders` that was used last. */
-  rotation: number;
+  orderIndex: number;
   readonly replicaSet: ReplicaSet;
 }
 
@@ -50,9 +50,9 @@ class RouteTable {
 
 export class RequestRoutes {
   readonly #context: RoutingContext;
-  readonly #members: readonly NodeId[];
+  readonly #memberIds: readonly NodeId[];
   /** The latest known state of each member. */
-  readonly #view: (PeerRank | 'down')[] = [];
+  readonly #memberStates: (PeerRank | 'down')[] = [];
   /**
    * The routes for the current view. Routes for earlier views stay cached, because on a busy machine a peer often switches between slow and
    * fast.
@@ -65,7 +65,7 @@ export class RequestRoutes {
 
   constructor(context: RoutingContext) {
     this.#context = context;
-    this.#members = context.config.members.map(({ id }) => id);
+    this.#memberIds = context.config.members.map(({ id }) => id);
   }
 
   /** Refreshes which nodes are up and how fast they are. Call it before routing the reads of each event-loop tick. */
@@ -73,16 +73,16 @@ export class RequestRoutes {
     const { isUp, suspicion } = this.#context;
     let isUnchanged = true;
     let index = 0;
-    for (const member of this.#members) {
+    for (const member of this.#memberIds) {
       const state = isUp(member) ? suspicion.rank(member) : 'down';
-      if (state !== this.#view[index]) isUnchanged = false;
-      this.#view[index++] = state;
+      if (state !== this.#memberStates[index]) isUnchanged = false;
+      this.#memberStates[index++] = state;
     }
     if (isUnchanged) return;
-    const view = this.#view.join();
-    this.#currentRoutes = this.#routesByView.get(view) ?? new RouteTable();
+    const viewKey = this.#memberStates.join();
+    this.#currentRoutes = this.#routesByView.get(viewKey) ?? new RouteTable();
     if (this.#routesByView.size >= viewsMax) this.#routesByView.clear();
-    this.#routesByView.set(view, this.#currentRoutes);
+    this.#routesByView.set(viewKey, this.#currentRoutes);
   }
 
   /** The route of a key, by the rules of routing.ts. The first N nodes include all live replicas. */
@@ -98,8 +98,8 @@ export class RequestRoutes {
 
   /** Returns the order in which the next batch of reads should query the nodes. */
   nextOrder(route: Route): readonly NodeId[] {
-    route.rotation = (route.rotation + 1) % route.orders.length;
-    return route.orders[route.rotation] ?? route.replicaSet.replicaIds;
+    route.orderIndex = (route.orderIndex + 1) % route.orders.length;
+    return route.orders[route.orderIndex] ?? route.replicaSet.replicaIds;
   }
 
   /**
@@ -113,7 +113,7 @@ export class RequestRoutes {
   #internReplicaSet(partition: number): ReplicaSet {
     const { placement } = this.#context;
     const sortByMember = (nodes: readonly NodeId[]): NodeId[] =>
-      this.#members.filter((member) => nodes.includes(member));
+      this.#memberIds.filter((member) => nodes.includes(member));
     const { replicaIds, before, after, isMoving } = getReplicaSet(placement, partition);
     const canonical = {
       replicaIds: sortByMember(replicaIds),
@@ -142,7 +142,7 @@ export class RequestRoutes {
     const { byNodes } = this.#currentRoutes;
     let route = byNodes.get(routeKey);
     if (route === undefined) {
-      route = { orders: this.#buildOrders(nodes, replicaIds, rank), rotation: 0, replicaSet };
+      route = { orders: this.#buildOrders(nodes, replicaIds, rank), orderIndex: 0, replicaSet };
       byNodes.set(routeKey, route);
     }
     return route;
@@ -155,9 +155,9 @@ export class RequestRoutes {
     rank: (node: NodeId) => PeerRank,
   ): (readonly NodeId[])[] {
     const start = nodes[0] === this.#context.config.id ? 1 : 0;
-    const [best] = nodes.slice(start);
-    if (best === undefined) return [nodes];
-    const hasBestRank = (node: NodeId): boolean => replicaIds.includes(node) && rank(node) === rank(best);
+    const [bestNode] = nodes.slice(start);
+    if (bestNode === undefined) return [nodes];
+    const hasBestRank = (node: NodeId): boolean => replicaIds.includes(node) && rank(node) === rank(bestNode);
     let end = start;
     for (const node of nodes.slice(start)) {
       if (!hasBestRank(node)) break;

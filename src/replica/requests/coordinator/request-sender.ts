@@ -54,7 +54,7 @@ export type OnRequestDone<Request, Outcome> = (request: Request, outcome: Outcom
 export class RequestSender {
   #nodeContext: NodeContext;
   #readRepair: ReadRepair;
-  readonly #largeFetches = new LargeFetchLimiter();
+  readonly #largeFetchLimiter = new LargeFetchLimiter();
   readonly #actor: string;
   readonly #groupKeys: Pick<GroupKeys, 'has'>;
   #routes: RequestRoutes;
@@ -131,7 +131,7 @@ export class RequestSender {
       const { r, strict, timeoutMs } = this.#resolveSettings(batch[0]?.options, waitedMs);
       coordinateReads(withSpan(nodeContext, batch[0]?.span), this.#readRepair, {
         reads: batch,
-        largeFetches: this.#largeFetches,
+        largeFetchLimiter: this.#largeFetchLimiter,
         nodes: this.#routes.nextOrder(route),
         replicaSet: route.replicaSet,
         r,
@@ -184,7 +184,7 @@ export class RequestSender {
   #needsConsensus(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
     if (!replica.hasConsensusVersion(write.token)) return false;
-    const { originalVersion, onDotAssigned, context } = write.options ?? {};
+    const { originalVersion, onDotAssigned, context: causalContext } = write.options ?? {};
     if (
       originalVersion !== undefined ||
       onDotAssigned !== undefined ||
@@ -194,7 +194,7 @@ export class RequestSender {
       return false;
     const isHomeRegion =
       homes?.runsConsensusFor(write) !== false && validateHome(homes?.getHome(write)) === undefined;
-    return isHomeRegion && (context === undefined || nodeClock.observe(context));
+    return isHomeRegion && (causalContext === undefined || nodeClock.observe(causalContext));
   }
 
   #sendViaConsensus(
@@ -229,9 +229,10 @@ export class RequestSender {
         return;
       }
       const retry = (elapsedMs: number | undefined): void => {
-        const home = this.#nodeContext.homes?.getHome(write).kind;
-        if (elapsedMs === undefined || home === 'remote') onDone(write, outcome);
-        else if (home === 'moving') this.#retryAfterPlacement(this.#nodeContext, write, startedAtMs, retry);
+        const homeKind = this.#nodeContext.homes?.getHome(write).kind;
+        if (elapsedMs === undefined || homeKind === 'remote') onDone(write, outcome);
+        else if (homeKind === 'moving')
+          this.#retryAfterPlacement(this.#nodeContext, write, startedAtMs, retry);
         else if (!this.#isInGroup(write)) this.#sendPlain([write], elapsedMs, onDone, outcome.dot);
         else {
           // The key has joined a key group in the meantime, but a replica may already hold the write outside the group. So complete the
@@ -281,9 +282,9 @@ export class RequestSender {
         onOutcome(write, { kind: 'refused', ...refusal });
         continue;
       }
-      const context = write.options?.context;
+      const causalContext = write.options?.context;
       const replicaSet = this.#routes.replicaSetOf(write.token);
-      if (context !== undefined && !nodeClock.observe(context)) {
+      if (causalContext !== undefined && !nodeClock.observe(causalContext)) {
         const message = `the causal context's timestamp is more than ${config.timing.clockSkewMsMax} ms ahead of this node's clock`;
         onOutcome(write, { kind: 'refused', code: 'CLOCK_SKEW', message });
       } else if (originalDot === undefined && isPastDeadline(write)) {
@@ -312,25 +313,25 @@ export class RequestSender {
    * times out first.
    */
   #retryAfterPlacement(
-    previous: NodeContext,
+    oldContext: NodeContext,
     { options }: { readonly options?: RequestOptions | undefined },
     startedAtMs: number,
     resume: (elapsedMs: number | undefined) => void,
   ): void {
-    const { clock, config, observer } = previous;
+    const { clock, config, observer } = oldContext;
     const timeoutMs = options?.timeoutMs ?? config.timing.requestTimeoutMs;
     const elapsedMs = (): number => clock.monotonicNow() - startedAtMs;
     observer.count('requests.repeated');
-    void this.#waitForPlacement(previous, timeoutMs - elapsedMs()).then((hasNewPlacement) =>
+    void this.#waitForPlacement(oldContext, timeoutMs - elapsedMs()).then((hasNewPlacement) =>
       resume(hasNewPlacement && elapsedMs() < timeoutMs ? elapsedMs() : undefined),
     );
   }
 
-  /** Resolves to true once this node has a placement newer than that of `previous`, or to false after `timeoutMs`. */
-  #waitForPlacement(previous: NodeContext, timeoutMs: number): Promise<boolean> {
-    if (this.#nodeContext !== previous) return Promise.resolve(true);
+  /** Resolves to true once this node has a placement newer than that of `oldContext`, or to false after `timeoutMs`. */
+  #waitForPlacement(oldContext: NodeContext, timeoutMs: number): Promise<boolean> {
+    if (this.#nodeContext !== oldContext) return Promise.resolve(true);
     return new Promise((resolve) => {
-      const cancel = previous.clock.startTimer(Math.max(0, timeoutMs), () => resolve(false));
+      const cancel = oldContext.clock.startTimer(Math.max(0, timeoutMs), () => resolve(false));
       this.#placementWaiters.push(() => {
         cancel();
         resolve(true);

@@ -19,7 +19,7 @@ export class WriteCopies {
   readonly #plainWriteQuorum: number;
   readonly #machines: Machines | undefined;
   /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
-  readonly #replicas: NodeId[] = [];
+  readonly #replicaIds: NodeId[] = [];
   readonly #refusedIndexes: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
   /** The machines that store a hint for each write, keyed by the write's index in the batch. */
   #hintMachines: Map<number, Set<NodeId>> | undefined;
@@ -44,8 +44,8 @@ export class WriteCopies {
   }
 
   /** Records that a replica has stored all writes except those in `refusedIndexes`. */
-  addReplica(replica: NodeId, refusedIndexes: Pick<ReadonlySet<number>, 'has'> | undefined): void {
-    this.#replicas.push(replica);
+  addReplica(replicaId: NodeId, refusedIndexes: Pick<ReadonlySet<number>, 'has'> | undefined): void {
+    this.#replicaIds.push(replicaId);
     this.#refusedIndexes.push(refusedIndexes);
   }
 
@@ -57,8 +57,8 @@ export class WriteCopies {
     );
   }
 
-  isStoredOn(index: number, replica: NodeId): boolean {
-    const position = this.#replicas.indexOf(replica);
+  isStoredOn(index: number, replicaId: NodeId): boolean {
+    const position = this.#replicaIds.indexOf(replicaId);
     return position >= 0 && this.#refusedIndexes[position]?.has(index) !== true;
   }
 
@@ -85,18 +85,18 @@ export class WriteCopies {
    */
   missingHints(
     index: number,
-    coordinator: NodeId,
+    coordinatorId: NodeId,
   ): readonly { readonly nodeId: NodeId; readonly hintFor: NodeId }[] {
     const hintMachines = this.#hintMachines?.get(index);
-    const replicas = this.#replicas.filter((replica) => this.isStoredOn(index, replica));
-    const [first] = replicas;
-    if (first === undefined) return [];
-    const candidates = [coordinator, ...replicas];
+    const replicaIds = this.#replicaIds.filter((replicaId) => this.isStoredOn(index, replicaId));
+    const [firstReplicaId] = replicaIds;
+    if (firstReplicaId === undefined) return [];
+    const candidates = [coordinatorId, ...replicaIds];
     const machines = candidates.map((nodeId) => this.#machineOf(nodeId));
     return candidates
       .filter((nodeId, position) => machines.indexOf(this.#machineOf(nodeId)) === position)
       .filter((nodeId) => hintMachines?.has(this.#machineOf(nodeId)) !== true)
       .slice(0, this.#w - (hintMachines?.size ?? 0))
-      .map((nodeId) => ({ nodeId, hintFor: replicas.includes(nodeId) ? nodeId : first }));
+      .map((nodeId) => ({ nodeId, hintFor: replicaIds.includes(nodeId) ? nodeId : firstReplicaId }));
   }
 }

@@ -12,19 +12,19 @@ import type { Token } from '../../../core/ring/token.ts';
 const slotCount = 1 << 15;
 
 export class WriteOrder {
-  readonly #inFlight = new Uint16Array(slotCount);
+  readonly #inFlightCounts = new Uint16Array(slotCount);
   readonly #waitersBySlot = new Map<number, (() => void)[]>();
 
   /** Registers a plain write as in flight, until `end` is called. */
   begin(token: Token): void {
     const slot = slotOf(token);
-    this.#inFlight[slot] = (this.#inFlight[slot] ?? 0) + 1;
+    this.#inFlightCounts[slot] = (this.#inFlightCounts[slot] ?? 0) + 1;
   }
 
   end(token: Token): void {
     const slot = slotOf(token);
-    const remaining = (this.#inFlight[slot] ?? 1) - 1;
-    this.#inFlight[slot] = remaining;
+    const remaining = (this.#inFlightCounts[slot] ?? 1) - 1;
+    this.#inFlightCounts[slot] = remaining;
     if (remaining > 0 || this.#waitersBySlot.size === 0) return;
     const waiters = this.#waitersBySlot.get(slot) ?? [];
     this.#waitersBySlot.delete(slot);
@@ -34,7 +34,7 @@ export class WriteOrder {
   /** Calls `send` once no plain write to the key is in flight, which is usually immediately. */
   whenIdle(token: Token, send: () => void): void {
     const slot = slotOf(token);
-    if (this.#inFlight[slot] === 0) send();
+    if (this.#inFlightCounts[slot] === 0) send();
     else if (this.#waitersBySlot.get(slot)?.push(send) === undefined) this.#waitersBySlot.set(slot, [send]);
   }
 }
