@@ -34,8 +34,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'pages-of-earlier-rounds-are-loaded',
     guarantee: 'an update that reuses the result of an earlier round can still fetch its pages',
     file: 'src/replica/consensus/decide.ts',
-    find: 'trackPages(updates, combinePages(roundRecords))',
-    replace: 'combinePages(roundRecords)',
+    find: 'trackPageLoaders(updates, combinePageLoaders(roundRecords))',
+    replace: 'combinePageLoaders(roundRecords)',
     tests: [aborted],
   },
   {
@@ -45,7 +45,7 @@ export const transactionMutations: readonly Mutation[] = [
     file: round,
     find: 'const after = isChanged ? record : before;',
     replace:
-      'const after = record;\n        if (ledger !== undefined && !isChanged) return void pendingCount--;',
+      'const after = record;\n        if (ledgerKey !== undefined && !isChanged) return void pendingCount--;',
     tests: [steps],
   },
   {
@@ -53,7 +53,7 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee: 'a transaction commits only once a quorum holds each of its intents',
     file: round,
     find: 'overallResult = result;',
-    replace: 'if (ledger === undefined) overallResult = result;',
+    replace: 'if (ledgerKey === undefined) overallResult = result;',
     tests: [steps],
   },
   {
@@ -101,7 +101,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-below-others-are-ended',
     guarantee: 'an update that finds a late plain write above an intent aborts the transaction first',
     file: 'src/replica/consensus/paxos-phases.ts',
-    find: 'const shadowedIntent = value?.isConsensus === true ? undefined : intent;',
+    find: 'const shadowedIntent = base?.isConsensus === true ? undefined : newestIntent;',
     replace: 'const shadowedIntent = undefined as StoredRecord | undefined;',
     tests: ['src/replica/consensus/paxos-phases.test.ts'],
   },
@@ -157,8 +157,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-take-turns',
     guarantee: 'nodes that want the same keys let each other finish',
     file: 'src/replica/consensus/key-leases.ts',
-    find: 'records.filter(this.isContended)',
-    replace: 'records.slice(0, 0)',
+    find: 'recordKeys.filter(this.isContended)',
+    replace: 'recordKeys.slice(0, 0)',
     tests: [steps],
   },
   {
@@ -174,7 +174,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-wait-in-line',
     guarantee: 'a transaction on several busy keys runs before later ones',
     file: keyQueues,
-    find: 'if (!this.#headsOtherQueues(update, queues, queue, nowMs)) break;',
+    find: 'if (!this.#isFirstInOtherQueues(update, queues, queue, nowMs)) break;',
     replace:
       'if (queues.some(({ batch }) => batch?.isStarted)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],

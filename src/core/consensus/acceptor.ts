@@ -68,10 +68,10 @@ export interface FastProposal {
  */
 export function checkPrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
   const { stored, promised } = state;
-  if (stored !== undefined && compareDots(ballot, stored.dot) <= 0) return preempted(stored.dot);
-  const reserved = findReservedBallot(stored, ballot);
-  if (reserved !== undefined) return preempted(reserved);
-  if (promised !== undefined && compareDots(ballot, promised) < 0) return preempted(promised);
+  if (stored !== undefined && compareDots(ballot, stored.dot) <= 0) return preemptedNack(stored.dot);
+  const reservedBallot = findReservedBallot(stored, ballot);
+  if (reservedBallot !== undefined) return preemptedNack(reservedBallot);
+  if (promised !== undefined && compareDots(ballot, promised) < 0) return preemptedNack(promised);
   return mayHavePromised(state, ballot) ? lostPromiseNack(state) : undefined;
 }
 
@@ -96,12 +96,12 @@ export function checkFastAccept(
   const promise = activePromise(state);
   const isForeignPromise =
     promise !== undefined && compareDots(ballot, promise) !== 0 && !isRecoveryPromise(promise, stored);
-  if (isForeignPromise) return preempted(promise);
-  if (stored !== undefined && !isAtOrBeforeBase(stored.dot, base)) return preempted(stored.dot);
-  if (base !== undefined && mayBePurged(state, base)) return preempted(ballot);
-  if (base === undefined && mayLeaveKeyAbsent && state.cutoffMs > 0) return preempted(ballot);
-  const reserved = findReservedBallot(stored, ballot);
-  return reserved === undefined ? checkAccept(state, ballot) : preempted(reserved);
+  if (isForeignPromise) return preemptedNack(promise);
+  if (stored !== undefined && !isAtOrBeforeBase(stored.dot, base)) return preemptedNack(stored.dot);
+  if (base !== undefined && mayBePurged(state, base)) return preemptedNack(ballot);
+  if (base === undefined && mayLeaveKeyAbsent && state.cutoffMs > 0) return preemptedNack(ballot);
+  const reservedBallot = findReservedBallot(stored, ballot);
+  return reservedBallot === undefined ? checkAccept(state, ballot) : preemptedNack(reservedBallot);
 }
 
 /** Accepts a plain write, whether new or replayed from a hint, only if the replica holds neither a promise nor a consensus version. */
@@ -128,9 +128,10 @@ export function checkRepair(state: AcceptorState, version: BallotVersion): Nack 
     // For an intent, it is enough to promise the ballot just above the intent. The round that replaces the intent also resolves its
     // transaction.
     const nextBallot = dotAfter(stored.isIntent ? stored.dot : dot);
-    return { ...preempted(findReservedBallot(stored, dot) ?? nextBallot), needsRound: true };
+    return { ...preemptedNack(findReservedBallot(stored, dot) ?? nextBallot), needsRound: true };
   }
-  if (isConsensus && mayHavePromised(state, dot)) return { ...preempted(dotAfter(dot)), needsRound: true };
+  if (isConsensus && mayHavePromised(state, dot))
+    return { ...preemptedNack(dotAfter(dot)), needsRound: true };
   return nackIfBelowPromise(state, dot);
 }
 
@@ -185,7 +186,9 @@ function activePromise(state: AcceptorState): Dot | undefined {
 function nackIfBelowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
   const promise = activePromise(state);
   const isStored = state.stored !== undefined && compareDots(dot, state.stored.dot) === 0;
-  return promise !== undefined && !isStored && compareDots(dot, promise) < 0 ? preempted(promise) : undefined;
+  return promise !== undefined && !isStored && compareDots(dot, promise) < 0
+    ? preemptedNack(promise)
+    : undefined;
 }
 
 /**
@@ -194,7 +197,7 @@ function nackIfBelowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
  */
 function nackIfBelowStored({ stored }: AcceptorState, { dot, isConsensus }: BallotVersion): Nack | undefined {
   const isBelow = stored !== undefined && compareDots(dot, stored.dot) < 0;
-  return isBelow && (isConsensus || stored.isConsensus) ? preempted(stored.dot) : undefined;
+  return isBelow && (isConsensus || stored.isConsensus) ? preemptedNack(stored.dot) : undefined;
 }
 
 function isAboveStored({ stored }: AcceptorState, dot: Dot): boolean {
@@ -206,7 +209,7 @@ function mayHavePromised({ assumePromisedUpToMs, floorMs }: AcceptorState, { wal
 }
 
 function lostPromiseNack({ assumePromisedUpToMs }: AcceptorState): Nack {
-  return preempted({ wallMs: assumePromisedUpToMs, counter: 0, actor: '' });
+  return preemptedNack({ wallMs: assumePromisedUpToMs, counter: 0, actor: '' });
 }
 
 /** Whether a version has been evicted, or may have been replaced by a tombstone that this replica has since purged. */
@@ -224,6 +227,6 @@ function isRecoveryPromise(promise: Dot, stored: StoredVersion | undefined): boo
   return stored?.isIntent === true && compareDots(promise, dotAfter(stored.dot)) === 0;
 }
 
-function preempted(dot: Dot): Nack {
+function preemptedNack(dot: Dot): Nack {
   return { code: 'CLAIMED', dot };
 }

@@ -69,8 +69,8 @@ export interface AcceptBatchOptions {
 
 export class AcceptBatch {
   readonly #options: AcceptBatchOptions;
-  readonly #run: EntryRun;
-  readonly #timestampMs: number;
+  readonly #entryRun: EntryRun;
+  readonly #oldestTimestampMs: number;
   readonly #sentAtMs: number;
   readonly #tallies: AckTallies;
   /** For each version, the number of replicas that refused the accept request. On the fast path, this excludes the local replica. */
@@ -93,8 +93,8 @@ export class AcceptBatch {
     const pages: RunPage[] = [];
     for (const proposal of proposals) for (const page of proposal.pages) pages.push(page);
     const records = proposals.map(({ record }) => record);
-    this.#run = buildRun(records, nodeContext.checksum, pages);
-    this.#timestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
+    this.#entryRun = buildRun(records, nodeContext.checksum, pages);
+    this.#oldestTimestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
     this.#sentAtMs = nodeContext.clock.monotonicNow();
     this.#recipients = replicaSet.replicaIds.filter(
       (replicaId) => path === 'write' || replicaId !== nodeContext.config.id,
@@ -110,9 +110,9 @@ export class AcceptBatch {
     const { nodeContext, path } = this.#options;
     const { calls, config, isUp, inFlightWrites } = nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const run = this.#run;
+    const run = this.#entryRun;
     // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
-    inFlightWrites.begin(this.#timestampMs);
+    inFlightWrites.begin(this.#oldestTimestampMs);
     this.#inFlightCount = this.#recipients.length + 1;
     // The prepare phase may already have taken up to one request timeout since the ballots were generated.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
@@ -120,15 +120,15 @@ export class AcceptBatch {
     for (const replicaId of this.#recipients) {
       if (replicaId === config.id) continue;
       if (isUp(replicaId)) peers.push(replicaId);
-      else this.#onResult(replicaId, { kind: 'unreachable' });
+      else this.#onReply(replicaId, { kind: 'unreachable' });
     }
     if (this.#recipients.length === 0) this.#storeLocally([...this.#isStoredLocally.keys()]);
     const put = { kind: 'put', hintFor: undefined, path, ageMsMax, run } as const;
     if (peers.length > 0)
-      calls.call(peers, put, timeoutMs, (replicaId, result) => this.#onResult(replicaId, result));
+      calls.call(peers, put, timeoutMs, (replicaId, result) => this.#onReply(replicaId, result));
     if (this.#recipients.includes(config.id)) {
       void this.#putLocally(run).then((refusals) =>
-        this.#onResult(config.id, { kind: 'stored', count: run.records.length, refusals }),
+        this.#onReply(config.id, { kind: 'stored', count: run.records.length, refusals }),
       );
     }
     this.#onOperationDone();
@@ -139,7 +139,7 @@ export class AcceptBatch {
    * needed for safety: a replica that has lost its disk assumes that, after one request timeout, no proposer still relies on its lost
    * promises.
    */
-  #onResult(replicaId: NodeId, result: CallResult): void {
+  #onReply(replicaId: NodeId, result: CallResult): void {
     const { nodeContext, replicaSet, proposals, path } = this.#options;
     const { calls, clock, config } = nodeContext;
     assert(this.#pendingReplicas.delete(replicaId), 'each acceptor must reply only once');
@@ -199,7 +199,7 @@ export class AcceptBatch {
   /** Encodes a subset of the versions as a separate batch of log entries. */
   #encodeSubset(indexes: readonly number[]): EntryRun {
     const { nodeContext, proposals } = this.#options;
-    if (indexes.length === proposals.length) return this.#run;
+    if (indexes.length === proposals.length) return this.#entryRun;
     const subset = indexes.flatMap((index) => proposals[index] ?? []);
     const records = subset.map(({ record }) => record);
     return buildRun(
@@ -265,13 +265,13 @@ export class AcceptBatch {
     const { nodeContext, proposals } = this.#options;
     for (let index = 0; index < proposals.length; index++)
       if (this.#isSettled[index] === false) this.#fail(index);
-    const end = (): void => nodeContext.inFlightWrites.end(this.#timestampMs);
-    if (this.#unresponsiveReplicas.length === 0) return end();
+    const endWrite = (): void => nodeContext.inFlightWrites.end(this.#oldestTimestampMs);
+    if (this.#unresponsiveReplicas.length === 0) return endWrite();
     const chosenIndexes = [...this.#isStoredLocally.keys()].filter((index) => this.#tallies.isMet(index));
-    if (chosenIndexes.length === 0) return end();
+    if (chosenIndexes.length === 0) return endWrite();
     void Promise.all(
       this.#unresponsiveReplicas.map((replicaId) => this.#storeHints(replicaId, chosenIndexes)),
-    ).then(end);
+    ).then(endWrite);
   }
 
   async #storeHints(replicaId: NodeId, indexes: readonly number[]): Promise<void> {

@@ -264,7 +264,7 @@ export class AtomicUpdates implements Consensus {
     }: Pick<UpdateOptions, 'timeoutMs' | 'lateWrite'> & { readonly signal: AbortSignal | undefined },
   ): Promise<StoredRecord | undefined> {
     if (!this.#homes.runsConsensusFor(key)) return undefined;
-    const chosen = new Promise<StoredRecord | undefined>((resolve) => {
+    const chosenVersion = new Promise<StoredRecord | undefined>((resolve) => {
       const onOutcome = ({ kind }: UpdateOutcome<unknown>, chosenRecord?: StoredRecord): void =>
         resolve(kind === 'done' ? chosenRecord : undefined);
       const request = { key: keyView(key), decide: decideNoChange };
@@ -275,24 +275,27 @@ export class AtomicUpdates implements Consensus {
         ),
       );
     });
-    if (signal === undefined) return await chosen;
+    if (signal === undefined) return await chosenVersion;
     const timeout = sleep(this.#nodeContext.clock, timeoutMs, signal).then(() => undefined);
-    return await Promise.race([chosen, timeout]);
+    return await Promise.race([chosenVersion, timeout]);
   }
 
-  async adopt(record: StoredRecord, failover: LateVersion): Promise<boolean> {
+  async adopt(record: StoredRecord, lateVersion: LateVersion): Promise<boolean> {
     // Later writes must win over the adopted record.
     if (!this.#nodeContext.nodeClock.observe(record)) return false;
     for (let attempt = 0; attempt < adoptionAttemptsMax; attempt++) {
-      const outcome = await this.#adoptOnce(record, failover);
+      const outcome = await this.#adoptOnce(record, lateVersion);
       if (outcome !== 'changed') return outcome === 'settled';
     }
     return false;
   }
 
   /** Resolves to `changed` if the key was written between the read and the round, for example by another replica's adoption. */
-  async #adoptOnce(record: StoredRecord, failover: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
-    const { clock, pages, observer, config } = this.#nodeContext;
+  async #adoptOnce(
+    record: StoredRecord,
+    lateVersion: LateVersion,
+  ): Promise<'settled' | 'changed' | 'failed'> {
+    const { clock, pages: pageStore, observer, config } = this.#nodeContext;
     const key = copyKey(keyView(record));
     const readOutcome = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
       key,
@@ -300,17 +303,17 @@ export class AtomicUpdates implements Consensus {
     });
     if (readOutcome.kind === 'unavailable') return 'failed';
     const base = readOutcome.record;
-    const failoverOutcome = decideFailoverOutcome(record, base, failover);
+    const failoverOutcome = decideFailoverOutcome(record, base, lateVersion);
     if (failoverOutcome === 'superseded') return 'settled';
     const mutation =
       failoverOutcome === 'override'
         ? noChange
-        : createAdoption(record, pages.pagesOf(record), clock.wallNow());
+        : createAdoption(record, pageStore.pagesOf(record), clock.wallNow());
     const decide: MultiKeyUpdateRequest<boolean>['decide'] = (getValue) => {
       const writeTime = getValue.writeTimesOf?.(key)?.written ?? noDot;
       const isUnchanged =
         base === undefined
-          ? getValue(key) === undefined && writeTime.wallMs <= failover.sinceMs
+          ? getValue(key) === undefined && writeTime.wallMs <= lateVersion.sinceMs
           : compareTimes(writeTime, lastWriteTime(base)) === 0;
       return { mutations: isUnchanged ? [{ key, mutation }] : [], result: isUnchanged };
     };

@@ -4,8 +4,8 @@ import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Batch } from './key-queues.ts';
-import type { Leases } from './key-leases.ts';
-import { collectRecords, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import type { HeldLeases } from './key-leases.ts';
+import { collectRecordKeys, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import { Round } from './round.ts';
 import type { RoundResult, RoundListener, RoundOptions } from './round-types.ts';
 
@@ -16,19 +16,19 @@ const failuresBeforeBackoff = 2;
 export class BatchRounds implements RoundListener {
   readonly #batch: Batch<PendingUpdate>;
   readonly #options: RoundOptions;
-  readonly #records: readonly NamedKey[];
-  #leases: Leases | undefined;
+  readonly #recordKeys: readonly NamedKey[];
+  #leases: HeldLeases | undefined;
   /** The monotonic time until which the lease may be used for further rounds; 0 if it may not. */
   #leaseUntilMs = 0;
 
   constructor(batch: Batch<PendingUpdate>, options: RoundOptions) {
     this.#batch = batch;
     this.#options = options;
-    this.#records = collectRecords(batch.pending);
+    this.#recordKeys = collectRecordKeys(batch.pending);
   }
 
   start(): void {
-    const isContended = this.#records.some(this.#options.leases.isContended);
+    const isContended = this.#recordKeys.some(this.#options.leases.isContended);
     if (isContended && !this.#batch.pending.some(mayBeChosen)) void this.#startWithLeases();
     else this.#startRound();
   }
@@ -37,7 +37,7 @@ export class BatchRounds implements RoundListener {
     await this.#acquireLeases();
     this.#batch.addQueued();
     // Leases on several records last for one round only, since other nodes may be waiting for any of them.
-    if (this.#records.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseReuseMs;
+    if (this.#recordKeys.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseReuseMs;
     this.#startRound();
   }
 
@@ -73,14 +73,14 @@ export class BatchRounds implements RoundListener {
    * them, since an extended lease lasts longer than a new one.
    */
   async #resumeWithLeases(): Promise<void> {
-    for (const key of this.#records) this.#options.leases.markContended(key);
+    for (const key of this.#recordKeys) this.#options.leases.markContended(key);
     await this.#acquireLeases();
     await this.#acquireLeases();
     this.#startRound();
   }
 
   #acquireLeases(): Promise<void> {
-    return this.#options.leases.acquire(this.#records, (this.#leases ??= new Map()), () =>
+    return this.#options.leases.acquire(this.#recordKeys, (this.#leases ??= new Map()), () =>
       this.#batch.onSlow(),
     );
   }
@@ -111,12 +111,12 @@ async function backOff(
 ): Promise<void> {
   const transactionCount = failedUpdates.filter(({ isMultiRecord }) => isMultiRecord).length;
   if (transactionCount > 0) observer.count('steps.repeated', transactionCount);
-  const failures = Math.max(...failedUpdates.map((update) => update.failures++)) - failuresBeforeBackoff;
-  if (failures < 0) return;
+  const exponent = Math.max(...failedUpdates.map((update) => update.failureCount++)) - failuresBeforeBackoff;
+  if (exponent < 0) return;
   const { proposerBackoffMsMin, proposerBackoffMsMax } = replicaLimits;
   const delayMsMax = Math.min(
     proposerBackoffMsMax,
-    proposerBackoffMsMin * 2 ** (failedUpdates.some(mayBeChosen) ? 0 : failures),
+    proposerBackoffMsMin * 2 ** (failedUpdates.some(mayBeChosen) ? 0 : exponent),
   );
   await sleep(clock, 1 + random.below(delayMsMax));
 }

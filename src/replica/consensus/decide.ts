@@ -113,20 +113,20 @@ export function decide(
 ): MaybePromise<DecideResult> {
   const { roundRecords } = context;
   // Each update copies the value, so with large values fewer updates share a round.
-  const count = Math.ceil(replicaLimits.updatedBytesPerRound / maxValueBytes(roundRecords));
-  const decider = new Decider(context, trackPages(updates, combinePages(roundRecords)));
-  return decider.run(count < updates.length ? updates.slice(0, count) : updates);
+  const updateCountMax = Math.ceil(replicaLimits.updatedBytesPerRound / largestValueBytes(roundRecords));
+  const decider = new Decider(context, trackPageLoaders(updates, combinePageLoaders(roundRecords)));
+  return decider.run(updateCountMax < updates.length ? updates.slice(0, updateCountMax) : updates);
 }
 
 /** Applies updates again and again, until they have their pages, have finished, and fit in the round. */
 class Decider {
   readonly #context: DecideContext;
-  readonly #pages: PageLoader | undefined;
+  readonly #pageLoader: PageLoader | undefined;
   readonly #startedAtMs: number;
 
-  constructor(context: DecideContext, pages: PageLoader | undefined) {
+  constructor(context: DecideContext, pageLoader: PageLoader | undefined) {
     this.#context = context;
-    this.#pages = pages;
+    this.#pageLoader = pageLoader;
     this.#startedAtMs = context.nodeContext.clock.monotonicNow();
   }
 
@@ -137,7 +137,7 @@ class Decider {
   run(updates: readonly PendingUpdate[]): MaybePromise<DecideResult> {
     let evaluation;
     try {
-      evaluation = withPages(this.#pages, () => decideOnce(updates, this.#context));
+      evaluation = withPages(this.#pageLoader, () => decideOnce(updates, this.#context));
     } catch (error) {
       return this.#onError(updates, error);
     }
@@ -185,7 +185,7 @@ class Decider {
   }
 }
 
-function maxValueBytes(roundRecords: readonly RoundRecord[]): number {
+function largestValueBytes(roundRecords: readonly RoundRecord[]): number {
   let length = 1;
   for (const { prepareResult } of roundRecords) length = Math.max(length, prepareResult.newest?.length ?? 1);
   return length;
@@ -194,21 +194,21 @@ function maxValueBytes(roundRecords: readonly RoundRecord[]): number {
 /** The state of each record of a round, by name. */
 class KeyStates {
   readonly #firstName: string | undefined;
-  readonly #first: KeyState | undefined;
-  readonly #others: Map<string, KeyState> | undefined;
+  readonly #firstState: KeyState | undefined;
+  readonly #otherStates: Map<string, KeyState> | undefined;
 
   constructor(roundRecords: readonly RoundRecord[], time: TimeBounds, horizonMs: number) {
     for (const { key, prepareResult, pages } of roundRecords) {
       const state = new KeyState(prepareResult, time.earliestMs, pages, horizonMs);
-      if (this.#first === undefined) {
-        this.#first = state;
+      if (this.#firstState === undefined) {
+        this.#firstState = state;
         this.#firstName = key.name;
-      } else (this.#others ??= new Map()).set(key.name, state);
+      } else (this.#otherStates ??= new Map()).set(key.name, state);
     }
   }
 
   get({ name }: NamedKey): KeyState {
-    const state = name === this.#firstName ? this.#first : this.#others?.get(name);
+    const state = name === this.#firstName ? this.#firstState : this.#otherStates?.get(name);
     if (state === undefined)
       throw new Error('expected the round to include every record that its updates use');
     return state;
@@ -226,12 +226,12 @@ function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): 
   for (const update of updates) {
     const updateDot = ++counter === dot.counter ? dot : { wallMs: dot.wallMs, counter, actor: dot.actor };
     const applyContext: ApplyContext = { states, time, dot: updateDot, writtenKeys: [] };
-    let outcome: ReturnType<typeof apply> = update.wasAttempted
+    let outcome: ReturnType<typeof applyUpdate> = update.wasAttempted
       ? findEarlierOutcome(update, states)
       : undefined;
     try {
       if (outcome !== undefined) update.missingKeys = [];
-      outcome ??= apply(update, applyContext, context);
+      outcome ??= applyUpdate(update, applyContext, context);
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
       if (error instanceof MissingPagesError) missingPagesError ??= error;
@@ -316,7 +316,7 @@ interface ApplyContext {
 }
 
 /** Runs one update function and applies its result. Returns undefined if the function needs records that are not in this round. */
-function apply(
+function applyUpdate(
   update: PendingUpdate,
   applyContext: ApplyContext,
   { nodeContext, required }: DecideContext,
@@ -327,7 +327,7 @@ function apply(
     update.missingKeys = [];
     return { kind: 'refused', ...deadlineRefusal };
   }
-  const values = valuesFor(update, applyContext);
+  const values = createUpdateInput(update, applyContext);
   const soleState = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
   const decisionIfAbsent = soleState?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
   if (decisionIfAbsent === 'unfinished') return decisionIfAbsent;
@@ -343,12 +343,12 @@ function apply(
     if (problem !== undefined) return { kind: 'refused', ...problem };
   }
   for (const { key, mutation } of mutations) {
-    const record = update.findOrRequestRecord(key);
-    if (record === undefined || mutation.kind === 'keep') continue;
-    const state = states.get(record);
+    const recordKey = update.findOrRequestRecord(key);
+    if (recordKey === undefined || mutation.kind === 'keep') continue;
+    const state = states.get(recordKey);
     if (state.supersedes(mutation)) continue;
     state.apply(mutation, dot);
-    applyContext.writtenKeys = append(applyContext.writtenKeys, record);
+    applyContext.writtenKeys = append(applyContext.writtenKeys, recordKey);
   }
   return {
     kind: 'done',
@@ -364,7 +364,7 @@ function noValues(): undefined {
 }
 
 /** The values that an update function sees: the bases, as changed by the earlier updates of the batch. */
-function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): UpdateInput {
+function createUpdateInput(update: PendingUpdate, { states, time }: ApplyContext): UpdateInput {
   const { records } = update;
   let areAllUnchanged = true;
   for (const key of records) {
@@ -372,14 +372,14 @@ function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): Updat
     areAllUnchanged &&= !isChanged && !isUnreadable;
   }
   const getValue = (key: Uint8Array): CurrentValue | undefined => {
-    const record = update.findOrRequestRecord(key);
-    return record && states.get(record).current;
+    const recordKey = update.findOrRequestRecord(key);
+    return recordKey && states.get(recordKey).current;
   };
   return Object.assign(getValue, {
     fingerprint: () => (areAllUnchanged ? computeFingerprint(records, states, time.earliestMs) : undefined),
     writeTimesOf: (key: Uint8Array) => {
-      const record = update.findOrRequestRecord(key);
-      return record && states.get(record).writeTimes;
+      const recordKey = update.findOrRequestRecord(key);
+      return recordKey && states.get(recordKey).writeTimes;
     },
   });
 }
@@ -387,8 +387,8 @@ function valuesFor(update: PendingUpdate, { states, time }: ApplyContext): Updat
 /**
  * Returns a fingerprint of the stored values of these records. It does not change when a round stores the same values under a new ballot.
  */
-function computeFingerprint(records: readonly NamedKey[], states: KeyStates, nowMs: number): string {
-  const versionIds = records.map((key) => {
+function computeFingerprint(recordKeys: readonly NamedKey[], states: KeyStates, nowMs: number): string {
+  const versionIds = recordKeys.map((key) => {
     const { newest } = states.get(key).prepareResult;
     return newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : nextHistory(newest, true).ancestors[0];
   });
@@ -435,8 +435,8 @@ function buildProposal(
     const keepsDot =
       isTransaction || (!isChanged && roundRecord.prepareResult.newest?.history?.isRewrite !== true);
     if (!keepsDot && state.dot !== undefined && state.dot !== dot) replaceDot(updates, state.dot, dot);
-    const transaction = isChanged && changedCount > 1 ? dot : undefined;
-    const { record, pages: newPages } = state.encode(roundRecord.key, recordDot, nodeContext, transaction);
+    const transactionDot = isChanged && changedCount > 1 ? dot : undefined;
+    const { record, pages: newPages } = state.encode(roundRecord.key, recordDot, nodeContext, transactionDot);
     roundRecords = append(roundRecords, { roundRecord, isChanged, record, newPages });
   }
   return { updates, roundRecords, isTransaction };
@@ -451,12 +451,12 @@ function replaceDot(updates: readonly DecidedUpdate[], oldDot: Dot, dot: Dot): v
 }
 
 /** Adds this round's loader to the `earlierLoaders` of the updates. Returns a loader for the pages of this round and of all earlier ones. */
-function trackPages(
+function trackPageLoaders(
   updates: readonly PendingUpdate[],
-  pages: PageLoader | undefined,
+  pageLoader: PageLoader | undefined,
 ): PageLoader | undefined {
   let loaders: Set<PageLoader> | undefined;
-  const currentLoaders = pages === undefined ? undefined : [pages];
+  const currentLoaders = pageLoader === undefined ? undefined : [pageLoader];
   for (const update of updates) {
     const { earlierLoaders } = update;
     for (const earlier of earlierLoaders) (loaders ??= new Set(currentLoaders)).add(earlier);
@@ -464,11 +464,11 @@ function trackPages(
       update.earlierLoaders =
         earlierLoaders.length === 0 ? currentLoaders : [...earlierLoaders, ...currentLoaders];
   }
-  return loaders === undefined ? pages : DelegatingPageLoader.all([...loaders]);
+  return loaders === undefined ? pageLoader : DelegatingPageLoader.all([...loaders]);
 }
 
 /** Combines the pages of several trees, so that they are loaded together. */
-function combinePages(roundRecords: readonly RoundRecord[]): PageLoader | undefined {
+function combinePageLoaders(roundRecords: readonly RoundRecord[]): PageLoader | undefined {
   if (roundRecords.length === 1) return roundRecords[0]?.pages;
   const trees = roundRecords.flatMap(({ pages }) => pages ?? []);
   return trees.length === 0 ? undefined : DelegatingPageLoader.all(trees);

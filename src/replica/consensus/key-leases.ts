@@ -14,48 +14,52 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
 /** The leases that this node holds: maps a record name to the function that releases its lease. */
-export type Leases = Map<string, () => void>;
+export type HeldLeases = Map<string, () => void>;
 
 export class KeyLeases {
-  readonly #nodeContext: () => NodeContext;
+  readonly #getNodeContext: () => NodeContext;
   readonly #replicaSetOf: (token: Token) => ReplicaSet;
   /** Maps a record name to the monotonic time until which the record is considered contended. Entries are in ascending order of time. */
   readonly #contendedUntilMs = new Map<string, number>();
 
   constructor(nodeContext: () => NodeContext, replicaSetOf: (token: Token) => ReplicaSet) {
-    this.#nodeContext = nodeContext;
+    this.#getNodeContext = nodeContext;
     this.#replicaSetOf = replicaSetOf;
   }
 
   /** Marks a record as contended. */
   markContended({ name }: NamedKey): void {
-    const nowMs = this.#nodeContext().clock.monotonicNow();
+    const nowMs = this.#getNodeContext().clock.monotonicNow();
     this.#contendedUntilMs.delete(name);
     this.#contendedUntilMs.set(name, nowMs + replicaLimits.contentionMs);
-    for (const [oldest, untilMs] of this.#contendedUntilMs) {
+    for (const [oldestName, untilMs] of this.#contendedUntilMs) {
       if (untilMs > nowMs) break;
-      this.#contendedUntilMs.delete(oldest);
+      this.#contendedUntilMs.delete(oldestName);
     }
   }
 
   readonly isContended = ({ name }: NamedKey): boolean => {
     const untilMs = this.#contendedUntilMs.get(name);
-    return untilMs !== undefined && untilMs > this.#nodeContext().clock.monotonicNow();
+    return untilMs !== undefined && untilMs > this.#getNodeContext().clock.monotonicNow();
   };
 
   /**
-   * Acquires or extends the lease on each contended record. `records` must be sorted by name, to prevent deadlocks between nodes. `onExtended`
+   * Acquires or extends the lease on each contended record. `recordKeys` must be sorted by name, to prevent deadlocks between nodes. `onExtended`
    * is called whenever this node has to keep waiting because another node has extended its lease.
    */
-  async acquire(records: readonly NamedKey[], leases: Leases, onExtended: () => void): Promise<void> {
-    for (const key of records.filter(this.isContended)) {
-      const nodeContext = this.#nodeContext();
+  async acquire(
+    recordKeys: readonly NamedKey[],
+    heldLeases: HeldLeases,
+    onExtended: () => void,
+  ): Promise<void> {
+    for (const key of recordKeys.filter(this.isContended)) {
+      const nodeContext = this.#getNodeContext();
       const { calls, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
-      const isSilent = (replicaId: NodeId): boolean =>
+      const isSkipped = (replicaId: NodeId): boolean =>
         (nodeContext.leases.skippedKeepers.get(replicaId) ?? 0) > nowMs;
       const keeperId = this.#replicaSetOf(key.token).replicaIds.find(
-        (replicaId) => isUp(replicaId) && !isSilent(replicaId),
+        (replicaId) => isUp(replicaId) && !isSkipped(replicaId),
       );
       if (keeperId === undefined) continue;
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
@@ -63,7 +67,7 @@ export class KeyLeases {
       while ((result = await requestLease(nodeContext, { keeperId, key, timeoutMs })) === 'retry')
         onExtended();
       if (result === 'granted-after-wait') this.markContended(key);
-      leases.set(key.name, () => {
+      heldLeases.set(key.name, () => {
         if (keeperId === config.id) nodeContext.leases.release(key, config.id);
         else calls.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
       });

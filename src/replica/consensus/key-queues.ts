@@ -24,7 +24,7 @@ export type QueuedUpdate = Pick<
   readonly records: readonly { readonly name: string }[];
 };
 
-interface Queue<Update extends QueuedUpdate> {
+interface KeyQueue<Update extends QueuedUpdate> {
   readonly name: string;
   waiting: Update[];
   batch: Batch<Update> | undefined;
@@ -34,11 +34,11 @@ export class KeyQueues<Update extends QueuedUpdate> {
   readonly #clock: Clock;
   readonly #runBatch: (batch: Batch<Update>) => void;
   /** The queues that are locked or not empty, by record name. */
-  readonly #queues = new ShortLivedMap<string, Queue<Update>>();
+  readonly #queues = new ShortLivedMap<string, KeyQueue<Update>>();
   /** The queues to check at the end of this event loop iteration, because an update in them may be able to start. */
-  #scheduledQueues: Queue<Update>[] = [];
+  #scheduledQueues: KeyQueue<Update>[] = [];
   /** Unlocked queues whose first update cannot start because it is waiting in another record's queue. */
-  readonly #blockedQueues = new Set<Queue<Update>>();
+  readonly #blockedQueues = new Set<KeyQueue<Update>>();
   readonly #host: BatchHost<Update>;
 
   /** `runBatch` is called to run each batch, and must eventually call the batch's `finish`. */
@@ -70,7 +70,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
     }
   }
 
-  #schedule(queue: Queue<Update>): void {
+  #schedule(queue: KeyQueue<Update>): void {
     if (queue.batch !== undefined) return;
     if (queue.waiting.length > 0) {
       if (this.#scheduledQueues.push(queue) === 1) this.#clock.setImmediate(this.#startReadyBatches);
@@ -90,7 +90,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
         update = this.#findNextUpdate(queue, nowMs)
       ) {
         const queues = this.#findQueues(update, queue);
-        if (!this.#headsOtherQueues(update, queues, queue, nowMs)) break;
+        if (!this.#isFirstInOtherQueues(update, queues, queue, nowMs)) break;
         if (!this.#addToBatch(update, queues, batches)) break;
         for (const other of queues) if (other !== queue) scheduledQueues.push(other);
       }
@@ -99,26 +99,28 @@ export class KeyQueues<Update extends QueuedUpdate> {
     for (const batch of batches) if (batch.start(nowMs)) this.#runBatch(batch);
   };
 
-  #headsOtherQueues(
+  #isFirstInOtherQueues(
     update: Update,
-    queues: readonly Queue<Update>[],
-    knownQueue: Queue<Update>,
+    queues: readonly KeyQueue<Update>[],
+    currentQueue: KeyQueue<Update>,
     nowMs: number,
   ): boolean {
     for (const other of queues)
-      if (other !== knownQueue && this.#findNextUpdate(other, nowMs) !== update) return false;
+      if (other !== currentQueue && this.#findNextUpdate(other, nowMs) !== update) return false;
     return true;
   }
 
-  #findQueues({ records }: Update, knownQueue: Queue<Update>): readonly Queue<Update>[] {
-    return records.length === 1 ? [knownQueue] : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
+  #findQueues({ records }: Update, currentQueue: KeyQueue<Update>): readonly KeyQueue<Update>[] {
+    return records.length === 1
+      ? [currentQueue]
+      : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
   }
 
   /**
    * Returns the next update to start from a queue, skipping updates that wait for a slow batch in another queue. Returns undefined if a
    * running batch has locked the queue.
    */
-  #findNextUpdate(queue: Queue<Update>, nowMs: number): Update | undefined {
+  #findNextUpdate(queue: KeyQueue<Update>, nowMs: number): Update | undefined {
     if (queue.batch?.isStarted === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
     for (const update of queue.waiting) {
@@ -128,15 +130,15 @@ export class KeyQueues<Update extends QueuedUpdate> {
     return undefined;
   }
 
-  #waitsForSlowBatch(update: Update, knownQueue: Queue<Update>, nowMs: number): boolean {
-    return this.#findQueues(update, knownQueue).some(({ batch }) => batch?.isSlow(nowMs));
+  #waitsForSlowBatch(update: Update, currentQueue: KeyQueue<Update>, nowMs: number): boolean {
+    return this.#findQueues(update, currentQueue).some(({ batch }) => batch?.isSlow(nowMs));
   }
 
   /**
    * Adds an update to the batch that is forming on its queues, creating or merging batches as needed. Returns false if the update does not
    * fit.
    */
-  #addToBatch(update: Update, queues: readonly Queue<Update>[], batches: Batch<Update>[]): boolean {
+  #addToBatch(update: Update, queues: readonly KeyQueue<Update>[], batches: Batch<Update>[]): boolean {
     let batch = queues.find((queue) => queue.batch !== undefined)?.batch;
     if (batch === undefined) batches.push((batch = new Batch(this.#host)));
     return batch.tryAdd(update, queues);
@@ -146,7 +148,7 @@ export class KeyQueues<Update extends QueuedUpdate> {
    * Handles a queue in which no update could start. An empty queue is deleted. Any other queue is checked again after `keyLeaseMsMax`. By
    * then the blocking batch may count as slow, which lets later updates overtake the blocked update.
    */
-  #deleteOrRecheck(queue: Queue<Update>): void {
+  #deleteOrRecheck(queue: KeyQueue<Update>): void {
     if (queue.waiting.length === 0) return this.#schedule(queue);
     if (this.#blockedQueues.size === 0) {
       this.#clock.startTimer(replicaLimits.keyLeaseMsMax, () => {
@@ -161,17 +163,17 @@ export class KeyQueues<Update extends QueuedUpdate> {
 interface BatchHost<Update extends QueuedUpdate> {
   readonly clock: Clock;
   readonly requeue: (update: Update) => void;
-  readonly onUnlock: (queue: Queue<Update>) => void;
+  readonly onUnlock: (queue: KeyQueue<Update>) => void;
 }
 
 /** A set of updates that share Paxos rounds. The batch locks their queues while it runs. */
 export class Batch<Update extends QueuedUpdate> {
   readonly #host: BatchHost<Update>;
   #updates: Update[] = [];
-  #queues: Queue<Update>[] = [];
+  #queues: KeyQueue<Update>[] = [];
   /** When the batch started, in monotonic time. */
   #startedAtMs: number | undefined;
-  #cancelTimer: CancelTimer | undefined;
+  #cancelUnlockTimer: CancelTimer | undefined;
 
   constructor(host: BatchHost<Update>) {
     this.#host = host;
@@ -199,14 +201,14 @@ export class Batch<Update extends QueuedUpdate> {
    * Moves an update from its queues into this batch, and merges in any other batches that have locked those queues. Returns false if the
    * merged batch could not run as one round.
    */
-  tryAdd(update: Update, queues: readonly Queue<Update>[]): boolean {
-    const others: Batch<Update>[] = [];
+  tryAdd(update: Update, queues: readonly KeyQueue<Update>[]): boolean {
+    const otherBatches: Batch<Update>[] = [];
     let updateCount = this.#updates.length + 1;
     let recordCount = this.#queues.length;
     for (const { batch } of queues) {
       if (batch === undefined) recordCount++;
-      else if (batch !== this && !others.includes(batch)) {
-        others.push(batch);
+      else if (batch !== this && !otherBatches.includes(batch)) {
+        otherBatches.push(batch);
         updateCount += batch.#updates.length;
         recordCount += batch.#queues.length;
       }
@@ -215,9 +217,9 @@ export class Batch<Update extends QueuedUpdate> {
       if (updateCount > replicaLimits.updatesPerRound || recordCount > replicaLimits.recordsPerTransaction)
         return false;
       const hasUnbatchable = (batch: Batch<Update>): boolean => batch.#updates.some(runsAlone);
-      if (recordCount > 1 && (update.runsAlone || [this, ...others].some(hasUnbatchable))) return false;
+      if (recordCount > 1 && (update.runsAlone || [this, ...otherBatches].some(hasUnbatchable))) return false;
     }
-    for (const other of others) {
+    for (const other of otherBatches) {
       this.#updates.push(...other.#updates.splice(0));
       for (const queue of other.#queues) this.#lock(queue);
     }
@@ -230,7 +232,7 @@ export class Batch<Update extends QueuedUpdate> {
     return true;
   }
 
-  #lock(queue: Queue<Update>): void {
+  #lock(queue: KeyQueue<Update>): void {
     queue.batch = this;
     this.#queues = append(this.#queues, queue);
   }
@@ -287,13 +289,16 @@ export class Batch<Update extends QueuedUpdate> {
 
   #scheduleUnlock(): void {
     if (this.#queues.length < 2) return;
-    this.#cancelTimer?.();
-    this.#cancelTimer = this.#host.clock.startTimer(replicaLimits.keyLeaseMsMax, this.unlock.bind(this));
+    this.#cancelUnlockTimer?.();
+    this.#cancelUnlockTimer = this.#host.clock.startTimer(
+      replicaLimits.keyLeaseMsMax,
+      this.unlock.bind(this),
+    );
   }
 
   /** Unlocks the queues while this batch continues, so that other updates can start. */
   unlock(): void {
-    this.#cancelTimer?.();
+    this.#cancelUnlockTimer?.();
     const queues = this.#queues;
     this.#queues = [];
     for (const queue of queues) {

@@ -36,7 +36,7 @@ import { createCurrentValue, type Mutation, type CurrentValue } from '../request
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 
-type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
+type VersionContent = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
 type TreePage = NewPage & Pick<RunPage, 'tree'>;
 
@@ -107,7 +107,7 @@ export class KeyState {
   isUsed = false;
   /** See `Proposal.isContended`. */
   isContended = false;
-  readonly #newest: StoredRecord | undefined;
+  readonly #base: StoredRecord | undefined;
   /** True if too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
   #current: CurrentValue | undefined;
@@ -130,10 +130,10 @@ export class KeyState {
     const { newest, isUnreadable = false } = prepareResult;
     this.prepareResult = prepareResult;
     this.#treeCreatedBy = isUnreadable ? undefined : pages?.value.createdBy;
-    this.#newest = isUnreadable ? undefined : newest;
+    this.#base = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
     this.#current = isUnreadable ? new UnreadableValue() : toCurrentValue(newest, nowMs, pages);
-    this.#dot = this.#newest?.version.dot;
+    this.#dot = this.#base?.version.dot;
     this.#isPastExpiryHorizon = newest !== undefined && (newest.isStub || isExpiredBy(newest, horizonMs));
   }
 
@@ -160,13 +160,13 @@ export class KeyState {
    */
   get #lastWriteTime(): HlcTime {
     if (this.#isChanged && this.#dot !== undefined) return this.#originalWriteTime ?? this.#dot;
-    return this.#newest === undefined
+    return this.#base === undefined
       ? { wallMs: this.prepareResult.cutoffMs ?? 0, counter: 0 }
-      : lastWriteTime(this.#newest);
+      : lastWriteTime(this.#base);
   }
 
   get writeTimes(): WriteTimes {
-    const valueWritten = this.#isChanged ? this.#valueWriteTime : this.#newest?.history?.valueWritten;
+    const valueWritten = this.#isChanged ? this.#valueWriteTime : this.#base?.history?.valueWritten;
     return { written: this.#lastWriteTime, valueWritten };
   }
 
@@ -180,7 +180,7 @@ export class KeyState {
     if (mutation.kind === 'keep') return;
     const isExpiryOnly = mutation.kind !== 'delete' && mutation.isExpiryOnly === true;
     const valueWriteTime =
-      isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWriteTime;
+      isExpiryOnly && !this.#isChanged ? this.#base?.history?.valueWritten : this.#valueWriteTime;
     this.#valueWriteTime = isExpiryOnly ? (valueWriteTime ?? this.#lastWriteTime) : undefined;
     this.#isChanged = true;
     this.#isUnreadable = false;
@@ -212,13 +212,13 @@ export class KeyState {
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { placement } = format;
     const { content, pages } = this.buildContent(key.token, dot);
-    const countMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
+    const ancestorCountMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
     const allowsLongHistory = content.isTree !== true && placement.level >= featureLevels.longHistories;
-    const limit = allowsLongHistory ? { dot, isContended: this.isContended } : countMax;
+    const historyLimit = allowsLongHistory ? { dot, isContended: this.isContended } : ancestorCountMax;
     const history =
       placement.level >= featureLevels.recordFields
-        ? (this.#copyHistory(limit, transaction) ?? this.#buildHistory(limit, transaction))
-        : encodeLegacyFields(this.#buildHistory(limit, transaction), countMax);
+        ? (this.#copyHistory(historyLimit, transaction) ?? this.#buildHistory(historyLimit, transaction))
+        : encodeLegacyFields(this.#buildHistory(historyLimit, transaction), ancestorCountMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyView(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     const record = encodeRecord(fields, format.checksum, key.token);
@@ -226,24 +226,25 @@ export class KeyState {
   }
 
   /** The shortcut for an update that sets no tagged field. */
-  #copyHistory(limit: number | Proposal, transaction: HlcTime | undefined): History | undefined {
+  #copyHistory(historyLimit: number | Proposal, transactionTime: HlcTime | undefined): History | undefined {
     const isUntagged =
-      this.#isChanged && (this.#originalWriteTime ?? this.#valueWriteTime ?? transaction) === undefined;
-    return isUntagged && this.#newest !== undefined ? copyNextHistory(this.#newest, limit) : undefined;
+      this.#isChanged && (this.#originalWriteTime ?? this.#valueWriteTime ?? transactionTime) === undefined;
+    return isUntagged && this.#base !== undefined ? copyNextHistory(this.#base, historyLimit) : undefined;
   }
 
-  #buildHistory(limit: number | Proposal, transaction: HlcTime | undefined): History {
-    const base = this.prepareResult.isUnreadable === true ? 'unreadable' : this.#newest;
-    const history = nextHistory(base, !this.#isChanged, limit);
+  #buildHistory(historyLimit: number | Proposal, transactionTime: HlcTime | undefined): History {
+    const base = this.prepareResult.isUnreadable === true ? 'unreadable' : this.#base;
+    const history = nextHistory(base, !this.#isChanged, historyLimit);
     // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWriteTime } : history;
     const [writeTime, valueWriteTime] = [this.#originalWriteTime, this.#valueWriteTime];
-    if (writeTime === undefined && valueWriteTime === undefined && transaction === undefined) return history;
+    if (writeTime === undefined && valueWriteTime === undefined && transactionTime === undefined)
+      return history;
     return {
       ...history,
       written: writeTime,
       valueWritten: valueWriteTime,
-      lastTransaction: transaction ?? history.lastTransaction,
+      lastTransaction: transactionTime ?? history.lastTransaction,
     };
   }
 
@@ -251,9 +252,12 @@ export class KeyState {
    * Returns the next version's content and new pages; `dot` is its version id. If no update changed the key, the content is copied from
    * `prepareResult.newest`.
    */
-  buildContent(token: Token, dot: Dot): { readonly content: Content; readonly pages: readonly TreePage[] } {
-    if (!this.isChanged && this.#newest !== undefined) {
-      const { value, contentType, expiresAtMs, tombstone, isTree } = this.#newest.version;
+  buildContent(
+    token: Token,
+    dot: Dot,
+  ): { readonly content: VersionContent; readonly pages: readonly TreePage[] } {
+    if (!this.isChanged && this.#base !== undefined) {
+      const { value, contentType, expiresAtMs, tombstone, isTree } = this.#base.version;
       if (tombstone || this.#isPastExpiryHorizon) return { content: { tombstone: true }, pages: noPages };
       return { content: { value, contentType, expiresAtMs, isTree }, pages: noPages };
     }

@@ -25,15 +25,15 @@ export function applyLateWrite(
   // applies the write inside the group.
   if (isUnreadable || (base !== undefined && isGroupRecord(base))) return prepareResult;
   const { dot, value, contentType, expiresAtMs, tombstone } = lateWrite.version;
-  const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
-  if (adopted === undefined) return prepareResult;
-  const writeTime = lastWriteTime({ ...adopted.dot, history: adopted.history });
+  const adoptedFields = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
+  if (adoptedFields === undefined) return prepareResult;
+  const writeTime = lastWriteTime({ ...adoptedFields.dot, history: adoptedFields.history });
   assert(
     base === undefined || compareTimes(writeTime, lastWriteTime(base)) >= 0,
     'the write time of a key must not decrease',
   );
   const content = lateWrite.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };
-  const fields = { key: lateWrite.key, ...content, ...adopted };
+  const fields = { key: lateWrite.key, ...content, ...adoptedFields };
   return { ...prepareResult, newest: encodeRecord(fields, checksum, lateWrite.token) };
 }
 

@@ -45,7 +45,7 @@ export class LeaseKeeper {
   /** Peers that did not reply to this node's lease requests, mapped to the monotonic time until which they are skipped. */
   readonly skippedKeepers = new Map<NodeId, number>();
   readonly #keyLeaseMsMax: number;
-  readonly #silentMs: (node: NodeId) => number;
+  readonly #silenceMsOf: (node: NodeId) => number;
 
   constructor(
     clock: Clock,
@@ -53,27 +53,27 @@ export class LeaseKeeper {
     silentMs: (node: NodeId) => number = () => 0,
   ) {
     this.#clock = clock;
-    this.#silentMs = silentMs;
+    this.#silenceMsOf = silentMs;
     // Keep leases short, so that if the holder fails, the next node can still finish within its request timeout.
     this.#keyLeaseMsMax = Math.min(replicaLimits.keyLeaseMsMax, requestTimeoutMs / 4);
   }
 
-  /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `retry` if the node should retry. */
-  acquire(key: KeyBytes, node: NodeId): Promise<LeaseResult> {
+  /** Requests the lease on `key` for `nodeId`. Resolves when the lease is granted, or with `retry` if the node should retry. */
+  acquire(key: KeyBytes, nodeId: NodeId): Promise<LeaseResult> {
     const keyId = keyToString(key);
     const lease = this.#leases.get(keyId);
     if (lease === undefined) {
-      this.#grant(keyId, node, []);
+      this.#grant(keyId, nodeId, []);
       return Promise.resolve('granted');
     }
-    if (lease.holder === node) {
+    if (lease.holder === nodeId) {
       lease.cancelExpiry();
       for (const { resolve } of lease.waiters.splice(0)) resolve('retry');
-      this.#grant(keyId, node, lease.waiters, 'extended');
+      this.#grant(keyId, nodeId, lease.waiters, 'extended');
       return Promise.resolve('granted');
     }
     return new Promise((resolve) => {
-      const waiter = { node, resolve };
+      const waiter = { node: nodeId, resolve };
       lease.waiters.push(waiter);
       if (!lease.isExtended) return;
       this.#clock.startTimer(retryReplyMs, () => {
@@ -85,20 +85,20 @@ export class LeaseKeeper {
   }
 
   /**
-   * Releases the lease if `node` still holds it. If `node` is only waiting for the lease, its request resolves with `retry`. In that case
+   * Releases the lease if `nodeId` still holds it. If `nodeId` is only waiting for the lease, its request resolves with `retry`. In that case
    * the node has either continued without the lease, or will request it again for another transaction.
    */
-  release(key: KeyBytes, node: NodeId): void {
+  release(key: KeyBytes, nodeId: NodeId): void {
     const keyId = keyToString(key);
     const lease = this.#leases.get(keyId);
-    if (lease?.holder === node) return this.#grantNext(keyId);
-    const index = lease?.waiters.findIndex((waiter) => waiter.node === node) ?? -1;
+    if (lease?.holder === nodeId) return this.#grantNext(keyId);
+    const index = lease?.waiters.findIndex((waiter) => waiter.node === nodeId) ?? -1;
     if (index >= 0) lease?.waiters.splice(index, 1)[0]?.resolve('retry');
   }
 
   /** Releases the leases of a node that is down. */
-  onDown(node: NodeId): void {
-    for (const [keyId, lease] of [...this.#leases]) if (lease.holder === node) this.#grantNext(keyId);
+  onDown(nodeId: NodeId): void {
+    for (const [keyId, lease] of [...this.#leases]) if (lease.holder === nodeId) this.#grantNext(keyId);
   }
 
   #grantNext(keyId: string): void {
@@ -108,7 +108,7 @@ export class LeaseKeeper {
     this.#leases.delete(keyId);
     // Skip unresponsive nodes: such a node would hold the lease until it expires.
     let next = lease.waiters.shift();
-    while (next !== undefined && this.#silentMs(next.node) >= this.#keyLeaseMsMax) {
+    while (next !== undefined && this.#silenceMsOf(next.node) >= this.#keyLeaseMsMax) {
       next.resolve('retry');
       next = lease.waiters.shift();
     }

@@ -71,8 +71,8 @@ export class PaxosPhases {
   readonly #resolveIntent: ResolveIntent;
   readonly quorums: QuorumSizes;
   /** The prepares and accepts that are queued to be sent in a batch. */
-  readonly #prepares: PendingPrepare[] = [];
-  readonly #accepts: Record<AcceptPath, RouteBatches<ReplicaSet, ProposedVersion> | undefined> = {
+  readonly #queuedPrepares: PendingPrepare[] = [];
+  readonly #queuedAccepts: Record<AcceptPath, RouteBatches<ReplicaSet, ProposedVersion> | undefined> = {
     write: undefined,
     change: undefined,
   };
@@ -89,21 +89,25 @@ export class PaxosPhases {
    * if the key is configured to keep siblings. If siblings remain from an earlier configuration, the newest sibling is
    * used as the value.
    */
-  prepare(prepare: StoredRecord, replicaSet: ReplicaSet, span?: Span): Promise<PrepareResult | undefined> {
+  prepare(
+    ballotRecord: StoredRecord,
+    replicaSet: ReplicaSet,
+    span?: Span,
+  ): Promise<PrepareResult | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
-    if (siblingKeys.has(prepare)) return Promise.resolve(undefined);
+    if (siblingKeys.has(ballotRecord)) return Promise.resolve(undefined);
     const pendingReplicas = new Set(replicaSet.replicaIds);
     let wasRefused = false;
-    const promises = new AckTallies(replicaSet, this.quorums.prepare);
-    const readablePromises = new AckTallies(replicaSet, this.quorums.prepare);
+    const promiseTally = new AckTallies(replicaSet, this.quorums.prepare);
+    const readableTally = new AckTallies(replicaSet, this.quorums.prepare);
     let newest: StoredRecord | undefined;
     let newestConsensus: StoredRecord | undefined;
-    let intent: StoredRecord | undefined;
+    let newestIntent: StoredRecord | undefined;
     let floorMs = 0;
     let cutoffMs = 0;
     return new Promise((resolve) => {
       const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, isRefused: boolean): void => {
-        if (readablePromises.isDecided() && promises.isDecided()) return;
+        if (readableTally.isDecided() && promiseTally.isDecided()) return;
         pendingReplicas.delete(replicaId);
         wasRefused ||= isRefused;
         if (wasRefused)
@@ -115,8 +119,11 @@ export class PaxosPhases {
             newest === undefined
               ? promise.newest
               : reconcileRecords(newest, promise.newest, checksum, siblingKeys);
-          if (promise.newest.isIntent && (intent === undefined || compareDots(promise.newest, intent) > 0))
-            intent = promise.newest;
+          if (
+            promise.newest.isIntent &&
+            (newestIntent === undefined || compareDots(promise.newest, newestIntent) > 0)
+          )
+            newestIntent = promise.newest;
           if (
             promise.newest.isConsensus &&
             (newestConsensus === undefined || compareDots(promise.newest, newestConsensus) > 0)
@@ -131,26 +138,31 @@ export class PaxosPhases {
         floorMs = Math.max(floorMs, promise?.floorMs ?? 0);
         cutoffMs = Math.max(cutoffMs, promise?.cutoffMs ?? 0);
         const weight = voteWeight(replicaSet, replicaId);
-        promises.add(weight, promise !== undefined);
-        readablePromises.add(weight, promise !== undefined && promise.isUnreadable !== true);
-        if (!readablePromises.isMet() && !(readablePromises.isDecided() && promises.isDecided())) return;
+        promiseTally.add(weight, promise !== undefined);
+        readableTally.add(weight, promise !== undefined && promise.isUnreadable !== true);
+        if (!readableTally.isMet() && !(readableTally.isDecided() && promiseTally.isDecided())) return;
         // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
-        const value = isEvicted
-          ? undefined
-          : newest && toSingleValueRecord(newest, clock.wallNow(), checksum);
-        const shadowedIntent = value?.isConsensus === true ? undefined : intent;
+        const base = isEvicted ? undefined : newest && toSingleValueRecord(newest, clock.wallNow(), checksum);
+        const shadowedIntent = base?.isConsensus === true ? undefined : newestIntent;
         const prepareResult = {
-          newest: value,
+          newest: base,
           floorMs,
           cutoffMs,
-          ...(readablePromises.isMet() ? {} : { isUnreadable: true }),
+          ...(readableTally.isMet() ? {} : { isUnreadable: true }),
           shadowedIntent,
         };
-        if (!readablePromises.isMet() && !promises.isMet()) resolve(undefined);
-        else resolve(intent === undefined ? prepareResult : this.#resolveIntents(prepareResult));
+        if (!readableTally.isMet() && !promiseTally.isMet()) resolve(undefined);
+        else resolve(newestIntent === undefined ? prepareResult : this.#resolveBase(prepareResult));
       };
-      if (this.#prepares.push({ record: prepare, replicaIds: replicaSet.replicaIds, span, onReply }) === 1)
+      if (
+        this.#queuedPrepares.push({
+          record: ballotRecord,
+          replicaIds: replicaSet.replicaIds,
+          span,
+          onReply,
+        }) === 1
+      )
         clock.setImmediate(() => this.nodeContext.calls.batch(() => this.#sendPrepares()));
     });
   }
@@ -159,7 +171,7 @@ export class PaxosPhases {
    * Replaces an intent with its before or after image. If the intent's transaction is undecided, aborts it first (T3). Resolves to
    * undefined if the transaction's state can't be determined.
    */
-  async #resolveIntents(prepareResult: PrepareResult): Promise<PrepareResult | undefined> {
+  async #resolveBase(prepareResult: PrepareResult): Promise<PrepareResult | undefined> {
     const { newest, shadowedIntent, ...rest } = prepareResult;
     const intent = newest?.isIntent === true ? newest : shadowedIntent;
     if (intent === undefined) return prepareResult;
@@ -172,9 +184,9 @@ export class PaxosPhases {
    * Runs the accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the current
    * event-loop tick ends.
    */
-  accept(accept: AcceptRequest, path: AcceptPath): void {
-    const batches = this.#accepts[path] ?? this.#startAcceptBatches(path);
-    batches.add(accept.replicaSet, accept, accept.record.length + totalPageBytes(accept.pages));
+  accept(request: AcceptRequest, path: AcceptPath): void {
+    const batches = this.#queuedAccepts[path] ?? this.#startAcceptBatches(path);
+    batches.add(request.replicaSet, request, request.record.length + totalPageBytes(request.pages));
   }
 
   #startAcceptBatches(path: AcceptPath): RouteBatches<ReplicaSet, ProposedVersion> {
@@ -185,10 +197,10 @@ export class PaxosPhases {
       new AcceptBatch({ nodeContext, replicaSet, quorumSize, path, proposals }).start(),
     );
     void Promise.resolve().then(() => {
-      this.#accepts[path] = undefined;
+      this.#queuedAccepts[path] = undefined;
       calls.flushAfter(() => calls.batch(() => batches.finish()));
     });
-    return (this.#accepts[path] = batches);
+    return (this.#queuedAccepts[path] = batches);
   }
 
   /**
@@ -228,7 +240,7 @@ export class PaxosPhases {
     const batches = new RouteBatches<readonly NodeId[], PendingPrepare>((replicaIds, prepares) =>
       this.#sendPrepareBatch(replicaIds, prepares),
     );
-    for (const prepare of this.#prepares.splice(0))
+    for (const prepare of this.#queuedPrepares.splice(0))
       batches.add(prepare.replicaIds, prepare, prepare.record.length);
     batches.finish();
   }
@@ -271,13 +283,13 @@ export class PaxosPhases {
     // promise.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const onRecords = (stored: ReplicaRecords | undefined): void => {
-      if (stored?.records.length !== 1) prepare.onReply(replicaId, undefined, false);
+    const onRecords = (fetched: ReplicaRecords | undefined): void => {
+      if (fetched?.records.length !== 1) prepare.onReply(replicaId, undefined, false);
       else
         this.#reportPromise(replicaId, prepare, {
-          newest: stored.records[0],
+          newest: fetched.records[0],
           ...bounds,
-          isUnreadable: stored.nonAuthoritativeIndexes.has(0),
+          isUnreadable: fetched.nonAuthoritativeIndexes.has(0),
         });
     };
     const keys = [prepare.record];
@@ -296,13 +308,13 @@ export class PaxosPhases {
    */
   #reportPromise(
     replicaId: NodeId,
-    { record: prepare, onReply }: PendingPrepare,
+    { record: ballotRecord, onReply }: PendingPrepare,
     promise: PrepareResult,
   ): void {
     const { newest } = promise;
     const isValid =
       newest === undefined ||
-      (isIntact(this.nodeContext, newest, prepare) && compareDots(newest, prepare) < 0);
+      (isIntact(this.nodeContext, newest, ballotRecord) && compareDots(newest, ballotRecord) < 0);
     onReply(replicaId, isValid ? promise : undefined, !isValid);
   }
 }

@@ -106,13 +106,13 @@ export class PendingUpdate {
    */
   earlierLoaders: readonly PageLoader[] = emptyList;
   /** The number of failed rounds for this update. */
-  failures = 0;
+  failureCount = 0;
   isSettled = false;
 
   readonly #timeoutMs: number;
   readonly #onOutcome: UpdateOptions['onOutcome'];
   readonly #context: UpdateContext;
-  #recordsByName: ReadonlyMap<string, NamedKey> | undefined;
+  #recordKeysByName: ReadonlyMap<string, NamedKey> | undefined;
   /** When the update was created, in monotonic time. */
   readonly #startedAtMs: number;
   #deadlineMs: number;
@@ -157,7 +157,7 @@ export class PendingUpdate {
       ...this.records,
       ...keys.map((key) => toNamedKey(key, this.#context.partitioner)),
     ]);
-    this.#recordsByName = new Map(this.records.map((record) => [record.name, record]));
+    this.#recordKeysByName = new Map(this.records.map((record) => [record.name, record]));
     this.missingKeys = [];
   }
 
@@ -165,9 +165,9 @@ export class PendingUpdate {
   findOrRequestRecord(key: Uint8Array): NamedKey | undefined {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
-    const record = this.#recordsByName?.get(keyToString(keyBytes(key)));
-    if (record === undefined) this.missingKeys.push(copyKey(key));
-    return record;
+    const recordKey = this.#recordKeysByName?.get(keyToString(keyBytes(key)));
+    if (recordKey === undefined) this.missingKeys.push(copyKey(key));
+    return recordKey;
   }
 
   addAttempt(attempt: Attempt): void {
@@ -251,7 +251,7 @@ export class PendingUpdate {
       this.#cancelTimer = clock.startTimer(this.remainingMs(nowMs), () => this.#checkDeadline());
       return;
     }
-    const replicaList = [...new Set(this.records.map(describeReplicas))].join(' and ');
+    const replicasText = [...new Set(this.records.map(describeReplicas))].join(' and ');
     const elapsedMs = nowMs - this.#startedAtMs;
     if (this.#isQueueWaitExceeded) this.#context.onQueueTimeout?.();
     const replicas = [
@@ -261,7 +261,7 @@ export class PendingUpdate {
     const cause = this.#isQueueWaitExceeded
       ? 'while queued behind other updates of the same keys'
       : 'without a quorum';
-    const message = `timed out after ${Math.round(elapsedMs)} ms ${cause} (${silentReplicasText}replicas ${replicaList})`;
+    const message = `timed out after ${Math.round(elapsedMs)} ms ${cause} (${silentReplicasText}replicas ${replicasText})`;
     this.settle(this.toFailureOutcome({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
   }
 }
@@ -284,7 +284,7 @@ export function isRewrite({ request }: PendingUpdate): boolean {
 }
 
 /** The distinct records of these updates, sorted by name. */
-export function collectRecords(updates: readonly PendingUpdate[]): readonly NamedKey[] {
+export function collectRecordKeys(updates: readonly PendingUpdate[]): readonly NamedKey[] {
   const first = updates[0];
   return first !== undefined && updates.length === 1
     ? first.records

@@ -58,14 +58,17 @@ export class PromiseSweep {
     const storedPromises = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
     const isRelevant = (promise: StoredRecord): boolean =>
       homes?.runsConsensusFor(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
-    const promises = storedPromises.filter(isRelevant);
-    const obsoletePromises = storedPromises.filter((promise) => !promises.includes(promise));
+    const relevantPromises = storedPromises.filter(isRelevant);
+    const obsoletePromises = storedPromises.filter((promise) => !relevantPromises.includes(promise));
     await Promise.all(obsoletePromises.map((promise) => this.#store.removePromise(promise)));
     const nowMs = clock.monotonicNow();
     this.#firstSeenMs = new Map(
-      promises.map((promise) => [promiseId(promise), this.#firstSeenMs.get(promiseId(promise)) ?? nowMs]),
+      relevantPromises.map((promise) => [
+        promiseId(promise),
+        this.#firstSeenMs.get(promiseId(promise)) ?? nowMs,
+      ]),
     );
-    const overduePromises = promises.filter((promise) =>
+    const overduePromises = relevantPromises.filter((promise) =>
       this.#isDue(promise, nowMs - (this.#firstSeenMs.get(promiseId(promise)) ?? nowMs)),
     );
     if (overduePromises.length > 0) observer.count('agreement.claims-abandoned', overduePromises.length);
@@ -79,7 +82,7 @@ export class PromiseSweep {
     if (
       isFullScan &&
       hasNoPendingHints &&
-      !promises.some((promise) => homes.getHome(promise).kind === 'moving')
+      !relevantPromises.some((promise) => homes.getHome(promise).kind === 'moving')
     )
       homes.onPromisesCleared();
     return heartbeatMs;
@@ -94,8 +97,8 @@ export class PromiseSweep {
     const replicaIds = placement.replicaIds(partitionOf(promise.token, placement.partitions)).filter(isUp);
     const rank = replicaIds.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
-    const waitCount = homes?.getHome(promise).kind === 'moving' ? rank : rank + 1;
-    return rank >= 0 && ageMs >= 2 * waitCount * config.timing.requestTimeoutMs;
+    const delayFactor = homes?.getHome(promise).kind === 'moving' ? rank : rank + 1;
+    return rank >= 0 && ageMs >= 2 * delayFactor * config.timing.requestTimeoutMs;
   }
 }
 

@@ -63,10 +63,10 @@ export type AcceptResult = 'chosen' | 'refused' | 'missed';
  * How long to wait for the remaining replicas after one replica has refused. The wait is short because the key is contended and those
  * replicas may be stalled. The next round finds out whether this round's proposal was accepted.
  */
-const graceMs = replicaLimits.keyLeaseMsMax;
+const refusalGraceMsMax = replicaLimits.keyLeaseMsMax;
 
 /**
- * Returns how long to wait for the `pendingReplicas` replicas after another replica has refused: `graceMs`, minus the time for which they have all
+ * Returns how long to wait for the `pendingReplicas` replicas after another replica has refused: `refusalGraceMsMax`, minus the time for which they have all
  * been silent already.
  */
 export function computeRefusalGraceMs(
@@ -75,6 +75,6 @@ export function computeRefusalGraceMs(
 ): number {
   return Math.max(
     replicaLimits.silentPeerTimeoutMs,
-    graceMs - Math.min(...Array.from(pendingReplicas, silentMs)),
+    refusalGraceMsMax - Math.min(...Array.from(pendingReplicas, silentMs)),
   );
 }

@@ -41,7 +41,7 @@ export type StageResult = MaybePromise<RoundResult | 'accepting'>;
 
 export interface RoundListener {
   /** Called exactly once, possibly before `Round.start` returns. */
-  onRoundEnd(end: RoundResult): void;
+  onRoundEnd(result: RoundResult): void;
 }
 
 export interface Ballot {
@@ -62,7 +62,7 @@ export interface RoundPlan {
   readonly proposal: RoundProposal;
   readonly ballot: Ballot;
   /** The key of the ledger, if the round is a transaction. */
-  readonly ledger: Uint8Array | undefined;
+  readonly ledgerKey: Uint8Array | undefined;
   /** Undefined if no page was sent ahead. */
   readonly pages: PagesByRecord | undefined;
 }

@@ -52,7 +52,7 @@ import { createUnreadableError } from './key-state.ts';
 import { createCutoffTombstone, applyLateWrite } from './late-writes.ts';
 import type { PrepareResult, PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
-import { isRewrite, collectRecords, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import { isRewrite, collectRecordKeys, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import type {
   Ballot,
   RoundPlan,
@@ -91,7 +91,7 @@ export class Round {
   start(): void {
     let result: StageResult;
     try {
-      result = this.#readCopies();
+      result = this.#readLocalCopies();
     } catch (error) {
       result = this.#fail(error);
     }
@@ -99,14 +99,14 @@ export class Round {
     else if (result !== 'accepting') this.#end(result);
   }
 
-  async #endWhenResolved(waiting: Promise<RoundResult | 'accepting'>): Promise<void> {
-    const result = await waiting.catch((error: unknown) => this.#fail(error));
+  async #endWhenResolved(pendingResult: Promise<RoundResult | 'accepting'>): Promise<void> {
+    const result = await pendingResult.catch((error: unknown) => this.#fail(error));
     if (result !== 'accepting') this.#end(result);
   }
 
-  #end(end: RoundResult): void {
+  #end(result: RoundResult): void {
     if (this.#ballot !== undefined) this.#nodeContext.inFlightWrites.end(this.#ballot.dot.wallMs);
-    this.#listener.onRoundEnd(end);
+    this.#listener.onRoundEnd(result);
   }
 
   #fail(error: unknown): RoundResult {
@@ -115,41 +115,41 @@ export class Round {
     return 'done';
   }
 
-  #readCopies(): StageResult {
+  #readLocalCopies(): StageResult {
     for (const update of this.#batch.pending) this.#validate(update);
     const updates = this.#batch.pending;
     if (updates.length === 0) return 'done';
-    const records = collectRecords(updates);
-    const mode = this.#chooseMode(updates, records);
-    const stored = mode === 'prepared' ? undefined : this.#nodeContext.replica.reads.records(records);
-    if (stored instanceof Promise) return stored.then(this.#reserveTimestamps.bind(this, records, mode));
-    return this.#reserveTimestamps(records, mode, stored);
+    const keys = collectRecordKeys(updates);
+    const mode = this.#chooseMode(updates, keys);
+    const localRead = mode === 'prepared' ? undefined : this.#nodeContext.replica.reads.records(keys);
+    if (localRead instanceof Promise) return localRead.then(this.#reserveTimestamps.bind(this, keys, mode));
+    return this.#reserveTimestamps(keys, mode, localRead);
   }
 
   #reserveTimestamps(
-    records: RecordKeys,
+    keys: RecordKeys,
     mode: Ballot['mode'],
-    stored: ReplicaRecords | undefined,
+    localRead: ReplicaRecords | undefined,
   ): StageResult {
-    const copies = stored && this.#loadLocalCopies(records, stored);
+    const copies = localRead && this.#toLocalBases(keys, localRead);
     if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
     const reservation = this.#nodeContext.nodeClock.reserve(mode === 'fast');
-    if (reservation === undefined) return this.#startBallot(records, mode, copies);
-    return this.#awaitTimestamps(reservation, mode, this.#startBallot.bind(this, records, mode, copies));
+    if (reservation === undefined) return this.#startBallot(keys, mode, copies);
+    return this.#awaitTimestamps(reservation, mode, this.#startBallot.bind(this, keys, mode, copies));
   }
 
   async #awaitTimestamps(
     reservation: Promise<void>,
     mode: Ballot['mode'],
-    next: () => StageResult,
+    nextStage: () => StageResult,
   ): Promise<Awaited<StageResult>> {
     if (mode !== 'fast') await reservation;
     else if (!(await this.#awaitLocalWrite(reservation))) return 'needs prepare';
-    return await next();
+    return await nextStage();
   }
 
   #startBallot(
-    records: RecordKeys,
+    keys: RecordKeys,
     mode: Ballot['mode'],
     copies: readonly RoundRecord[] | undefined,
   ): StageResult {
@@ -161,7 +161,7 @@ export class Round {
     this.#nodeContext.inFlightWrites.begin(ballot.dot.wallMs);
     this.#ballot = ballot;
     if (copies !== undefined) return this.#applyUpdates(ballot, copies);
-    return this.#prepare(records, ballot.dot).then(this.#applyUpdates.bind(this, ballot));
+    return this.#prepare(keys, ballot.dot).then(this.#applyUpdates.bind(this, ballot));
   }
 
   /** Reports a violated invariant. The round then sends nothing more. In the simulator, any increment of `agreement.bugs` fails the run. */
@@ -189,17 +189,17 @@ export class Round {
     }
   }
 
-  #chooseMode(updates: readonly PendingUpdate[], records: RecordKeys): Ballot['mode'] {
+  #chooseMode(updates: readonly PendingUpdate[], keys: RecordKeys): Ballot['mode'] {
     const { replicaSetOf, leases } = this.#options;
-    let mustWrite = records.length > 1;
+    let mustWrite = keys.length > 1;
     for (const update of updates) {
       if (update.needsPrepare) return 'prepared';
       mustWrite ||= isRewrite(update);
     }
     // On contended records, fast-path writes would abort the transactions of other nodes.
-    if (mustWrite && records.some(leases.isContended)) return 'prepared';
+    if (mustWrite && keys.some(leases.isContended)) return 'prepared';
     let mode: Ballot['mode'] = 'fast';
-    for (const { token } of records) {
+    for (const { token } of keys) {
       const replicaSet = replicaSetOf(token);
       if (canUseFastPath(this.#phases, replicaSet)) continue;
       if (mustWrite || !replicaSet.replicaIds.includes(this.#nodeContext.config.id)) return 'prepared';
@@ -212,15 +212,15 @@ export class Round {
    * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
    * siblings, or is an intent that can't be resolved locally.
    */
-  #loadLocalCopies(records: RecordKeys, stored: ReplicaRecords): readonly RoundRecord[] | undefined {
+  #toLocalBases(keys: RecordKeys, localRead: ReplicaRecords): readonly RoundRecord[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;
     let roundRecords: RoundRecord[] = [];
-    for (const key of records) {
+    for (const key of keys) {
       const index = roundRecords.length;
-      const copy = replica.promises.stagedRecord(key) ?? stored.records[index];
+      const copy = replica.promises.stagedRecord(key) ?? localRead.records[index];
       const newest = copy?.isIntent === true ? this.#options.ledgers.resolveLocally(copy) : copy;
       if (
-        stored.nonAuthoritativeIndexes.has(index) ||
+        localRead.nonAuthoritativeIndexes.has(index) ||
         (copy !== undefined && (newest === undefined || hasSiblings(newest)))
       )
         return undefined;
@@ -228,7 +228,8 @@ export class Round {
       // group.
       if (copy?.isConsensus === false && groupKeys.has(key)) return undefined;
       this.#hasIntentCopy ||= copy !== newest;
-      if (!this.#blocksPlainWrites(stored.records[index])) (this.#keysNeedingDurablePromise ??= []).push(key);
+      if (!this.#blocksPlainWrites(localRead.records[index]))
+        (this.#keysNeedingDurablePromise ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.evictionCutoffFor(key) : 0;
       roundRecords = append(roundRecords, this.#toRoundRecord(key, { newest, floorMs: 0, cutoffMs }));
     }
@@ -239,12 +240,12 @@ export class Round {
    * Whether the stored version makes this replica refuse plain writes, even after a crash (A3). This is true of every version written
    * through Paxos, except a tombstone that is old enough to be purged soon.
    */
-  #blocksPlainWrites(stored: StoredRecord | undefined): boolean {
+  #blocksPlainWrites(record: StoredRecord | undefined): boolean {
     const { clock, config } = this.#nodeContext;
-    if (stored?.isConsensus !== true) return false;
-    if (!stored.tombstone && stored.expiresAtMs === 0) return true;
+    if (record?.isConsensus !== true) return false;
+    if (!record.tombstone && record.expiresAtMs === 0) return true;
     const nowMs = clock.wallNow();
-    return !readsAsDeleted(stored, nowMs) || stored.wallMs > nowMs - config.timing.floorLagMs / 2;
+    return !readsAsDeleted(record, nowMs) || record.wallMs > nowMs - config.timing.floorLagMs / 2;
   }
 
   /**
@@ -304,14 +305,14 @@ export class Round {
   }
 
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
-  async #prepare(records: RecordKeys, dot: Dot): Promise<readonly RoundRecord[]> {
+  async #prepare(keys: RecordKeys, dot: Dot): Promise<readonly RoundRecord[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
-    const prepares = records.map(async (key): Promise<readonly RoundRecord[]> => {
-      const prepare = encodeRecord({ key: key.source, dot }, checksum, key.token);
-      const prepareResult = await this.#phases.prepare(prepare, replicaSetOf(key.token), span);
+    const prepares = keys.map(async (key): Promise<readonly RoundRecord[]> => {
+      const ballotRecord = encodeRecord({ key: key.source, dot }, checksum, key.token);
+      const prepareResult = await this.#phases.prepare(ballotRecord, replicaSetOf(key.token), span);
       if (prepareResult === undefined) {
         this.#onPrepareFailed(key);
         return [];
@@ -319,13 +320,13 @@ export class Round {
       const { newest } = prepareResult;
       // Aborting a transaction is expensive. So if another node wrote the key recently, mark the key as contended. Later rounds will then
       // take a lease on it.
-      const isForeignWrite = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
+      const isForeignWrite = keys.length > 1 && newest !== undefined && newest.actor !== dot.actor;
       if (isForeignWrite && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs)
         leases.markContended(key);
       return [this.#toRoundRecord(key, prepareResult)];
     });
     const roundRecords = (await Promise.all(prepares)).flat();
-    if (roundRecords.length < records.length) observer.count('agreement.claims-refused');
+    if (roundRecords.length < keys.length) observer.count('agreement.claims-refused');
     this.#batch.addQueued();
     return roundRecords;
   }
@@ -349,14 +350,14 @@ export class Round {
   #applyUpdates(ballot: Ballot, roundRecords: readonly RoundRecord[]): StageResult {
     const isPrepared = ballot.mode === 'prepared';
     const updates = isPrepared ? this.#filterPreparedUpdates(roundRecords) : this.#batch.pending;
-    if (updates.length === 0) return failureOf(ballot);
+    if (updates.length === 0) return failureResultOf(ballot);
     // Each update gets its own dot, and even the lowest of these must be later than every base.
     const { wallMs, counter, actor } = ballot.dot;
     const firstDot =
       updates.length === 1 ? ballot.dot : { wallMs, counter: counter - updates.length + 1, actor };
     for (const { prepareResult } of roundRecords)
       if (prepareResult.newest !== undefined && compareDots(firstDot, prepareResult.newest) <= 0)
-        return failureOf(ballot);
+        return failureResultOf(ballot);
     const proposal = this.#decide(
       updates,
       isPrepared ? this.#applyLateWrites(roundRecords, updates) : roundRecords,
@@ -368,7 +369,7 @@ export class Round {
 
   #onDecided(ballot: Ballot, updates: readonly PendingUpdate[], decided: DecideResult): StageResult {
     const isPrepared = ballot.mode === 'prepared';
-    const failure = failureOf(ballot);
+    const failure = failureResultOf(ballot);
     // If an update requested additional records, its next batch must lock those records too.
     for (const update of updates) if (update.missingKeys.length > 0) update.addRecords(update.missingKeys);
     if (decided === 'unfinished') return decided;
@@ -379,37 +380,38 @@ export class Round {
     if (!isPrepared && needsEvictionCutoff(decided, updates)) return failure;
     if (decided.roundRecords.length === 1 && !firstRecord.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
-      if (firstRecord.roundRecord.prepareResult.isUnreadable === true) return this.#settle(decided, ballot);
+      if (firstRecord.roundRecord.prepareResult.isUnreadable === true)
+        return this.#settleUpdates(decided, ballot);
       if (!isPrepared && !this.#hasIntentCopy && !updates.some(isRewrite))
         return this.#confirmNoOp(decided, firstRecord.roundRecord, ballot);
     }
     assertProposal(decided, ballot.dot);
-    const ledger = decided.isTransaction
+    const ledgerKey = decided.isTransaction
       ? this.#options.ledgers.chooseLedger(firstRecord.roundRecord.key.token)
       : undefined;
-    if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
-    const proposal = { proposal: decided, ballot, ledger, pages: undefined };
+    if (decided.isTransaction && ledgerKey === undefined) return this.#refuseTransactions(decided);
+    const plan = { proposal: decided, ballot, ledgerKey, pages: undefined };
     const fitsInAccepts = pagesFitInAccepts(decided, this.#nodeContext.config.valueBytesMax);
-    return fitsInAccepts
-      ? this.#propose(proposal)
-      : this.#presendPages(proposal).then(this.#propose.bind(this));
+    return fitsInAccepts ? this.#propose(plan) : this.#presendPages(plan).then(this.#propose.bind(this));
   }
 
   #propose(plan: RoundPlan): StageResult {
-    const { proposal: decided, ballot } = plan;
-    if (ballot.mode !== 'prepared' && !this.#promiseLocally(decided.roundRecords, ballot))
-      return failureOf(ballot);
-    if (this.#keysNeedingDurablePromise === undefined) return this.#send(plan);
-    return this.#persistPromise(this.#keysNeedingDurablePromise, ballot).then(this.#send.bind(this, plan));
+    const { proposal, ballot } = plan;
+    if (ballot.mode !== 'prepared' && !this.#promiseLocally(proposal.roundRecords, ballot))
+      return failureResultOf(ballot);
+    if (this.#keysNeedingDurablePromise === undefined) return this.#acceptOrWithdraw(plan);
+    return this.#persistPromise(this.#keysNeedingDurablePromise, ballot).then(
+      this.#acceptOrWithdraw.bind(this, plan),
+    );
   }
 
-  #send(plan: RoundPlan, isPromiseDurable = true): StageResult {
-    const { proposal: decided, ballot, ledger } = plan;
+  #acceptOrWithdraw(plan: RoundPlan, isPromiseDurable = true): StageResult {
+    const { proposal, ballot, ledgerKey } = plan;
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
-    if (!isPromiseDurable || !this.#isBallotValid(ballot) || decided.updates.some(isSettled))
+    if (!isPromiseDurable || !this.#isBallotValid(ballot) || proposal.updates.some(isSettled))
       return this.#withdraw(plan);
-    return ledger === undefined ? this.#acceptRecords(plan) : this.#runTransaction(plan, ledger);
+    return ledgerKey === undefined ? this.#runAcceptPhase(plan) : this.#runTransaction(plan, ledgerKey);
   }
 
   #withdraw({ proposal: { roundRecords }, ballot }: RoundPlan): RoundResult {
@@ -453,11 +455,11 @@ export class Round {
       roundRecords.map(({ key, prepareResult }) => [key.name, prepareResult]),
     );
     return this.#batch.pending.filter((update) => {
-      const promises = update.records.map(({ name }) => prepareResultsByName.get(name));
-      if (promises.includes(undefined)) return false;
-      if (!promises.some((prepareResult) => prepareResult?.isUnreadable === true)) return true;
+      const prepareResults = update.records.map(({ name }) => prepareResultsByName.get(name));
+      if (prepareResults.includes(undefined)) return false;
+      if (!prepareResults.some((prepareResult) => prepareResult?.isUnreadable === true)) return true;
       // An intent must store the key's old value, so a transaction can't use a key whose value is unreadable.
-      if (promises.length > 1) update.fail(createUnreadableError());
+      if (prepareResults.length > 1) update.fail(createUnreadableError());
       update.runsAlone = true;
       // The history of an unreadable version can't be checked for earlier attempts. The update can still proceed if all replicas refused
       // those attempts. The promises for this ballot ensure that the attempts can't be accepted later.
@@ -521,10 +523,10 @@ export class Round {
 
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
   async #presendPages(plan: RoundPlan): Promise<RoundPlan> {
-    const sent = plan.proposal.roundRecords.map(({ roundRecord, newPages }) =>
+    const remainingPages = plan.proposal.roundRecords.map(({ roundRecord, newPages }) =>
       this.#phases.presendPages(newPages, this.#options.replicaSetOf(roundRecord.key.token)),
     );
-    return { ...plan, pages: await Promise.all(sent) };
+    return { ...plan, pages: await Promise.all(remainingPages) };
   }
 
   /**
@@ -554,19 +556,19 @@ export class Round {
   }
 
   /** Runs the accept phase outside a transaction: for one changed record, or for any number of unchanged records. */
-  #acceptRecords(plan: RoundPlan): 'accepting' {
-    const { proposal: decided, ballot } = plan;
-    for (const { update, outcome, writtenKeys } of decided.updates) {
+  #runAcceptPhase(plan: RoundPlan): 'accepting' {
+    const { proposal, ballot } = plan;
+    for (const { update, outcome, writtenKeys } of proposal.updates) {
       const key = writtenKeys[0];
       if (key !== undefined) update.addAttempt({ key, dot: ballot.dot, outcome, isRefused: false });
     }
-    this.#accept(plan, (result) => this.#end(this.#onAcceptResult(plan, result)));
+    this.#sendAccepts(plan, (result) => this.#end(this.#onAcceptResult(plan, result)));
     return 'accepting';
   }
 
   #onAcceptResult({ proposal, ballot }: RoundPlan, result: AcceptResult): RoundResult {
     try {
-      if (result === 'chosen') return this.#settle(proposal, ballot);
+      if (result === 'chosen') return this.#settleUpdates(proposal, ballot);
     } catch (error) {
       return this.#fail(error);
     }
@@ -578,15 +580,15 @@ export class Round {
   }
 
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
-  async #runTransaction(plan: RoundPlan, ledger: Uint8Array): Promise<RoundResult> {
-    const { proposal: decided, ballot } = plan;
+  async #runTransaction(plan: RoundPlan, ledgerKey: Uint8Array): Promise<RoundResult> {
+    const { proposal, ballot } = plan;
     const { clock, config, observer } = this.#nodeContext;
     const { ledgers } = this.#options;
-    const { updates, roundRecords } = decided;
+    const { updates, roundRecords } = proposal;
     const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
-    const transaction = { dot: ballot.dot, ledger, keys };
+    const transaction = { dot: ballot.dot, ledger: ledgerKey, keys };
     ledgers.begin(transaction.dot);
-    const result = await new Promise<AcceptResult>((resolve) => this.#accept(plan, resolve));
+    const result = await new Promise<AcceptResult>((resolve) => this.#sendAccepts(plan, resolve));
     if (result !== 'chosen' || updates.some(isSettled)) {
       void ledgers.abort(transaction);
       return 'failed';
@@ -597,12 +599,15 @@ export class Round {
     for (const { update, writtenKeys } of updates)
       update.uncommittedDots = [...new Set(writtenKeys.flatMap(({ name }) => dots.get(name) ?? []))];
     // The client's request may have a longer timeout than the ledger update, so give the commit the extra time.
-    const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
+    const commitDeadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
     const isCommitted = await ledgers.commit({
       ...transaction,
       isValid: () => this.#isBallotValid(ballot),
       graceMs: Math.max(
-        ...updates.flatMap(({ update }) => [update.request.graceMs ?? 0, update.remainingMs(endMs)]),
+        ...updates.flatMap(({ update }) => [
+          update.request.graceMs ?? 0,
+          update.remainingMs(commitDeadlineMs),
+        ]),
       ),
     });
     if (isCommitted === true) {
@@ -610,7 +615,7 @@ export class Round {
       observer.count('steps.done', transactionCount);
       if (transactionCount > 1) observer.count('steps.shared', transactionCount);
       void ledgers.rollForward(transaction);
-      return this.#settle(decided, ballot);
+      return this.#settleUpdates(proposal, ballot);
     }
     for (const { update } of updates) {
       // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
@@ -622,9 +627,9 @@ export class Round {
     return 'failed';
   }
 
-  /** Sends the accepts, and calls `onAllSettled` once each has a result. With a `ledger`, the records are sent as intents. */
-  #accept(
-    { proposal, ballot, ledger, pages }: RoundPlan,
+  /** Sends the accepts, and calls `onAllSettled` once each has a result. With a `ledgerKey`, the records are sent as intents. */
+  #sendAccepts(
+    { proposal, ballot, ledgerKey, pages }: RoundPlan,
     onAllSettled: (result: AcceptResult) => void,
   ): void {
     const { checksum } = this.#nodeContext;
@@ -637,11 +642,15 @@ export class Round {
     for (const { roundRecord, record, isChanged, newPages } of proposal.roundRecords) {
       const { key, prepareResult } = roundRecord;
       const before =
-        ledger && (prepareResult.newest ?? createCutoffTombstone(key, prepareResult, dot, checksum));
+        ledgerKey && (prepareResult.newest ?? createCutoffTombstone(key, prepareResult, dot, checksum));
       const after = isChanged ? record : before;
       const intent =
-        ledger &&
-        encodeIntent({ key: key.source, token: key.token, dot }, { ledger, before, after }, checksum);
+        ledgerKey &&
+        encodeIntent(
+          { key: key.source, token: key.token, dot },
+          { ledger: ledgerKey, before, after },
+          checksum,
+        );
       const onResult = (result: AcceptResult): void => {
         if (result !== 'chosen') {
           overallResult = result;
@@ -651,18 +660,18 @@ export class Round {
         if (--pendingCount === 0) onAllSettled(overallResult);
       };
       const replicaSet = this.#options.replicaSetOf(key.token);
-      const accept = {
+      const request = {
         record: intent ?? record,
         pages: pages?.[index++] ?? newPages,
         replicaSet,
         span,
         onResult,
       };
-      this.#phases.accept(accept, mode === 'prepared' ? 'write' : 'change');
+      this.#phases.accept(request, mode === 'prepared' ? 'write' : 'change');
     }
   }
 
-  #settle({ updates, roundRecords }: RoundProposal, { mode }: Ballot): RoundResult {
+  #settleUpdates({ updates, roundRecords }: RoundProposal, { mode }: Ballot): RoundResult {
     if (mode !== 'prepared') this.#nodeContext.observer.count('agreement.quick', updates.length);
     for (const { roundRecord, newPages } of roundRecords) roundRecord.pages?.cacheWritten(newPages);
     const chosenRecord: StoredRecord | undefined =
@@ -680,7 +689,7 @@ const commitUnconfirmedRefusal = {
 } as const;
 
 /** How a round ends if it cannot propose. Without a prepare phase nothing was sent, so the next round can follow at once. */
-function failureOf({ mode }: Ballot): RoundResult {
+function failureResultOf({ mode }: Ballot): RoundResult {
   return mode === 'prepared' ? 'failed' : 'needs prepare';
 }
 

@@ -33,7 +33,7 @@ export interface AcceptorRulesOptions {
   /** Returns the newest version of a key, whether durable or staged. */
   readonly newestVersion: (space: KeySpace, key: TokenKey) => StoredVersion | undefined;
   /** Stores a promise for the ballot `dot`. Called when this acceptor rejects a request and the key needs another consensus round. */
-  readonly deferPromise: (key: TokenKey, dot: Dot) => void;
+  readonly storePromiseLater: (key: TokenKey, dot: Dot) => void;
 }
 
 export class AcceptorRules {
@@ -52,7 +52,7 @@ export class AcceptorRules {
 
   /** Throws `NackError` if the acceptor rules forbid storing this version. */
   checkMerge(record: StoredRecord, path: MergePath): void {
-    this.#throwIfNack(record, checkByPath(this.#acceptorState(record), record, path));
+    this.#throwIfNack(record, checkMergeRule(this.#acceptorState(record), record, path));
   }
 
   /** See `Store.isNewest`. */
@@ -69,7 +69,7 @@ export class AcceptorRules {
 
   #throwIfNack(key: TokenKey, nack: Nack | undefined): void {
     if (nack === undefined) return;
-    if (nack.needsRound === true) this.#options.deferPromise(key, nack.dot);
+    if (nack.needsRound === true) this.#options.storePromiseLater(key, nack.dot);
     throw new NackError(nack.code, nack.dot);
   }
 
@@ -111,7 +111,7 @@ export class AcceptorRules {
   }
 }
 
-function checkByPath(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
+function checkMergeRule(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
   const { isConsensus } = record;
   const { dot } = record.version;
   switch (path) {
