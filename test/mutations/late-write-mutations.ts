@@ -329,9 +329,9 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-abort-proves-nothing',
     guarantee: 'a read does not return a before image merely because the record says aborted',
     file: 'src/replica/transactions/ledger-reads.ts',
-    find: 'if (read.entry?.isCommitted === true) return toOutcome(after);',
+    find: 'if (ledgerRead.entry?.isCommitted === true) return toOutcome(after);',
     replace:
-      'if (read.entry !== undefined) return toOutcome(read.entry.isCommitted ? after : decodeIntent(intent).before);',
+      'if (ledgerRead.entry !== undefined) return toOutcome(ledgerRead.entry.isCommitted ? after : decodeIntent(intent).before);',
     tests: ['src/replica/transactions/write-intents.test.ts'],
   },
   {

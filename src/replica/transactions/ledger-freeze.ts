@@ -20,18 +20,18 @@ export function supportsCoordinatedBackup(operator: object): operator is Coordin
 
 export class LedgerFreeze {
   /** The number of ledger writes in flight. */
-  #inFlight = 0;
+  #inFlightCount = 0;
   #onIdle: () => void = () => undefined;
   #activeFreeze: Promise<void> | undefined;
 
   /** Runs a ledger write. During a freeze it waits until the freeze is lifted. */
   async runWrite<Result>(work: () => Promise<Result>): Promise<Result> {
     while (this.#activeFreeze !== undefined) await this.#activeFreeze;
-    this.#inFlight++;
+    this.#inFlightCount++;
     try {
       return await work();
     } finally {
-      if (--this.#inFlight === 0) this.#onIdle();
+      if (--this.#inFlightCount === 0) this.#onIdle();
     }
   }
 
@@ -53,7 +53,7 @@ export class LedgerFreeze {
       return wasFrozen;
     };
     const cancelTimer = clock.startTimer(durationMsMax, unfreeze);
-    if (this.#inFlight > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    if (this.#inFlightCount > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     return unfreeze;
   }
 }

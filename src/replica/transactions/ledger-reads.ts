@@ -49,13 +49,13 @@ export async function readLedger(
   { ledger, dot }: { readonly ledger: Uint8Array; readonly dot: Dot },
   deadlineMs: number,
 ): Promise<{ readonly entry: LedgerEntry | undefined } | undefined> {
-  const read = await readMajority(
+  const outcome = await readMajority(
     nodeContext,
     { ...keyBytes(ledger), token: nodeContext.partitioner.tokenOf(ledger) },
     deadlineMs,
   );
-  if (read.kind === 'unavailable') return undefined;
-  const entries = decodeLedger(read.kind === 'found' ? read.version.value : undefined);
+  if (outcome.kind === 'unavailable') return undefined;
+  const entries = decodeLedger(outcome.kind === 'found' ? outcome.version.value : undefined);
   return { entry: entries.find((entry) => compareDots(entry.dot, dot) === 0) };
 }
 
@@ -74,13 +74,13 @@ export async function readIntent(
     return { kind: 'found', version: record.version, record, answered, required };
   };
   const { ledger, after } = decodeIntent(intent);
-  const read = await readLedger(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
-  if (read === undefined) {
+  const ledgerRead = await readLedger(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
+  if (ledgerRead === undefined) {
     const message =
       'could not reach a quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
-  if (read.entry?.isCommitted === true) return toOutcome(after);
+  if (ledgerRead.entry?.isCommitted === true) return toOutcome(after);
   const secondRead = await readMajority(nodeContext, intent, deadlineMs);
   if (secondRead.kind === 'unavailable' || secondRead.record?.isIntent !== true) return secondRead;
   return toOutcome(decodeIntent(secondRead.record).before);

@@ -85,7 +85,7 @@ interface LedgerPlacement {
   readonly replicaSet: ReplicaSet;
 }
 
-interface BatchedUpdate {
+interface EditBatch {
   readonly edits: LedgerEdit[];
   readonly graceMs: number;
   /** Resolves to the result of each edit, in order. */
@@ -102,7 +102,7 @@ export class TransactionLedgers {
   /** Ledgers for which a cleanup is scheduled. */
   readonly #scheduledCleanups = new Set<string>();
   /** Pending ledger updates that still accept more edits, by ledger name. */
-  readonly #batches = new Map<string, BatchedUpdate>();
+  readonly #batches = new Map<string, EditBatch>();
   #ledgerKeys: readonly Uint8Array[] | undefined;
   readonly #ledgersByReplicaSet = new WeakMap<ReplicaSet, readonly LedgerPlacement[]>();
 
@@ -171,7 +171,7 @@ export class TransactionLedgers {
   async abort({ dot, ledger, keys }: Transaction): Promise<void> {
     const id = formatDot(dot);
     this.#states.set(id, 'aborting');
-    const abortWrite = this.#update(ledger, (entries) => {
+    const abortWrite = this.#updateLedger(ledger, (entries) => {
       const hasEntry = entries.some((entry) => compareDots(entry.dot, dot) === 0);
       if (hasEntry || this.#states.get(id) !== 'aborting') return { result: undefined };
       return { newEntry: { dot, isCommitted: false, keys: [] }, result: undefined };
@@ -184,7 +184,7 @@ export class TransactionLedgers {
 
   /** Commits a transaction (T2). Resolves to whether it committed, or to undefined if the outcome is unknown. */
   async commit({ dot, ledger, keys, isValid, graceMs }: CommittingTransaction): Promise<boolean | undefined> {
-    const outcome = await this.#update(
+    const outcome = await this.#updateLedger(
       ledger,
       (entries) => {
         const existing = entries.find((entry) => compareDots(entry.dot, dot) === 0);
@@ -261,19 +261,19 @@ export class TransactionLedgers {
     const deadlineMs = startedAtMs + config.timing.requestTimeoutMs;
     const graceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
     const nodeName = parseLedgerNode(keyBytes(ledger));
-    const coordinator = config.members.find(({ id }) => id === nodeName)?.id;
+    const coordinatorId = config.members.find(({ id }) => id === nodeName)?.id;
     for (;;) {
-      const read = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
-      if (read === undefined) return undefined;
-      if (read.entry !== undefined) return read.entry.isCommitted ? 'after' : 'before';
+      const ledgerRead = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
+      if (ledgerRead === undefined) return undefined;
+      if (ledgerRead.entry !== undefined) return ledgerRead.entry.isCommitted ? 'after' : 'before';
       const waitedMs = clock.monotonicNow() - startedAtMs;
       // An unresponsive coordinator gets a shorter grace period, because it may have left many intents and each would cause this wait.
-      const isSilent = coordinator !== undefined && silentMs(coordinator) >= graceMs;
+      const isSilent = coordinatorId !== undefined && silentMs(coordinatorId) >= graceMs;
       if (waitedMs >= (isSilent ? replicaLimits.silentPeerTimeoutMs : graceMs)) break;
       await sleep(clock, replicaLimits.transactionPollMs);
     }
     observer.count('steps.ended');
-    const outcome = await this.#update<Resolution>(ledger, (entries) => {
+    const outcome = await this.#updateLedger<Resolution>(ledger, (entries) => {
       const existing = entries.find((entry) => compareDots(entry.dot, dot) === 0);
       if (existing !== undefined) return { result: existing.isCommitted ? 'after' : 'before' };
       return { newEntry: { dot, isCommitted: false, keys: [] }, result: 'before' };
@@ -282,23 +282,26 @@ export class TransactionLedgers {
   }
 
   /**
-   * Updates a ledger, and resolves to the result of `decide` or to the kind of failure. Edits that arrive before the ledger is read are
+   * Updates a ledger, and resolves to the result of `editLedger` or to the kind of failure. Edits that arrive before the ledger is read are
    * batched into one update, since each update reads and writes all transaction records.
    */
-  async #update<Result>(
+  async #updateLedger<Result>(
     ledger: Uint8Array,
-    decide: (entries: readonly LedgerEntry[]) => { readonly newEntry?: LedgerEntry; readonly result: Result },
+    editLedger: (entries: readonly LedgerEntry[]) => {
+      readonly newEntry?: LedgerEntry;
+      readonly result: Result;
+    },
     graceMs = 0,
   ): Promise<{ readonly kind: 'done'; readonly result: Result } | { readonly kind: 'unknown' | 'refused' }> {
     const ledgerId = keyToString(keyBytes(ledger));
     let batch = this.#batches.get(ledgerId);
-    const edit: LedgerEdit = decide;
+    const edit: LedgerEdit = editLedger;
     if (batch === undefined || batch.graceMs < graceMs) {
       const edits = [edit];
-      const onRead = (): void => {
+      const closeBatch = (): void => {
         if (this.#batches.get(ledgerId)?.edits === edits) this.#batches.delete(ledgerId);
       };
-      const outcome = Promise.resolve().then(() => this.#applyEdits(ledger, { edits, graceMs, onRead }));
+      const outcome = Promise.resolve().then(() => this.#applyEdits(ledger, { edits, graceMs, closeBatch }));
       this.#batches.set(ledgerId, (batch = { edits, graceMs, outcome }));
     } else batch.edits.push(edit);
     const index = batch.edits.length - 1;
@@ -310,13 +313,13 @@ export class TransactionLedgers {
   /** Applies the edits. If this node owns the ledger, also removes the transaction records that are no longer needed. */
   async #applyEdits(
     ledger: Uint8Array,
-    { edits, graceMs, onRead }: Omit<BatchedUpdate, 'outcome'> & { readonly onRead: () => void },
-  ): BatchedUpdate['outcome'] {
+    { edits, graceMs, closeBatch }: Omit<EditBatch, 'outcome'> & { readonly closeBatch: () => void },
+  ): EditBatch['outcome'] {
     const isLocal = this.#isLocalLedger(ledger);
     let retainedEntries: LedgerEntry[] = [];
     let obsoleteEntries: LedgerEntry[] = [];
     const decide = (current: CurrentValue | undefined): Decision<readonly unknown[]> => {
-      onRead();
+      closeBatch();
       const entries = [...decodeLedger(current?.value)];
       const countBefore = entries.length;
       [retainedEntries, obsoleteEntries] = [[], []];
@@ -335,7 +338,7 @@ export class TransactionLedgers {
       };
     };
     const outcome = await this.#options.update(ledger, decide, graceMs);
-    onRead();
+    closeBatch();
     if (!isLocal || outcome.kind !== 'done') return outcome;
     for (const { dot, isCommitted } of obsoleteEntries) if (isCommitted) this.#states.delete(formatDot(dot));
     this.#recoverCommitted(ledger, retainedEntries);
@@ -374,6 +377,6 @@ export class TransactionLedgers {
     const { clock } = this.#options.nodeContext();
     await sleep(clock, replicaLimits.ledgerIdleMs);
     this.#scheduledCleanups.delete(ledgerId);
-    await this.#update(ledger, () => ({ result: undefined }));
+    await this.#updateLedger(ledger, () => ({ result: undefined }));
   }
 }
