@@ -46,7 +46,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-later-versions',
     guarantee: 'a key that is taken into its group never seems older than before',
     file: 'src/replica/groups/key-migration.ts',
-    find: 'isLatest: true,',
+    find: 'needsLatestTimestamp: true,',
     replace: '',
     tests: [outside],
   },

@@ -107,7 +107,7 @@ test('a hinted value does not return after the delete that followed it was evict
     assert.equal(await key.healAndRead(), 'missing');
   }));
 
-for (const [path, isLatest] of [
+for (const [path, needsLatestTimestamp] of [
   ['the fast path', false],
   ['a prepare', true],
 ] as const) {
@@ -125,7 +125,7 @@ for (const [path, isLatest] of [
       await key.split([b]);
       const outcome = await apiOf(c).update({
         key: key.key,
-        isLatest,
+        needsLatestTimestamp,
         decide: (held) => ({ mutation: set('new')(), result: held !== undefined }),
       });
       assert.deepEqual(outcome.kind === 'done' && outcome.result, false);

@@ -38,7 +38,7 @@ import type { Coordinator } from '../requests/coordinator/coordinator.ts';
 import {
   siblingsRefusal,
   validateUpdateHome,
-  validateKey,
+  validateNotReserved,
   type Refusal,
 } from '../requests/api/write-validation.ts';
 import type { ReplicaSet } from '../../core/ring/quorum.ts';
@@ -186,7 +186,7 @@ export class AtomicUpdates implements Consensus {
     if (siblingKeys.has(bytes)) return siblingsRefusal;
     const quorum = Math.min(config.quorum.n, this.#phases.quorums.prepare);
     const problem = validateUpdateHome(this.#homes.getHome(bytes));
-    return problem ?? this.#coordinator.validate(bytes, quorum) ?? validateKey(bytes);
+    return problem ?? this.#coordinator.validate(bytes, quorum) ?? validateNotReserved(bytes);
   }
 
   async completePlainWrite(

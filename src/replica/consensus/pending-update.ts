@@ -131,7 +131,7 @@ export class PendingUpdate {
     this.#context = context;
     this.records = [toNamedKey(request.key, context.partitioner)];
     if (request.keys !== undefined && request.keys.length > 0) this.addRecords(request.keys);
-    this.runsAlone = purpose === 'settle' || request.isLatest === true;
+    this.runsAlone = purpose === 'settle' || request.needsLatestTimestamp === true;
     this.needsPrepare = this.runsAlone || this.retryOf.length > 0;
     this.#startedAtMs = context.clock.monotonicNow();
     this.#deadlineMs = this.#startedAtMs + timeoutMs;

@@ -31,7 +31,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
   const change = <Answer>(request: UpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> => {
     const isGroup = group.equals(request.key);
     // The group's last update is older than the key's.
-    const wallMs = isGroup && request.isLatest !== true && !isTakenIn ? 500 : 2_000;
+    const wallMs = isGroup && request.needsLatestTimestamp !== true && !isTakenIn ? 500 : 2_000;
     const dot = { wallMs, counter: ++counter, actor: 'n1.a' };
     const lying = outside.kind === 'found' ? toCurrentValue(outside.record, 5) : undefined;
     const run = request.decide(isGroup ? held : lying, exactTime(5), dot);

@@ -239,10 +239,10 @@ export class KeyMigration {
     decide: (tree: GroupTree, dot: Dot) => { readonly mutation: Mutation; readonly result: Result },
   ): Promise<UpdateOutcome<Result>> {
     const { openTree, records } = this.#options;
-    // `isLatest` ensures that later updates of the group get higher version ids than the migrated key's version id.
+    // `needsLatestTimestamp` ensures that later updates of the group get higher version ids than the migrated key's version id.
     return records.updateRecords({
       key: group,
-      isLatest: true,
+      needsLatestTimestamp: true,
       decide: (current, _, dot) => {
         const { mutation, result } = decide(openTree(current, group), dot);
         return { mutations: [{ key: group, mutation }], result };

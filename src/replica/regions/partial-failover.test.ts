@@ -151,7 +151,10 @@ test('a write of the former home is applied although the new home has rewritten 
     await world.sleep(second);
     for (const key of keys) {
       const decide = () => ({ mutations: [], result: undefined });
-      assert.equal((await first(us).updateKeys({ key: bytes(key), decide, isLatest: true })).kind, 'done');
+      assert.equal(
+        (await first(us).updateKeys({ key: bytes(key), decide, needsLatestTimestamp: true })).kind,
+        'done',
+      );
     }
     await reconcile(regions);
     for (const { nodes } of [us, eu])

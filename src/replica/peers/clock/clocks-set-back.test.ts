@@ -106,7 +106,11 @@ test('a node that restarts with a wrong clock and hears no peer takes writes onc
     stage.slowDown(2, 400);
     void stage
       .node(2)
-      .update({ key, isLatest: true, decide: () => ({ mutation: { kind: 'delete' }, result: 0 }) });
+      .update({
+        key,
+        needsLatestTimestamp: true,
+        decide: () => ({ mutation: { kind: 'delete' }, result: 0 }),
+      });
     await stage.world.sleep(300_000);
     network.partition([id(1)], [id(2), id(3)]);
     stage.machine(1).hardware.setOffset(aheadMs);

@@ -148,7 +148,7 @@ export interface UpdateRequest<Result> extends Pick<RequestOptions, 'timeoutMs' 
    * True if the new version's timestamp must exceed every timestamp that this node has seen, on any key. By default it only has to exceed
    * the timestamp of this key's current version.
    */
-  readonly isLatest?: boolean | undefined;
+  readonly needsLatestTimestamp?: boolean | undefined;
   /** True if the record is written under a new ballot even if nothing changes. The value keeps its original write time. */
   readonly isRewrite?: boolean | undefined;
   /**
@@ -199,7 +199,7 @@ export interface MultiKeyDecision<Result> {
 export interface MultiKeyUpdateRequest<Result>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
-    Pick<UpdateRequest<Result>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
+    Pick<UpdateRequest<Result>, 'retryOf' | 'graceMs' | 'needsLatestTimestamp' | 'isRewrite'> {
   /** The first key. Per-key fields of the outcome refer to this key. */
   readonly key: Uint8Array;
   /** The other keys, if they are known in advance. The list may be incomplete. The update is fastest if all keys are in one key group. */

@@ -16,7 +16,7 @@ export interface Refusal {
 }
 
 /** Returns a refusal if the key is reserved for internal use, and undefined otherwise. */
-export function validateKey(key: KeyBytes): Refusal | undefined {
+export function validateNotReserved(key: KeyBytes): Refusal | undefined {
   if (!isLedgerKey(key)) return undefined;
   return { code: 'BAD_REQUEST', message: 'keys with the prefix @db0/steps/ are reserved for internal use' };
 }
@@ -89,9 +89,9 @@ export function validateUpdateHome(home: Home | undefined): Refusal | undefined 
 }
 
 /** The refusal from a node that can't issue a timestamp, because it issued earlier timestamps while its clock was far ahead. */
-export function createClockAheadRefusal(node: NodeId): Refusal {
+export function createClockAheadRefusal(nodeId: NodeId): Refusal {
   const message =
-    `${node} has issued timestamps far ahead of the clocks of the other members, and cannot issue a timestamp ` +
+    `${nodeId} has issued timestamps far ahead of the clocks of the other members, and cannot issue a timestamp ` +
     'that they would accept. Write through another node, and check the clocks (NTP).';
   return { code: 'CLOCK_AHEAD', message };
 }

@@ -30,7 +30,7 @@ import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
-import { validateKey, validateValue, toRefusal, type Refusal } from '../api/write-validation.ts';
+import { validateNotReserved, validateValue, toRefusal, type Refusal } from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const sampledValueBytesMax = limits.sampledReplyBytesMax;
@@ -246,7 +246,8 @@ export class Coordinator implements ClientRequests {
   #admitWrite(write: WriteRequest): boolean {
     const { config } = this.#nodeContext;
     const w = write.options?.w ?? config.quorum.w;
-    const problem = this.validate(write, w, 'w') ?? validateKey(write) ?? validateValue(config, write);
+    const problem =
+      this.validate(write, w, 'w') ?? validateNotReserved(write) ?? validateValue(config, write);
     const isLarge = LargeWriteLimiter.isLarge(write);
     if (problem === undefined && !isLarge && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void => write.onOutcome({ kind: 'refused', ...reason });
