@@ -46,7 +46,7 @@ function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequ
 }
 
 function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
-  const { records, nonAuthoritativeIndexes, refusals, floorsMs, cutoffsMs } = reply;
+  const { records, nonAuthoritativeIndexes, refusals, tombstoneFloorsMs, cutoffsMs } = reply;
   const encodedRefusals = new Map(
     refusals.map(({ index, code, message }) => [index, encodeRefusal(code, message)]),
   );
@@ -56,7 +56,7 @@ function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
   if (!hasLargeTail) for (const record of records) length += record?.length ?? 0;
   const writer = beginFrame(header, kinds.promise, length);
   for (const [index, record] of records.entries()) {
-    writer.uint48(floorsMs[index] ?? 0);
+    writer.uint48(tombstoneFloorsMs[index] ?? 0);
     const refusal = encodedRefusals.get(index);
     const recordFlag =
       record === undefined ? (nonAuthoritativeIndexes.has(index) ? fetchSeparately : 0) : recordFollows;
@@ -90,7 +90,13 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
     if (entryKind === fetchSeparately) nonAuthoritativeIndexes.add(index);
     records.push(entryKind === recordFollows ? readRecord(bytes, reader, partitioner) : undefined);
   }
-  const reply = { kind: 'claimed', records, nonAuthoritativeIndexes, refusals, floorsMs } as const;
+  const reply = {
+    kind: 'claimed',
+    records,
+    nonAuthoritativeIndexes,
+    refusals,
+    tombstoneFloorsMs: floorsMs,
+  } as const;
   return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
 }
 

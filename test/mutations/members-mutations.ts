@@ -218,8 +218,8 @@ export const membersMutations: readonly Mutation[] = [
     guarantee:
       'a removed member that comes back brings nothing that was deleted meanwhile, and loses nothing',
     file: 'src/replica/floor/floor-advancer.ts',
-    find: 'this.#members = [...config.members.map(({ id }) => id), ...options.removed];',
-    replace: 'this.#members = config.members.map(({ id }) => id);',
+    find: 'this.#memberIds = [...config.members.map(({ id }) => id), ...options.removed];',
+    replace: 'this.#memberIds = config.members.map(({ id }) => id);',
     tests: ['src/replica/members/members.test.ts'],
   },
   {

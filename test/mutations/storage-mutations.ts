@@ -392,7 +392,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'replay-forgets-again',
     guarantee: 'a tombstone that a replay brings back is forgotten before anybody asks',
     file: 'src/storage/floor/tombstone-collector.ts',
-    find: 'await this.#sweep.sweepFromIndex();',
+    find: 'await this.#sweeper.sweepFromIndex();',
     replace: '',
     tests: ['src/storage/log-store-contract.test.ts'],
   },

@@ -76,13 +76,13 @@ export interface ReplicaReply {
 
 /** Explains why the replicas of a partition are not in sync; empty if they are. */
 export function describeDivergence(replies: readonly ReplicaReply[]): string {
-  const first = replies[0]?.state;
+  const firstState = replies[0]?.state;
   for (const { node, state } of replies) {
-    if (state === undefined || first === undefined) return `blocked by ${node}: no answer`;
+    if (state === undefined || firstState === undefined) return `blocked by ${node}: no answer`;
     if (!state.isAuthoritative) return `blocked by ${node}: its replica may be incomplete`;
   }
   for (const { node, state } of replies) {
-    if (state === undefined || first === undefined || !equalHashes(state.hash, first.hash)) {
+    if (state === undefined || firstState === undefined || !equalHashes(state.hash, firstState.hash)) {
       return `blocked by ${node}: its replica differs from that of ${replies[0]?.node ?? 'the other nodes'}`;
     }
   }

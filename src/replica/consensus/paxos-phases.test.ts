@@ -123,7 +123,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
           kind: 'claimed',
           records,
           refusals: [],
-          floorsMs: [0],
+          tombstoneFloorsMs: [0],
           nonAuthoritativeIndexes: new Set(),
         });
       }

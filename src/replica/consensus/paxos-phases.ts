@@ -273,7 +273,7 @@ export class PaxosPhases {
   }
 
   #onPromise(replicaId: NodeId, prepare: PendingPrepare, reply: PromiseReply, index: number): void {
-    const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
+    const bounds = { floorMs: reply.tombstoneFloorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
     if (newest !== undefined || !reply.nonAuthoritativeIndexes.has(index)) {
       this.#reportPromise(replicaId, prepare, { newest, ...bounds });

@@ -23,25 +23,25 @@ import type { NodeIdentity } from '../peers/identity/node-identity.ts';
  */
 export class InFlightWrites {
   /** The number of writes with each timestamp. */
-  readonly #counts = new Map<number, number>();
+  readonly #countsByTimestamp = new Map<number, number>();
 
   /** The earliest timestamp; undefined when no write is in flight. */
   get oldestMs(): number | undefined {
     let oldest: number | undefined;
-    for (const wallMs of this.#counts.keys()) {
+    for (const wallMs of this.#countsByTimestamp.keys()) {
       if (oldest === undefined || wallMs < oldest) oldest = wallMs;
     }
     return oldest;
   }
 
   begin(wallMs: number): void {
-    this.#counts.set(wallMs, (this.#counts.get(wallMs) ?? 0) + 1);
+    this.#countsByTimestamp.set(wallMs, (this.#countsByTimestamp.get(wallMs) ?? 0) + 1);
   }
 
   end(wallMs: number): void {
-    const count = this.#counts.get(wallMs) ?? 0;
-    if (count <= 1) this.#counts.delete(wallMs);
-    else this.#counts.set(wallMs, count - 1);
+    const count = this.#countsByTimestamp.get(wallMs) ?? 0;
+    if (count <= 1) this.#countsByTimestamp.delete(wallMs);
+    else this.#countsByTimestamp.set(wallMs, count - 1);
   }
 }
 

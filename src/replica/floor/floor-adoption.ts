@@ -50,12 +50,12 @@ export async function dropStrays(options: {
   readonly store: Store;
   readonly client: AntiEntropyClient;
   readonly partition: number;
-  readonly partitions: number;
+  readonly partitionCount: number;
 }): Promise<number> {
-  const { store, client, partition, partitions } = options;
+  const { store, client, partition, partitionCount } = options;
   const floorMs = store.partitionFloor(partition);
   if (floorMs === 0) return 0;
-  const partitionRange = merkleRange(merkleRoot(partition), partitions);
+  const partitionRange = merkleRange(merkleRoot(partition), partitionCount);
   const [remoteHash] = await client.fetchRangeHashes([partitionRange], floorMs);
   const [localHash] = await store.hashRanges([partitionRange], floorMs);
   if (remoteHash !== undefined && localHash !== undefined && equalHashes(localHash, remoteHash)) return 0;
@@ -63,10 +63,10 @@ export async function dropStrays(options: {
   let range: TokenRange | undefined = partitionRange;
   while (range !== undefined) {
     const listing = await store.listVersions(range, limits.merkleVersionsPerReply / 2);
-    const end: Token = listing.versions.at(-1)?.token ?? partitionRange.last;
+    const lastToken: Token = listing.versions.at(-1)?.token ?? partitionRange.last;
     const belowFloor = listing.versions.filter(({ wallMs }) => wallMs <= floorMs);
     if (belowFloor.length > 0) {
-      const remoteIds = await fetchVersionIds(client, { first: range.first, last: end });
+      const remoteIds = await fetchVersionIds(client, { first: range.first, last: lastToken });
       droppedCount += await store.dropStrays(
         partition,
         belowFloor.filter((version) => !remoteIds.has(versionId(version))),

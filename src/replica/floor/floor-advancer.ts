@@ -66,7 +66,7 @@ export class FloorAdvancer {
   readonly task: BackgroundTask;
   readonly #options: FloorAdvancerOptions;
   /** All nodes in this region that could deliver older versions: the current and the removed members. */
-  readonly #members: readonly NodeId[];
+  readonly #memberIds: readonly NodeId[];
   readonly #ownedPartitions: readonly number[];
   readonly #leaderPartitions: readonly number[];
   /** The partitions for which this node is not a replica. */
@@ -82,7 +82,7 @@ export class FloorAdvancer {
   constructor(options: FloorAdvancerOptions) {
     this.#options = options;
     const { config, placement, clock, observer } = options.nodeContext;
-    this.#members = [...config.members.map(({ id }) => id), ...options.removed];
+    this.#memberIds = [...config.members.map(({ id }) => id), ...options.removed];
     this.#ownedPartitions = ownedPartitions(placement, config.id).map(({ partition }) => partition);
     this.#leaderPartitions = this.#ownedPartitions.filter(
       (partition) => placement.replicaIds(partition)[0] === config.id,
@@ -109,7 +109,7 @@ export class FloorAdvancer {
   async handle(request: FloorRequest): Promise<Reply> {
     try {
       if (request.kind === 'floor-report') return await this.#buildReport();
-      const { dropped } = await this.#adopt(request.floors);
+      const { dropped } = await this.#adoptFloors(request.floors);
       return { kind: 'floors-raised', dropped };
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
@@ -158,7 +158,7 @@ export class FloorAdvancer {
     if (this.#leaderPartitions.length === 0) return intervalMs;
     const reason = this.#describeUnreachable();
     if (reason === undefined) {
-      await this.#raiseLeaderFloors(signal);
+      await this.#raiseFloors(signal);
       return intervalMs;
     }
     // One unreachable node blocks all floors, so there is no point in querying the other nodes. Retry after a short delay, so that the
@@ -178,8 +178,8 @@ export class FloorAdvancer {
     }
     this.#regions = regions;
     const unreachableNode =
-      this.#members.find((id) => id !== config.id && !isUp(id)) ??
-      this.#remoteNodes.find((id) => remoteRegions?.isUp(id) !== true);
+      this.#memberIds.find((id) => id !== config.id && !isUp(id)) ??
+      this.#remoteNodeIds.find((id) => remoteRegions?.isUp(id) !== true);
     if (unreachableNode === undefined) return undefined;
     const target = computeFloorTarget([
       { node: unreachableNode, closedTimestampMs: undefined, silentMs: this.#silentMs(unreachableNode) },
@@ -187,7 +187,7 @@ export class FloorAdvancer {
     return target.kind === 'blocked' ? target.reason : undefined;
   }
 
-  get #remoteNodes(): readonly NodeId[] {
+  get #remoteNodeIds(): readonly NodeId[] {
     return this.#regions.flatMap(({ nodes }) => nodes);
   }
 
@@ -214,7 +214,7 @@ export class FloorAdvancer {
     return callUntilAborted(region?.calls ?? this.#options.nodeContext.calls, id, request, signal);
   }
 
-  async #raiseLeaderFloors(signal: AbortSignal): Promise<void> {
+  async #raiseFloors(signal: AbortSignal): Promise<void> {
     const { store } = this.#options;
     const reports = await this.#fetchReports(signal);
     const target = computeFloorTarget(reports);
@@ -251,7 +251,7 @@ export class FloorAdvancer {
   async #fetchReports(signal: AbortSignal): Promise<MemberReply[]> {
     const { config } = this.#options.nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const nodes = [...this.#members, ...this.#remoteNodes];
+    const nodes = [...this.#memberIds, ...this.#remoteNodeIds];
     const replies = nodes.map(async (id): Promise<MemberReply> => {
       const noReply = { node: id, closedTimestampMs: undefined, silentMs: this.#silentMs(id) };
       const reply =
@@ -279,7 +279,7 @@ export class FloorAdvancer {
     );
     const replicaIds = new Set([...replicasByPartition.values()].flat());
     const states = new Map<NodeId, PartitionStates>();
-    const calls = [...replicaIds].map(async (replicaId) => {
+    const fetches = [...replicaIds].map(async (replicaId) => {
       const sharedPartitions = partitions.filter((partition) =>
         replicasByPartition.get(partition)?.includes(replicaId),
       );
@@ -296,7 +296,7 @@ export class FloorAdvancer {
         new Map(reply.states.map((state, index) => [sharedPartitions[index] ?? -1, state])),
       );
     });
-    await Promise.all(calls);
+    await Promise.all(fetches);
     return states;
   }
 
@@ -312,13 +312,13 @@ export class FloorAdvancer {
       const batch = floors.slice(start, start + limits.floorsPerMessage);
       const request = { kind: 'raise-floors', timeoutMs, floors: batch } as const;
       await Promise.all([
-        this.#adopt(batch),
+        this.#adoptFloors(batch),
         ...peers.map((peer) => callUntilAborted(calls, peer, request, signal)),
       ]);
     }
   }
 
-  async #adopt(floors: readonly PartitionFloor[]): Promise<{ readonly dropped: number }> {
+  async #adoptFloors(floors: readonly PartitionFloor[]): Promise<{ readonly dropped: number }> {
     const { store, nodeContext } = this.#options;
     return await adoptFloors({ store, observer: nodeContext.observer }, floors);
   }

@@ -173,7 +173,12 @@ export class AntiEntropySession {
     )
       return;
     const { partitions } = nodeContext.placement;
-    const droppedCount = await dropStrays({ store, client: this.#client, partition, partitions });
+    const droppedCount = await dropStrays({
+      store,
+      client: this.#client,
+      partition,
+      partitionCount: partitions,
+    });
     if (droppedCount > 0) nodeContext.observer.count('floor.strays-dropped', droppedCount);
   }
 

@@ -40,24 +40,24 @@ const emptySweepResult: SweepResult = { dropped: 0, droppedBytes: 0 };
 
 export class TombstoneCollector {
   readonly #options: TombstoneCollectorOptions;
-  readonly #sweep: FloorSweep;
-  readonly #stop = new AbortController();
+  readonly #sweeper: FloorSweeper;
+  readonly #abortController = new AbortController();
   /** The most recently queued sweep or raise. This `Promise` never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: TombstoneCollectorOptions) {
     this.#options = options;
-    this.#sweep = new FloorSweep(options);
+    this.#sweeper = new FloorSweeper(options);
   }
 
   /** The number of keys purged since start-up. */
   get collectedKeys(): number {
-    return this.#sweep.collectedKeys;
+    return this.#sweeper.collectedKeys;
   }
 
   /** How many of the purged keys were expired values rather than tombstones. */
   get expiredKeys(): number {
-    return this.#sweep.expiredKeys;
+    return this.#sweeper.expiredKeys;
   }
 
   /**
@@ -66,9 +66,11 @@ export class TombstoneCollector {
    */
   async start(): Promise<void> {
     const { replicaSpace, branches } = this.#options.index;
-    await this.#sweep.sweepFromIndex();
+    await this.#sweeper.sweepFromIndex();
     if (branches.unknownSlots === 0) return;
-    this.#queue = this.#sweep.sweep(replicaSpace.tables.keys(), this.#stop.signal).catch(() => undefined);
+    this.#queue = this.#sweeper
+      .sweep(replicaSpace.tables.keys(), this.#abortController.signal)
+      .catch(() => undefined);
   }
 
   /** See `Store.raiseFloors`. */
@@ -82,8 +84,8 @@ export class TombstoneCollector {
   resetFloors(): Promise<void> {
     const result = this.#queue.then(async () => {
       const { floors } = this.#options;
-      const empty = new TombstoneFloors({ partitions: floors.partitions });
-      await saveFloors({ ...this.#options, floors: empty, raises: [] });
+      const emptyFloors = new TombstoneFloors({ partitions: floors.partitions });
+      await saveFloors({ ...this.#options, floors: emptyFloors, raises: [] });
       floors.reset();
     });
     this.#queue = result.catch(() => undefined);
@@ -91,24 +93,24 @@ export class TombstoneCollector {
   }
 
   /** Resolves once all raises and sweeps have finished. */
-  async idle(): Promise<void> {
+  async waitForIdle(): Promise<void> {
     await this.#queue;
   }
 
   async stop(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     await this.#queue;
   }
 
   async #raise(requestedRaises: readonly FloorRaise[]): Promise<SweepResult> {
     const { floors, flush } = this.#options;
     const raises = floors.filterHigher(requestedRaises);
-    if (raises.length === 0 || this.#stop.signal.aborted) return emptySweepResult;
+    if (raises.length === 0 || this.#abortController.signal.aborted) return emptySweepResult;
     await saveFloors({ ...this.#options, raises });
     floors.raise(raises);
     const partitions = raises.map(({ partition }) => partition);
     await flush();
-    return await this.#sweep.sweep(partitions, this.#stop.signal);
+    return await this.#sweeper.sweep(partitions, this.#abortController.signal);
   }
 }
 
@@ -129,12 +131,12 @@ interface SweepOptions {
  * Purging a version removes its index slot. Its log entry stays until compaction has removed all older versions of the key. A sweep visits
  * only the blocks of the index that may contain collectable versions (index/block-times.ts).
  */
-class FloorSweep {
+class FloorSweeper {
   readonly #index: LogIndex;
   readonly #floors: TombstoneFloors;
   readonly #slotIterator: SlotIterator;
-  #collectedKeys = 0;
-  #expiredKeys = 0;
+  #collectedCount = 0;
+  #expiredCount = 0;
 
   constructor(options: {
     readonly index: LogIndex;
@@ -148,12 +150,12 @@ class FloorSweep {
 
   /** The number of keys purged since start-up. */
   get collectedKeys(): number {
-    return this.#collectedKeys;
+    return this.#collectedCount;
   }
 
   /** How many of the purged keys were expired values rather than tombstones. */
   get expiredKeys(): number {
-    return this.#expiredKeys;
+    return this.#expiredCount;
   }
 
   /**
@@ -161,15 +163,18 @@ class FloorSweep {
    */
   async sweepFromIndex(): Promise<SweepResult> {
     const signal = new AbortController().signal;
-    return await this.#sweep(this.#index.replicaSpace.tables.keys(), { readsExpiries: false, signal });
+    return await this.#sweepPartitions(this.#index.replicaSpace.tables.keys(), {
+      readsExpiries: false,
+      signal,
+    });
   }
 
   /** Purges all collectable versions of these partitions. Stops early if `signal` is aborted. */
   async sweep(partitions: Iterable<number>, signal: AbortSignal): Promise<SweepResult> {
-    return await this.#sweep(partitions, { readsExpiries: true, signal });
+    return await this.#sweepPartitions(partitions, { readsExpiries: true, signal });
   }
 
-  async #sweep(partitions: Iterable<number>, options: SweepOptions): Promise<SweepResult> {
+  async #sweepPartitions(partitions: Iterable<number>, options: SweepOptions): Promise<SweepResult> {
     let dropped = 0;
     let droppedBytes = 0;
     for (const partition of partitions) {
@@ -179,7 +184,7 @@ class FloorSweep {
       dropped += result.dropped;
       droppedBytes += result.droppedBytes;
     }
-    this.#collectedKeys += dropped;
+    this.#collectedCount += dropped;
     this.#sweepPromises();
     return { dropped, droppedBytes };
   }
@@ -227,7 +232,7 @@ class FloorSweep {
       this.#index.segments.at(table.segmentAt(slot)).collectedBytes += length;
       this.#index.removeSlot(this.#index.replicaSpace, table, slot);
       dropped++;
-      if (!version.tombstone) this.#expiredKeys++;
+      if (!version.tombstone) this.#expiredCount++;
       droppedBytes += length;
       return true;
     };

@@ -41,43 +41,43 @@ export const floorsFormat = 1;
 const headerBytes = 12;
 
 export class TombstoneFloors {
-  readonly #floors: Float64Array;
+  readonly #floorsMs: Float64Array;
   /** One flag per partition: 1 if the node is not authoritative for that partition. */
-  readonly #nonAuthoritative: Uint8Array;
+  readonly #nonAuthoritativeFlags: Uint8Array;
   /** The result of `range`, cached because every heartbeat reads it. Undefined after a floor has changed. */
   #range: FloorRange | undefined;
 
   constructor(options: { readonly partitions: number }) {
-    this.#floors = new Float64Array(options.partitions);
-    this.#nonAuthoritative = new Uint8Array(options.partitions);
+    this.#floorsMs = new Float64Array(options.partitions);
+    this.#nonAuthoritativeFlags = new Uint8Array(options.partitions);
   }
 
   get partitions(): number {
-    return this.#floors.length;
+    return this.#floorsMs.length;
   }
 
   /** The lowest and the highest floor. */
   get range(): FloorRange {
     return (this.#range ??= {
-      floorMinMs: this.#floors.reduce(min),
-      floorMaxMs: this.#floors.reduce(max),
+      floorMinMs: this.#floorsMs.reduce(min),
+      floorMaxMs: this.#floorsMs.reduce(max),
     });
   }
 
   partitionFloor(partition: number): number {
-    return this.#floors[partition] ?? noFloorMs;
+    return this.#floorsMs[partition] ?? noFloorMs;
   }
 
   tokenFloor(token: Token): number {
-    return this.partitionFloor(partitionOf(token, this.#floors.length));
+    return this.partitionFloor(partitionOf(token, this.#floorsMs.length));
   }
 
   isAuthoritative(partition: number): boolean {
-    return this.#nonAuthoritative[partition] !== 1;
+    return this.#nonAuthoritativeFlags[partition] !== 1;
   }
 
   setAuthoritative(partition: number, isAuthoritative: boolean): void {
-    this.#nonAuthoritative[partition] = isAuthoritative ? 0 : 1;
+    this.#nonAuthoritativeFlags[partition] = isAuthoritative ? 0 : 1;
   }
 
   /**
@@ -85,7 +85,7 @@ export class TombstoneFloors {
    */
   filterHigher(raises: readonly FloorRaise[]): FloorRaise[] {
     for (const { partition, floorMs } of raises) {
-      if (!(partition in this.#floors) || !Number.isInteger(floorMs) || floorMs < 0 || floorMs >= 2 ** 48) {
+      if (!(partition in this.#floorsMs) || !Number.isInteger(floorMs) || floorMs < 0 || floorMs >= 2 ** 48) {
         throw badRequest(`${floorMs} is not a valid tombstone floor for partition ${partition}`);
       }
     }
@@ -93,12 +93,12 @@ export class TombstoneFloors {
   }
 
   raise(raises: readonly FloorRaise[]): void {
-    applyRaises(this.#floors, this.filterHigher(raises));
+    applyRaises(this.#floorsMs, this.filterHigher(raises));
     this.#range = undefined;
   }
 
   reset(): void {
-    this.#floors.fill(noFloorMs);
+    this.#floorsMs.fill(noFloorMs);
     this.#range = undefined;
   }
 
@@ -116,7 +116,7 @@ export class TombstoneFloors {
    * - For any other record, throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
   admit(record: StoredRecord, hasKey: boolean, path: MergePath): 'stored' | 'purged' {
-    const partition = partitionOf(record.token, this.#floors.length);
+    const partition = partitionOf(record.token, this.#floorsMs.length);
     const floorMs = this.partitionFloor(partition);
     // Nearly all records are above the floor. Check that first, to avoid decoding their versions.
     if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';
@@ -130,7 +130,7 @@ export class TombstoneFloors {
 
   /** Throws `STALE_VERSION` for a hint at or below the floor, since the target node would refuse the write or purge it immediately. */
   checkHint(record: StoredRecord): void {
-    const partition = partitionOf(record.token, this.#floors.length);
+    const partition = partitionOf(record.token, this.#floorsMs.length);
     const floorMs = this.partitionFloor(partition);
     if (floorMs !== noFloorMs && isBelowFloor(record.version, floorMs)) {
       throw staleVersionError(record, partition, floorMs);
@@ -139,7 +139,7 @@ export class TombstoneFloors {
 
   /** Encodes the floors as they will be after `raises`, without modifying this object. */
   encode(raises: readonly FloorRaise[], checksum: Checksum): Uint8Array {
-    const newFloors = this.#floors.slice();
+    const newFloors = this.#floorsMs.slice();
     applyRaises(newFloors, raises);
     const end = headerBytes + newFloors.length * 6;
     const bytes = new Uint8Array(end + 4);
@@ -155,18 +155,18 @@ export class TombstoneFloors {
 
   /** Loads the floors from their encoded form. If the bytes are corrupt, changes nothing and returns the reason. */
   decode(bytes: Uint8Array, checksum: Checksum): string | undefined {
-    const partitions = this.#floors.length;
-    const end = headerBytes + partitions * 6;
+    const partitionCount = this.#floorsMs.length;
+    const end = headerBytes + partitionCount * 6;
     if (bytes.length < headerBytes || readUint32(bytes, 0) !== magic)
       return 'the file has the wrong magic number';
     if (readUint32(bytes, 4) !== floorsFormat * 0x1_0000) return 'the file has an unsupported format version';
-    if (readUint32(bytes, 8) !== partitions || bytes.length !== end + 4) {
-      return `the file does not have the expected ${partitions} partitions`;
+    if (readUint32(bytes, 8) !== partitionCount || bytes.length !== end + 4) {
+      return `the file does not have the expected ${partitionCount} partitions`;
     }
     if (readUint32(bytes, end) !== checksum(bytes, 0, 0, end))
       return 'the checksum of the file does not match';
-    for (let partition = 0; partition < partitions; partition++) {
-      this.#floors[partition] = readUint48(bytes, headerBytes + partition * 6);
+    for (let partition = 0; partition < partitionCount; partition++) {
+      this.#floorsMs[partition] = readUint48(bytes, headerBytes + partition * 6);
     }
     this.#range = undefined;
     return undefined;
@@ -174,16 +174,16 @@ export class TombstoneFloors {
 }
 
 /** Applies raises, none of which may be below its partition's floor. If a partition is listed twice, its higher floor wins. */
-function applyRaises(floors: Float64Array, raises: readonly FloorRaise[]): void {
+function applyRaises(floorsMs: Float64Array, raises: readonly FloorRaise[]): void {
   for (const { partition, floorMs } of raises.toSorted((left, right) => left.floorMs - right.floorMs)) {
-    assert(floorMs >= (floors[partition] ?? outOfRange()), 'a tombstone floor must never fall');
-    floors[partition] = floorMs;
+    assert(floorMs >= (floorsMs[partition] ?? outOfRange()), 'a tombstone floor must never fall');
+    floorsMs[partition] = floorMs;
   }
 }
 
 /** The size of the floors file, in bytes. */
-function floorsFileBytes(partitions: number): number {
-  return headerBytes + partitions * 6 + 4;
+function floorsFileBytes(partitionCount: number): number {
+  return headerBytes + partitionCount * 6 + 4;
 }
 
 function staleVersionError(record: StoredRecord, partition: number, floorMs: number): StoreError {

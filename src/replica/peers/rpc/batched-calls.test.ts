@@ -58,8 +58,8 @@ function answer(request: Request): Reply {
     const fields = `${request.path} ${request.hintFor} ${request.ageMsMax}`;
     return { kind: 'stored', count: keys.length, refusals: refused(keys, fields) };
   }
-  const [floorsMs, cutoffsMs] = [keys.map(numberOf), keys.map((key) => 1 + numberOf(key))];
-  return { kind: 'claimed', ...held(keys), refusals: refused(keys, 'claim'), floorsMs, cutoffsMs };
+  const [tombstoneFloorsMs, cutoffsMs] = [keys.map(numberOf), keys.map((key) => 1 + numberOf(key))];
+  return { kind: 'claimed', ...held(keys), refusals: refused(keys, 'claim'), tombstoneFloorsMs, cutoffsMs };
 }
 
 /** Calls whose peers answer through the codec, or all fail in the same way. */

@@ -176,7 +176,7 @@ function sliceReply(result: CallResult, start: number, end: number): Reply {
     kind: 'claimed',
     ...sliceRecords(result, start, end),
     refusals: sliceRefusals(result.refusals, start, end),
-    floorsMs: result.floorsMs.slice(start, end),
+    tombstoneFloorsMs: result.tombstoneFloorsMs.slice(start, end),
   } as const;
   return result.cutoffsMs === undefined ? reply : { ...reply, cutoffsMs: result.cutoffsMs.slice(start, end) };
 }
