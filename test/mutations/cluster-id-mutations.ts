@@ -34,8 +34,8 @@ export const clusterIdMutations: readonly Mutation[] = [
     name: 'cluster-id-not-for-foreign-data',
     guarantee: 'a data directory of another cluster without an id brings no data in',
     file: 'src/replica/peers/identity/cluster-identity.ts',
-    find: 'if (knownDisk !== undefined) {',
-    replace: 'if (knownDisk === null) {',
+    find: 'if (knownGeneration !== undefined) {',
+    replace: 'if (knownGeneration === null) {',
     tests: stories,
   },
   {

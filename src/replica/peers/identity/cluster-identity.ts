@@ -52,9 +52,9 @@ export class ClusterIdentity implements ClusterAdmission {
   offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
     if (this.#id !== undefined) return false;
     const { clusterId } = offer;
-    const knownDisk = this.#knownPeers.get(peer)?.log.generation;
-    if (!offer.knowsPeer && knownDisk !== offer.disk) {
-      if (knownDisk !== undefined) {
+    const knownGeneration = this.#knownPeers.get(peer)?.log.generation;
+    if (!offer.knowsPeer && knownGeneration !== offer.disk) {
+      if (knownGeneration !== undefined) {
         // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.
         if (direction === 'outbound') this.#logDeclined(peer, clusterId);
         return false;

@@ -35,9 +35,9 @@ import type {
 export interface IncarnationStore {
   get(peer: NodeId): IncarnationWithLog | undefined;
   /** Stores a peer's incarnation, and resolves once it is durable. Returns undefined if no write is needed. Never rejects. */
-  persist(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined;
-  /** Records that a peer's log now has `entries` durable entries. `nowMs` is monotonic time. */
-  recordLogLength(peer: PeerIdentity, entries: number, nowMs: number): void;
+  persist(peer: NodeId, incarnation: IncarnationWithLog): Promise<void> | undefined;
+  /** Records that a peer's log now has `entryCount` durable entries. `nowMs` is monotonic time. */
+  recordLogLength(peer: PeerIdentity, entryCount: number, nowMs: number): void;
 }
 
 /** At most one of these callbacks is called, and only once. */
@@ -46,7 +46,7 @@ interface IncarnationEvents {
    * Called when a peer reveals that this node's disk was rolled back. `knownIncarnation` is the incarnation of this node that the peer remembers. The
    * next incarnation number must be higher.
    */
-  onRolledBack(reporter: NodeId, knownIncarnation: IncarnationId): void;
+  onRolledBack(reporterId: NodeId, knownIncarnation: IncarnationId): void;
   onIdInUse(reason: string): void;
 }
 
@@ -62,7 +62,7 @@ export class IncarnationCheck implements PeerAdmission {
   readonly cluster: ClusterAdmission | undefined;
   readonly #options: IncarnationCheckOptions | undefined;
   readonly #store: IncarnationStore;
-  readonly #acceptedBy = new Set<NodeId>();
+  readonly #acceptingPeers = new Set<NodeId>();
   /** When each peer first reported that this node's id is in use. */
   readonly #inUseSinceMs = new Map<NodeId, number>();
   #hasEmittedEvent = false;
@@ -90,12 +90,12 @@ export class IncarnationCheck implements PeerAdmission {
   }
 
   /** Records the number of durable entries in a peer's log, from a heartbeat. */
-  recordLogLength(peer: PeerIdentity, entries: number): void {
-    this.#store.recordLogLength(peer, entries, this.#options?.monotonicNow() ?? 0);
+  recordLogLength(peer: PeerIdentity, entryCount: number): void {
+    this.#store.recordLogLength(peer, entryCount, this.#options?.monotonicNow() ?? 0);
   }
 
   onAcceptedBy(peer: NodeId): void {
-    this.#acceptedBy.add(peer);
+    this.#acceptingPeers.add(peer);
     this.#inUseSinceMs.delete(peer);
   }
 
@@ -104,7 +104,7 @@ export class IncarnationCheck implements PeerAdmission {
     const { events, self } = this.#options;
     // A peer that still sees this node's previous incarnation as alive may report the id as in use, even after accepting the current one.
     const isPreviousIncarnation = code === 'ID_IN_USE' && knownIncarnation.incarnation < self.incarnation;
-    const hasSeenOtherProcess = this.#acceptedBy.has(peer) && !isPreviousIncarnation;
+    const hasSeenOtherProcess = this.#acceptingPeers.has(peer) && !isPreviousIncarnation;
     const isIdInUse = hasSeenOtherProcess || (code === 'ID_IN_USE' && this.#isInUsePastGrace(peer));
     if (isIdInUse) {
       this.#hasEmittedEvent = true;
@@ -142,8 +142,8 @@ class InMemoryIncarnationStore implements IncarnationStore {
     return this.#incarnations.get(peer);
   }
 
-  persist(peer: NodeId, { incarnation, life: incarnationId, log }: IncarnationWithLog): undefined {
-    this.#incarnations.set(peer, { incarnation, life: incarnationId, log });
+  persist(peer: NodeId, { incarnation, life: nonce, log }: IncarnationWithLog): undefined {
+    this.#incarnations.set(peer, { incarnation, life: nonce, log });
   }
 
   recordLogLength(): void {}
