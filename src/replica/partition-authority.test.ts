@@ -115,7 +115,7 @@ async function isAuthoritativeAfter(
 test('a node whose disk lost nothing vouches for the partitions that it owns', () => {
   const { vouching } = createAuthority({ w: 2 });
   assert.deepEqual([vouching.isAuthoritative(0), vouching.isAuthoritative(1)], [true, false]);
-  assert.equal(vouching.nonAuthoritative, undefined);
+  assert.equal(vouching.authorityGap, undefined);
 });
 
 test('a node that lost its disk vouches once it has compared with enough vouching replicas', async () => {
@@ -146,13 +146,13 @@ test('a node vouches for all its partitions except those just gained, and notes 
     { partition: 0, isVouched: true },
     { partition: 1, isVouched: false },
   ]);
-  assert.deepEqual(vouching.nonAuthoritative, { cause: 'gained', partitions: 1 });
+  assert.deepEqual(vouching.authorityGap, { cause: 'gained', partitions: 1 });
   assert.deepEqual([vouching.stateOf(1), vouching.partitionsToFetch], ['no', 1]);
   for (const peer of [n2, n3])
     vouching.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
   await vouching.promoteSynced(() => true);
   assert.deepEqual(notes, [{ partition: 1, isVouched: true }, { vouched: [0, 1] }]);
-  assert.deepEqual([vouching.nonAuthoritative, vouching.partitionsToFetch], [undefined, 0]);
+  assert.deepEqual([vouching.authorityGap, vouching.partitionsToFetch], [undefined, 0]);
 });
 
 test('a replica that lost data itself counts only when all replicas have been compared', async () => {
@@ -241,13 +241,10 @@ test('an owner that does not vouch is compared again until it does', async () =>
   assert.equal(vouching.needsComparison(0, n2), true);
   vouching.recordComparison(0, { peer: n2, peerAuthority: 'yes', startedAtMs: 2_000 });
   assert.equal(vouching.needsComparison(0, n2), false);
-  assert.deepEqual(
-    [vouching.nonAuthoritative, vouching.stateOf(0)],
-    [{ cause: 'lost', partitions: 1 }, 'no'],
-  );
+  assert.deepEqual([vouching.authorityGap, vouching.stateOf(0)], [{ cause: 'lost', partitions: 1 }, 'no']);
   vouching.recordComparison(0, { peer: n3, peerAuthority: 'yes', startedAtMs: 2_000 });
   await vouching.promoteSynced(() => true);
-  assert.deepEqual([vouching.nonAuthoritative, vouching.stateOf(0)], [undefined, 'yes']);
+  assert.deepEqual([vouching.authorityGap, vouching.stateOf(0)], [undefined, 'yes']);
   assert.deepEqual(notes, [{ partition: 0, isVouched: true }, 'the store vouches again']);
 });
 

@@ -154,7 +154,7 @@ export class PartitionAuthority {
   }
 
   /** The number of partitions in doubt, and the cause; undefined if this node is authoritative for all its partitions. */
-  get nonAuthoritative(): { readonly cause: LossReason | 'gained'; readonly partitions: number } | undefined {
+  get authorityGap(): { readonly cause: LossReason | 'gained'; readonly partitions: number } | undefined {
     if (this.#syncingPartitions.size === 0) return undefined;
     return { cause: this.#lossReason ?? 'gained', partitions: this.#syncingPartitions.size };
   }
@@ -305,9 +305,9 @@ export class PartitionAuthority {
 export function initialAuthority(
   authoritativePartitions: ReadonlySet<number> | undefined,
   placement: PlacementTable,
-  self: NodeId,
+  selfId: NodeId,
 ): ReadonlySet<number> {
-  const owned = ownedPartitions(placement, self).filter(({ partition, isNewReplica }) =>
+  const owned = ownedPartitions(placement, selfId).filter(({ partition, isNewReplica }) =>
     authoritativePartitions === undefined ? !isNewReplica : authoritativePartitions.has(partition),
   );
   return new Set(owned.map(({ partition }) => partition));
@@ -320,9 +320,9 @@ export function initialAuthority(
 export function retainAuthority(
   authoritativePartitions: ReadonlySet<number>,
   placement: PlacementTable,
-  self: NodeId,
+  selfId: NodeId,
 ): ReadonlySet<number> {
-  const retained = ownedPartitions(placement, self).filter(
+  const retained = ownedPartitions(placement, selfId).filter(
     ({ partition, isNewReplica }) => !isNewReplica && authoritativePartitions.has(partition),
   );
   return new Set(retained.map(({ partition }) => partition));

@@ -229,7 +229,7 @@ export const repairMutations: readonly Mutation[] = [
     name: 'doubted-goes-on-comparing',
     guarantee: 'a node that does not vouch continues comparing where there is nothing to fetch',
     file: 'src/replica/repair/anti-entropy.ts',
-    find: 'fetchedCount > 0 || this.#authority.nonAuthoritative !== undefined',
+    find: 'fetchedCount > 0 || this.#authority.authorityGap !== undefined',
     replace: 'fetchedCount > 0',
     tests: ['src/replica/repair/anti-entropy.test.ts'],
   },

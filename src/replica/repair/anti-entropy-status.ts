@@ -66,7 +66,7 @@ export interface PeerSyncStatus {
 export interface AntiEntropyStatus {
   readonly isEnabled: boolean;
   readonly intervalMs: number;
-  readonly nonAuthoritative: PartitionAuthority['nonAuthoritative'];
+  readonly nonAuthoritative: PartitionAuthority['authorityGap'];
   readonly lastSession:
     | {
         readonly peer: NodeId;
@@ -103,7 +103,7 @@ export interface RepairReport {
 
 export function buildAntiEntropyStatus(options: {
   readonly peers: readonly PeerSyncState[];
-  readonly nonAuthoritative: PartitionAuthority['nonAuthoritative'];
+  readonly nonAuthoritative: PartitionAuthority['authorityGap'];
   readonly isEnabled: boolean;
   readonly intervalMs: number;
   readonly nowMs: number;

@@ -163,7 +163,7 @@ export class AntiEntropy {
       syncState.mayDiffer = false;
       syncState.equalAtMs = this.#nowMs();
       // Equal hashes count as a comparison, unless this node needs a real session to become authoritative for a partition again.
-      if (this.#authority.nonAuthoritative === undefined) syncState.schedule.restart(this.#nowMs(), 1);
+      if (this.#authority.authorityGap === undefined) syncState.schedule.restart(this.#nowMs(), 1);
       return;
     }
     syncState.schedule.onDifference(subtractHashes(localHash, peerHash));
@@ -236,7 +236,7 @@ export class AntiEntropy {
   status(): AntiEntropyStatus {
     return buildAntiEntropyStatus({
       peers: [...this.#peers.values()],
-      nonAuthoritative: this.#authority.nonAuthoritative,
+      nonAuthoritative: this.#authority.authorityGap,
       isEnabled: this.#isEnabled,
       intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
       nowMs: this.#nowMs(),
@@ -276,20 +276,20 @@ export class AntiEntropy {
 
   /** Postpones the comparison while the peer catches up, unless this node needs the comparison to become authoritative again. */
   #defer(syncState: PeerSyncState): void {
-    if (this.#authority.nonAuthoritative !== undefined) return;
+    if (this.#authority.authorityGap !== undefined) return;
     syncState.schedule.defer(this.#nowMs());
   }
 
   #needsSession(syncState: PeerSyncState): boolean {
     if (!this.#nodeContext.isUp(syncState.peer)) return false;
     if (this.#forcedSessions.get(syncState.peer)?.state === 'running') return true;
-    const { nonAuthoritative } = this.#authority;
+    const { authorityGap } = this.#authority;
     const needsResync =
-      nonAuthoritative !== undefined &&
+      authorityGap !== undefined &&
       syncState.partitions.some((partition) => this.#authority.needsComparison(partition, syncState.peer));
     return this.#isEnabled
       ? syncState.mayDiffer || needsResync
-      : needsResync && nonAuthoritative.cause === 'gained';
+      : needsResync && authorityGap.cause === 'gained';
   }
 
   #dueAtMs(syncState: PeerSyncState): number {
@@ -373,7 +373,7 @@ export class AntiEntropy {
    * the interval does not grow.
    */
   #outcomeOf(fetchedCount: number): ComparisonOutcome {
-    return fetchedCount > 0 || this.#authority.nonAuthoritative !== undefined ? 'fetched' : 'in-sync';
+    return fetchedCount > 0 || this.#authority.authorityGap !== undefined ? 'fetched' : 'in-sync';
   }
 
   /** Creates a channel for anti-entropy RPCs to a peer. Its RPCs fail once the peer has restarted. */
