@@ -93,8 +93,8 @@ describe('a record that is corrupt on one disk', () => {
     withFixture({ scrubMs: 20_000 }, async ({ world, healthy, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       await world.sleep(45 * second);
-      const { completed } = rotten.api?.operator.scrubStatus() ?? {};
-      assert.ok(completed === 1 || completed === 2, String(completed));
+      const { completedCount } = rotten.api?.operator.scrubStatus() ?? {};
+      assert.ok(completedCount === 1 || completedCount === 2, String(completedCount));
       assert.equal(rotten.api?.counters()['scrub.corrupt'], rotting.length);
       for (const name of rotting) {
         assert.deepEqual(await rawRecord(rotten, name), await rawRecord(healthy, name), name);

@@ -198,7 +198,7 @@ export class RegionAntiEntropy {
       },
       client: new AntiEntropyClient({
         peer,
-        calls: region.calls,
+        rpc: region.calls,
         timeoutMs: config.timing.requestTimeoutMs,
         signal,
         isSameIncarnation: () => regions.incarnationOf(peer) === incarnation,

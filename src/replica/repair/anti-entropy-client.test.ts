@@ -24,7 +24,7 @@ function createClient(
   const asked: AntiEntropyRequest['kind'][] = [];
   const exchange = new AntiEntropyClient({
     peer: n2,
-    calls: {
+    rpc: {
       call: (_peers, request, _timeoutMs, onResult) => {
         asked.push(request.kind as AntiEntropyRequest['kind']);
         if (answer !== undefined) onResult(n2, answer);

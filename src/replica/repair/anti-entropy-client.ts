@@ -35,7 +35,7 @@ export interface RecordPage {
 
 export class AntiEntropyClient {
   readonly peer: NodeId;
-  readonly #calls: Pick<RemoteCalls, 'call'>;
+  readonly #rpc: Pick<RemoteCalls, 'call'>;
   readonly #timeoutMs: number;
   readonly #isSameIncarnation: () => boolean;
   readonly #signal: AbortSignal;
@@ -44,7 +44,7 @@ export class AntiEntropyClient {
 
   constructor(options: {
     readonly peer: NodeId;
-    readonly calls: Pick<RemoteCalls, 'call'>;
+    readonly rpc: Pick<RemoteCalls, 'call'>;
     readonly timeoutMs: number;
     /** Returns false once the peer has restarted. The exchange must then stop, because the peer may have lost records in the restart. */
     readonly isSameIncarnation: () => boolean;
@@ -52,7 +52,7 @@ export class AntiEntropyClient {
     readonly signal: AbortSignal;
   }) {
     this.peer = options.peer;
-    this.#calls = options.calls;
+    this.#rpc = options.rpc;
     this.#timeoutMs = options.timeoutMs;
     this.#isSameIncarnation = options.isSameIncarnation;
     this.#signal = options.signal;
@@ -113,11 +113,11 @@ export class AntiEntropyClient {
     if (reply.kind !== 'records') throw this.#invalidReply('expected a list of records');
     const requestedIds = new Set(tokens.map(tokenId));
     const { records, next } = reply;
-    const [first] = tokens;
+    const [firstToken] = tokens;
     const isValid =
       records.every((record) => requestedIds.has(tokenId(record.token))) &&
       (next === undefined ||
-        (requestedIds.has(tokenId(next)) && first !== undefined && compareTokens(next, first) > 0));
+        (requestedIds.has(tokenId(next)) && firstToken !== undefined && compareTokens(next, firstToken) > 0));
     if (!isValid) throw this.#invalidReply('expected records and a cursor within the requested tokens');
     return reply;
   }
@@ -130,9 +130,9 @@ export class AntiEntropyClient {
     return reply.testimonies;
   }
 
-  async compareNow(session: number, partitions: readonly number[]): Promise<CompareProgress> {
+  async compareNow(sessionId: number, partitions: readonly number[]): Promise<CompareProgress> {
     const timeoutMs = this.#timeoutMs;
-    const reply = await this.#call({ kind: 'compare-now', timeoutMs, session, partitions });
+    const reply = await this.#call({ kind: 'compare-now', timeoutMs, session: sessionId, partitions });
     if (reply.kind !== 'compare-progress') throw this.#invalidReply('expected a progress report');
     return reply;
   }
@@ -142,7 +142,7 @@ export class AntiEntropyClient {
       throw new StoreError('NOT_READY', `${this.peer} has restarted`, { retryable: true });
     }
     this.#sentBytes += frameBytes(antiEntropyRequestCodecs, request);
-    const result = await callUntilAborted(this.#calls, this.peer, request, this.#signal);
+    const result = await callUntilAborted(this.#rpc, this.peer, request, this.#signal);
     switch (result.kind) {
       case 'partition-sums':
       case 'range-sums':
@@ -196,10 +196,10 @@ function isValidVersionList(
     if (range === undefined || !isInRange(token, range)) return false;
   }
   if (next === undefined) return true;
-  const [first] = ranges;
+  const [firstRange] = ranges;
   return (
-    first !== undefined &&
-    compareTokens(next, first.first) > 0 &&
+    firstRange !== undefined &&
+    compareTokens(next, firstRange.first) > 0 &&
     (previous === undefined || compareTokens(previous, next) < 0) &&
     ranges.some((range) => isInRange(next, range))
   );

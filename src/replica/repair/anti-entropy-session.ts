@@ -172,13 +172,8 @@ export class AntiEntropySession {
       this.#failedPartitions.has(partition)
     )
       return;
-    const { partitions } = nodeContext.placement;
-    const droppedCount = await dropStrays({
-      store,
-      client: this.#client,
-      partition,
-      partitionCount: partitions,
-    });
+    const { partitions: partitionCount } = nodeContext.placement;
+    const droppedCount = await dropStrays({ store, client: this.#client, partition, partitionCount });
     if (droppedCount > 0) nodeContext.observer.count('floor.strays-dropped', droppedCount);
   }
 
@@ -214,9 +209,9 @@ export class AntiEntropySession {
   async #walk(rootPartitions: readonly number[]): Promise<readonly number[] | undefined> {
     const { nodeContext, authority, throttle } = this.#dependencies;
     const isUrgent = rootPartitions.some((partition) => !authority.isAuthoritative(partition));
-    const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#cutoffMs();
-    const { partitions } = nodeContext.placement;
-    const walk = new MerkleWalk({ rootPartitions, partitions, upToMs: upToMs ?? wallMsMax });
+    const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#compareUpToMs();
+    const { partitions: partitionCount } = nodeContext.placement;
+    const walk = new MerkleWalk({ rootPartitions, partitions: partitionCount, upToMs: upToMs ?? wallMsMax });
     const fetchedPartitions = new Set<number>();
     for (let query = walk.next(); query !== undefined; query = walk.next()) {
       const startMs = nodeContext.clock.monotonicNow();
@@ -233,7 +228,7 @@ export class AntiEntropySession {
   }
 
   /** The cutoff timestamp for a comparison: versions up to this time should have reached all replicas by now. */
-  #cutoffMs(): number {
+  #compareUpToMs(): number {
     const { clock, nodeClock } = this.#dependencies.nodeContext;
     return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs);
   }
@@ -308,7 +303,7 @@ export class AntiEntropySession {
       return await fetch();
     } catch (error) {
       if (!partialFailureCodes.has(errorCodeOf(error))) throw error;
-      for (const token of tokens) this.#failPartitionOf(token);
+      for (const token of tokens) this.#markPartitionFailed(token);
       return undefined;
     }
   }
@@ -317,7 +312,7 @@ export class AntiEntropySession {
   #failMissingTokens(tokens: readonly Token[], records: readonly StoredRecord[]): void {
     const receivedIds = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
-      if (!receivedIds.has(`${token.high}.${token.low}`)) this.#failPartitionOf(token);
+      if (!receivedIds.has(`${token.high}.${token.low}`)) this.#markPartitionFailed(token);
     }
   }
 
@@ -356,7 +351,7 @@ export class AntiEntropySession {
         // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
         // clear the promise may need this node to be authoritative for the partition first.
         if (refusal.code === 'CLAIMED' && authority.hasIntactPromises(partition)) continue;
-        this.#failPartitionOf(token);
+        this.#markPartitionFailed(token);
         if (!localFailureCodes.has(refusal.code)) continue;
         localError = new StoreError(
           refusal.code,
@@ -395,14 +390,14 @@ export class AntiEntropySession {
    * Leaves the partition unfinished, and starts a Paxos round so that the other replicas resolve the conflict. Does nothing if the peer is
    * also being rebuilt, because the round would have no quorum and both nodes would wait forever.
    */
-  #resolveByConsensus(key: StoredRecord, partition: number): void {
+  #resolveByConsensus(record: StoredRecord, partition: number): void {
     if (!this.#peerAuthoritativePartitions.has(partition)) return;
     const { consensus, config } = this.#dependencies.nodeContext;
-    this.#failPartitionOf(key.token);
-    void consensus.settle(key, config.timing.requestTimeoutMs);
+    this.#markPartitionFailed(record.token);
+    void consensus.settle(record, config.timing.requestTimeoutMs);
   }
 
-  #failPartitionOf(token: Token): void {
+  #markPartitionFailed(token: Token): void {
     this.#failedPartitions.add(partitionOf(token, this.#dependencies.nodeContext.placement.partitions));
   }
 }
@@ -440,13 +435,13 @@ export async function listLocalVersionsByToken(
 ): Promise<readonly HashedVersion[]> {
   const localVersions: HashedVersion[] = [];
   let previous: Token | undefined;
-  let lookups = 0;
+  let lookupCount = 0;
   for (const token of tokens) {
     if (previous !== undefined && compareTokens(previous, token) === 0) continue;
     previous = token;
-    if (lookups++ === replicaLimits.merkleLookupsPerTick) {
+    if (lookupCount++ === replicaLimits.merkleLookupsPerTick) {
       await yieldTick();
-      lookups = 1;
+      lookupCount = 1;
     }
     const { versions } = await store.listVersions({ first: token, last: token }, limits.merkleVersionsMax);
     localVersions.push(...versions);

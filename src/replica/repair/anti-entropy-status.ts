@@ -25,10 +25,10 @@ export interface PeerSyncState {
   /** When a heartbeat last showed equal Merkle hashes. */
   equalAtMs: number | undefined;
   sessionCount: number;
-  errors: number;
+  errorCount: number;
   lastError: string;
-  fetched: number;
-  refused: number;
+  fetchedCount: number;
+  refusedCount: number;
   sentBytes: number;
   receivedBytes: number;
 }
@@ -66,7 +66,7 @@ export interface PeerSyncStatus {
 export interface AntiEntropyStatus {
   readonly isEnabled: boolean;
   readonly intervalMs: number;
-  readonly nonAuthoritative: PartitionAuthority['authorityGap'];
+  readonly authorityGap: PartitionAuthority['authorityGap'];
   readonly lastSession:
     | {
         readonly peer: NodeId;
@@ -103,7 +103,7 @@ export interface RepairReport {
 
 export function buildAntiEntropyStatus(options: {
   readonly peers: readonly PeerSyncState[];
-  readonly nonAuthoritative: PartitionAuthority['authorityGap'];
+  readonly authorityGap: PartitionAuthority['authorityGap'];
   readonly isEnabled: boolean;
   readonly intervalMs: number;
   readonly nowMs: number;
@@ -111,12 +111,11 @@ export function buildAntiEntropyStatus(options: {
   readonly misplaced: MisplacedDataStatus;
   readonly unreadable: readonly UnreadableKey[];
 }): AntiEntropyStatus {
-  const { peers, nonAuthoritative, isEnabled, intervalMs, nowMs, lastSession, misplaced, unreadable } =
-    options;
+  const { peers, authorityGap, isEnabled, intervalMs, nowMs, lastSession, misplaced, unreadable } = options;
   return {
     isEnabled,
     intervalMs,
-    nonAuthoritative,
+    authorityGap,
     lastSession,
     peers: peers.map((syncState) => buildPeerSyncStatus(syncState, { isEnabled, nowMs })),
     misplaced,
@@ -128,7 +127,8 @@ function buildPeerSyncStatus(
   syncState: PeerSyncState,
   { isEnabled, nowMs }: { readonly isEnabled: boolean; readonly nowMs: number },
 ): PeerSyncStatus {
-  const { peer, partitions, errors, lastError, fetched, refused, sentBytes, receivedBytes } = syncState;
+  const { peer, partitions, errorCount, lastError, fetchedCount, refusedCount, sentBytes, receivedBytes } =
+    syncState;
   const divergentPartitions: PeerSyncStatus['different'][number][] = [];
   let comparedAtMs = syncState.equalAtMs;
   for (const partition of partitions) {
@@ -144,21 +144,22 @@ function buildPeerSyncStatus(
       lastComparedMs: result === undefined ? undefined : nowMs - result.atMs,
     });
   }
-  const count = (state: string): number => divergentPartitions.filter((row) => row.state === state).length;
+  const countInState = (state: string): number =>
+    divergentPartitions.filter((row) => row.state === state).length;
   return {
     peer,
     partitions: partitions.length,
-    unfinished: count('unfinished'),
-    ahead: count('ahead'),
+    unfinished: countInState('unfinished'),
+    ahead: countInState('ahead'),
     isEqual: divergentPartitions.length === 0 && !syncState.mayDiffer,
     lacksVersions:
       divergentPartitions.length > 0 || (syncState.mayDiffer && (syncState.hasFailed || !isEnabled)),
     lastComparedMs: comparedAtMs === undefined ? undefined : nowMs - comparedAtMs,
     rounds: syncState.sessionCount,
-    errors,
+    errors: errorCount,
     lastError,
-    fetched,
-    refused,
+    fetched: fetchedCount,
+    refused: refusedCount,
     sentBytes,
     receivedBytes,
     different: divergentPartitions,

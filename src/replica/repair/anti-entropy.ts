@@ -46,7 +46,7 @@ const intervalsAfterRestart = 2;
 
 /** A session requested by an operator or a peer. It runs even if the hashes are equal. */
 export interface ForcedSession {
-  readonly session: number;
+  readonly sessionId: number;
   readonly partitions: readonly number[];
   state: CompareProgress['state'];
   compared: number;
@@ -62,7 +62,7 @@ export class AntiEntropy {
   readonly #isEnabled: boolean;
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
   readonly #throttle: AntiEntropyThrottle;
-  readonly #peers = new Map<NodeId, PeerSyncState>();
+  readonly #syncStates = new Map<NodeId, PeerSyncState>();
   readonly #forcedSessions = new Map<NodeId, ForcedSession>();
   readonly #misplacedDataMover: MisplacedDataMover;
   readonly #corruptionRecovery: CorruptionRecovery;
@@ -91,7 +91,7 @@ export class AntiEntropy {
       createClient: (peer, signal) => this.createClient(peer, signal),
     });
     for (const [peer, partitions] of sharedPartitions(nodeContext.placement, nodeContext.config.id)) {
-      this.#peers.set(peer, {
+      this.#syncStates.set(peer, {
         peer,
         partitions,
         results: new Map(),
@@ -102,10 +102,10 @@ export class AntiEntropy {
         incarnation: undefined,
         equalAtMs: undefined,
         sessionCount: 0,
-        errors: 0,
+        errorCount: 0,
         lastError: '',
-        fetched: 0,
-        refused: 0,
+        fetchedCount: 0,
+        refusedCount: 0,
         sentBytes: 0,
         receivedBytes: 0,
       });
@@ -146,7 +146,7 @@ export class AntiEntropy {
 
   /** The Merkle hash of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
   sharedHash(peer: NodeId): RangeHash | undefined {
-    const syncState = this.#peers.get(peer);
+    const syncState = this.#syncStates.get(peer);
     if (syncState === undefined) return undefined;
     let hash = emptyRangeHash;
     for (const partition of syncState.partitions)
@@ -156,7 +156,7 @@ export class AntiEntropy {
 
   /** Handles the hash from a peer's heartbeat. */
   onSharedHash(peer: NodeId, peerHash: RangeHash): void {
-    const syncState = this.#peers.get(peer);
+    const syncState = this.#syncStates.get(peer);
     const localHash = this.sharedHash(peer);
     if (syncState === undefined || localHash === undefined) return;
     if (equalHashes(localHash, peerHash)) {
@@ -167,7 +167,8 @@ export class AntiEntropy {
       return;
     }
     syncState.schedule.onDifference(subtractHashes(localHash, peerHash));
-    if (syncState.catchUp.recordLead(localHash.count - peerHash.count, this.#nowMs())) this.#defer(syncState);
+    if (syncState.catchUp.recordLead(localHash.count - peerHash.count, this.#nowMs()))
+      this.#deferComparison(syncState);
     syncState.mayDiffer = true;
     this.#task.wake();
   }
@@ -177,7 +178,7 @@ export class AntiEntropy {
    * running. A restarted peer usually fetches the writes that it missed, which makes the hashes equal without a session from this node.
    */
   onPeerUp(peer: NodeId): void {
-    const syncState = this.#peers.get(peer);
+    const syncState = this.#syncStates.get(peer);
     if (syncState === undefined) return;
     const incarnation = this.#incarnationOf(peer);
     const hasRestarted = syncState.incarnation !== undefined && syncState.incarnation !== incarnation;
@@ -197,7 +198,8 @@ export class AntiEntropy {
     request: { readonly session: number; readonly partitions: readonly number[] },
   ): CompareProgress {
     const existing = this.#forcedSessions.get(peer);
-    const forcedSession = existing?.session === request.session ? existing : this.forceSession(peer, request);
+    const forcedSession =
+      existing?.sessionId === request.session ? existing : this.forceSession(peer, request);
     if (forcedSession === undefined)
       return { kind: 'compare-progress', state: 'done', compared: 0, fetched: 0 };
     return {
@@ -213,7 +215,7 @@ export class AntiEntropy {
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
   ): ForcedSession | undefined {
-    const syncState = this.#peers.get(peer);
+    const syncState = this.#syncStates.get(peer);
     if (syncState === undefined) return undefined;
     const { session } = request;
     const partitions =
@@ -221,7 +223,7 @@ export class AntiEntropy {
         ? syncState.partitions
         : syncState.partitions.filter((partition) => request.partitions.includes(partition));
     const forcedSession: ForcedSession = {
-      session,
+      sessionId: session,
       partitions,
       state: 'running',
       compared: 0,
@@ -235,14 +237,14 @@ export class AntiEntropy {
 
   status(): AntiEntropyStatus {
     return buildAntiEntropyStatus({
-      peers: [...this.#peers.values()],
-      nonAuthoritative: this.#authority.authorityGap,
+      peers: [...this.#syncStates.values()],
+      authorityGap: this.#authority.authorityGap,
       isEnabled: this.#isEnabled,
       intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
       nowMs: this.#nowMs(),
       lastSession: this.#lastSession,
       misplaced: this.#misplacedDataMover.status(),
-      unreadable: this.#corruptionRecovery.unreadable,
+      unreadable: this.#corruptionRecovery.unreadableKeys,
     });
   }
 
@@ -258,7 +260,7 @@ export class AntiEntropy {
 
   #nextDuePeer(): PeerSyncState | undefined {
     const nowMs = this.#nowMs();
-    const duePeers = [...this.#peers.values()].filter(
+    const duePeers = [...this.#syncStates.values()].filter(
       (syncState) => this.#needsSession(syncState) && this.#dueAtMs(syncState) <= nowMs,
     );
     return duePeers.sort((left, right) => left.schedule.dueAtMs - right.schedule.dueAtMs)[0];
@@ -268,14 +270,14 @@ export class AntiEntropy {
   #waitMs(): number {
     const nowMs = this.#nowMs();
     let waitMs = idleMs;
-    for (const syncState of this.#peers.values()) {
+    for (const syncState of this.#syncStates.values()) {
       if (this.#needsSession(syncState)) waitMs = Math.min(waitMs, this.#dueAtMs(syncState) - nowMs);
     }
     return Math.max(1, waitMs);
   }
 
   /** Postpones the comparison while the peer catches up, unless this node needs the comparison to become authoritative again. */
-  #defer(syncState: PeerSyncState): void {
+  #deferComparison(syncState: PeerSyncState): void {
     if (this.#authority.authorityGap !== undefined) return;
     syncState.schedule.defer(this.#nowMs());
   }
@@ -303,7 +305,7 @@ export class AntiEntropy {
     const isForced = forcedSession?.state === 'running';
     const startMs = this.#nowMs();
     const client = this.createClient(syncState.peer, signal);
-    const previousFetchedCount = syncState.fetched;
+    const previousFetchedCount = syncState.fetchedCount;
     let isPeerBehind = false;
     let comparedCount = 0;
     // Clear the flag before the session starts, because heartbeats during the session may show differences that the session misses.
@@ -327,28 +329,28 @@ export class AntiEntropy {
           if (isForced) forcedSession.compared += 1;
         },
         onFetched: (count) => {
-          syncState.fetched += count;
+          syncState.fetchedCount += count;
           observer.count('anti-entropy.fetched', count);
           if (isForced) forcedSession.fetched += count;
         },
         onRefused: (count) => {
-          syncState.refused += count;
+          syncState.refusedCount += count;
           observer.count('anti-entropy.refused', count);
         },
       },
     });
-    let error = '';
+    let errorMessage = '';
     try {
       await session.run(isForced ? forcedSession.partitions : syncState.partitions);
-    } catch (cause) {
-      error = errorMessageOf(cause);
-      this.#recordFailure(syncState, cause);
+    } catch (error) {
+      errorMessage = errorMessageOf(error);
+      this.#recordFailure(syncState, error);
     }
     if (isForced) {
-      forcedSession.state = error === '' && !signal.aborted ? 'done' : 'failed';
-      forcedSession.error = error;
+      forcedSession.state = errorMessage === '' && !signal.aborted ? 'done' : 'failed';
+      forcedSession.error = errorMessage;
     }
-    const fetchedCount = syncState.fetched - previousFetchedCount;
+    const fetchedCount = syncState.fetchedCount - previousFetchedCount;
     this.#recordTraffic(syncState, client);
     this.#lastSession = {
       peer: syncState.peer,
@@ -356,15 +358,15 @@ export class AntiEntropy {
       elapsedMs: this.#nowMs() - startMs,
       compared: comparedCount,
       fetched: fetchedCount,
-      error,
+      error: errorMessage,
     };
     syncState.catchUp.onCompared(this.#nowMs());
-    const isUnproductive = error !== '' || (isPeerBehind && fetchedCount === 0);
+    const isUnproductive = errorMessage !== '' || (isPeerBehind && fetchedCount === 0);
     syncState.schedule.onCompared(
       isUnproductive ? 'no-progress' : this.#outcomeOf(fetchedCount),
       this.#nowMs(),
     );
-    syncState.hasFailed = error !== '';
+    syncState.hasFailed = errorMessage !== '';
     if (syncState.hasFailed) syncState.mayDiffer = true;
   }
 
@@ -382,7 +384,7 @@ export class AntiEntropy {
     const incarnation = this.#incarnationOf(peer);
     return new AntiEntropyClient({
       peer,
-      calls,
+      rpc: calls,
       timeoutMs: config.timing.requestTimeoutMs,
       signal,
       isSameIncarnation: () => this.#incarnationOf(peer) === incarnation,
@@ -390,7 +392,7 @@ export class AntiEntropy {
   }
 
   #recordFailure(syncState: PeerSyncState, error: unknown): void {
-    syncState.errors += 1;
+    syncState.errorCount += 1;
     syncState.lastError = errorMessageOf(error);
     const { observer } = this.#nodeContext;
     observer.count('anti-entropy.errors');

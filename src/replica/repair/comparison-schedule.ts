@@ -43,12 +43,12 @@ export class ComparisonSchedule {
   }
 
   /**
-   * Resets the backoff, and schedules the next comparison after `intervals` intervals. Called when the peer comes up, or when its Merkle hash
+   * Resets the backoff, and schedules the next comparison after `intervalCount` intervals. Called when the peer comes up, or when its Merkle hash
    * matches this node's.
    */
-  restart(nowMs: number, intervals: number): void {
+  restart(nowMs: number, intervalCount: number): void {
     this.#backoffFactor = 1;
-    this.#dueAtMs = nowMs + intervals * this.#intervalMs;
+    this.#dueAtMs = nowMs + intervalCount * this.#intervalMs;
   }
 
   /** Delays the next comparison until one interval from now, if it is due earlier. */

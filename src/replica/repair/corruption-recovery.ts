@@ -74,7 +74,7 @@ export class CorruptionRecovery {
   readonly #options: CorruptionRecoveryOptions;
   readonly #ownedPartitions: readonly OwnedPartition[];
   /** The number of consecutive inquiries that replaced no version. */
-  #failedInquiries = 0;
+  #failedAttempts = 0;
   #unreadableKeys: readonly UnreadableKey[] = [];
 
   constructor(options: CorruptionRecoveryOptions) {
@@ -92,7 +92,7 @@ export class CorruptionRecovery {
   }
 
   /** The keys that the latest inquiry could not repair. Overwriting or deleting such a key replaces its corrupt version. */
-  get unreadable(): readonly UnreadableKey[] {
+  get unreadableKeys(): readonly UnreadableKey[] {
     return this.#unreadableKeys;
   }
 
@@ -101,7 +101,7 @@ export class CorruptionRecovery {
     const { config, clock } = this.#options.nodeContext;
     const corruptPartitions = await this.#findCorrupt();
     if (corruptPartitions.length === 0) {
-      this.#failedInquiries = 0;
+      this.#failedAttempts = 0;
       this.#unreadableKeys = [];
       return idleMs;
     }
@@ -113,17 +113,17 @@ export class CorruptionRecovery {
     }
     await this.#reread(corruptPartitions);
     this.#unreadableKeys = await this.#listUnrepaired(corruptPartitions);
-    this.#failedInquiries =
-      replacedCount > 0 ? 0 : Math.min(this.#failedInquiries + 1, replicaLimits.antiEntropyBackoffMax);
-    return Math.max(1, this.#failedInquiries) * config.timing.antiEntropyMs;
+    this.#failedAttempts =
+      replacedCount > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
+    return Math.max(1, this.#failedAttempts) * config.timing.antiEntropyMs;
   }
 
   async #findCorrupt(): Promise<CorruptPartition[]> {
     const { store, nodeContext } = this.#options;
-    const { partitions } = nodeContext.placement;
+    const { partitions: partitionCount } = nodeContext.placement;
     const corruptPartitions: CorruptPartition[] = [];
     for (const ownedPartition of this.#ownedPartitions) {
-      const range = merkleRange(merkleRoot(ownedPartition.partition), partitions);
+      const range = merkleRange(merkleRoot(ownedPartition.partition), partitionCount);
       const corruptVersions = await store.listCorrupt(range, replicaLimits.corruptVersionsPerRequest);
       if (corruptVersions.length > 0) corruptPartitions.push({ ownedPartition, corruptVersions });
     }

@@ -22,23 +22,23 @@ export type HandOverResult =
   /** The transfer failed, and it is unknown which records the receiver has stored. */
   | { readonly kind: 'failed'; readonly reason: string };
 
-/** Transfers records to `receiver`, which may be this node. Never rejects. */
+/** Transfers records to `receiverId`, which may be this node. Never rejects. */
 export async function handOver(
   { calls, config, replica, checksum }: Pick<NodeContext, 'calls' | 'config' | 'replica' | 'checksum'>,
-  receiver: NodeId,
+  receiverId: NodeId,
   records: readonly StoredRecord[],
   path: PutRequest['path'] = 'handoff',
 ): Promise<HandOverResult> {
   const run = buildRun(records, checksum);
-  if (receiver === config.id) {
+  if (receiverId === config.id) {
     const refusals = await replica.putDurably(run, {
-      origin: replica.arrivals.encodeOrigin(path, receiver),
+      origin: replica.arrivals.encodeOrigin(path, receiverId),
       path,
     });
     return { kind: 'answered', refusals: toErrorCodes(refusals, records.length) };
   }
   const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
-  const result = await calls.callOne(receiver, request, config.timing.requestTimeoutMs);
+  const result = await calls.callOne(receiverId, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused') return { kind: 'failed', reason: `${result.code}: ${result.message}` };
   if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };
   if (result.count !== records.length)
@@ -65,13 +65,13 @@ export function canDeleteCopy(refusal: ErrorCode | undefined): boolean {
 /** Splits records into batches within the limits. A record larger than `bytesMax` gets a batch of its own. */
 export function splitIntoBatches(
   records: readonly StoredRecord[],
-  limit: { readonly recordsMax: number; readonly bytesMax: number },
+  batchLimits: { readonly recordsMax: number; readonly bytesMax: number },
 ): StoredRecord[][] {
   const batches: StoredRecord[][] = [];
   let batch: StoredRecord[] = [];
   let bytes = 0;
   for (const record of records) {
-    const isFull = batch.length >= limit.recordsMax || bytes + record.length > limit.bytesMax;
+    const isFull = batch.length >= batchLimits.recordsMax || bytes + record.length > batchLimits.bytesMax;
     if (isFull && batch.length > 0) {
       batches.push(batch);
       batch = [];

@@ -16,7 +16,7 @@ const batchIncrement = 64;
 export class HandoffThrottle {
   readonly #retryMs: { readonly min: number; readonly max: number };
   #batchSize: number = replicaLimits.hintReplayBatchStart;
-  #failures = 0;
+  #failureCount = 0;
 
   constructor(retryMs: { readonly min: number; readonly max: number }) {
     this.#retryMs = retryMs;
@@ -27,18 +27,18 @@ export class HandoffThrottle {
     return this.#batchSize;
   }
 
-  get failures(): number {
-    return this.#failures;
+  get failureCount(): number {
+    return this.#failureCount;
   }
 
   /** Resets the backoff, because the target is reachable again. */
   onTargetUp(): void {
-    this.#failures = 0;
+    this.#failureCount = 0;
   }
 
   /** Records a delivered batch. Returns the milliseconds to pause. */
   onDelivered({ bytes, elapsedMs }: { readonly bytes: number; readonly elapsedMs: number }): number {
-    this.#failures = 0;
+    this.#failureCount = 0;
     this.#batchSize =
       elapsedMs <= latencyTargetMs
         ? Math.min(limits.hintReplayBatchMax, this.#batchSize + batchIncrement)
@@ -49,9 +49,9 @@ export class HandoffThrottle {
 
   /** Records a batch that was lost or refused as a whole. Returns the milliseconds to back off. */
   onFailed(): number {
-    this.#failures++;
+    this.#failureCount++;
     this.#batchSize = this.#halvedBatchSize();
-    return Math.min(this.#retryMs.min * 2 ** Math.min(this.#failures - 1, 20), this.#retryMs.max);
+    return Math.min(this.#retryMs.min * 2 ** Math.min(this.#failureCount - 1, 20), this.#retryMs.max);
   }
 
   #halvedBatchSize(): number {

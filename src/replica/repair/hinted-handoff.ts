@@ -72,7 +72,7 @@ export class HintedHandoff {
   }
 
   /** The number of hints delivered since this object was created. */
-  get delivered(): number {
+  get deliveredCount(): number {
     return this.#deliveredCount;
   }
 
@@ -140,8 +140,8 @@ export class HintedHandoff {
       pauseMs =
         blockingRefusals.length < batch.length ? throttle.onDelivered({ bytes, elapsedMs }) : elapsedMs;
     }
-    const last = records.at(-1);
-    const next = last && nextToken(last.token);
+    const lastRecord = records.at(-1);
+    const next = lastRecord && nextToken(lastRecord.token);
     const progress = { hasRemoved: pass.hasRemoved || removedCount > 0, reason: reason || pass.reason };
     if (next !== undefined) {
       this.#passes.set(target, { next, ...progress });
@@ -174,7 +174,7 @@ export class HintedHandoff {
   /** Returns the backoff delay after a failure. Logs the first of a series of failures, and throws once the delay reaches its maximum. */
   #backOff(target: NodeId, throttle: HandoffThrottle, reason: string): number {
     const pauseMs = throttle.onFailed();
-    if (throttle.failures === 1) {
+    if (throttle.failureCount === 1) {
       const message = `could not deliver hints to ${target}, will retry: ${reason}`;
       this.#nodeContext.observer.log('info', 'handoff.delayed', message, { target, pauseMs });
     }

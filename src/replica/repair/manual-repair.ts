@@ -32,7 +32,7 @@ export interface RepairOptions {
 export async function repair(options: RepairOptions): Promise<RepairReport> {
   const { nodeContext, partitions } = options;
   const { placement, config, random, isUp } = nodeContext;
-  const session = 1 + random.below(0xffff_fffe);
+  const sessionId = 1 + random.below(0xffff_fffe);
   const partitionsByPeer = [...sharedPartitions(placement, config.id)].flatMap(([peer, commonPartitions]) => {
     const selectedPartitions = commonPartitions.filter(
       (partition) => partitions?.includes(partition) ?? true,
@@ -53,7 +53,7 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
       if (progress.state === 'unreachable') return;
       const onProgress = (): void => options.onProgress(report);
       await repairWithPeer({ ...options, onProgress }, progress, {
-        session,
+        session: sessionId,
         partitions: partitionsByPeer[index]?.selectedPartitions ?? [],
       });
       onProgress();
@@ -73,7 +73,7 @@ async function repairWithPeer(
   const client = antiEntropy.createClient(progress.peer, signal);
   try {
     do {
-      await poll(progress, { forcedSession, client, request });
+      await pollPeer(progress, { forcedSession, client, request });
       options.onProgress();
       if (progress.state === 'running') await sleep(nodeContext.clock, pollMs, signal);
     } while (progress.state === 'running' && !signal.aborted);
@@ -83,7 +83,7 @@ async function repairWithPeer(
   }
 }
 
-async function poll(
+async function pollPeer(
   progress: PeerRepairProgress,
   context: {
     readonly forcedSession: ForcedSession;

@@ -33,10 +33,10 @@ import { adoptFloors } from '../floor/floor-adoption.ts';
 export type MerkleRequest = Exclude<AntiEntropyRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
 
 /** A cutoff that includes all versions: later than any 48-bit timestamp. */
-const noCutoffMs = Number.MAX_SAFE_INTEGER;
+const unboundedMs = Number.MAX_SAFE_INTEGER;
 
 export class MerkleResponder {
-  readonly #self: NodeId;
+  readonly #selfId: NodeId;
   readonly #store: Store;
   readonly #placement: PlacementTable;
   readonly #authority: Pick<PartitionAuthority, 'stateOf'>;
@@ -58,7 +58,7 @@ export class MerkleResponder {
     /** The largest frame that peers accept. Stored values may exceed `valueBytesMax`, if that limit was lowered. */
     readonly frameBytesMax: number;
   }) {
-    this.#self = options.self;
+    this.#selfId = options.self;
     this.#store = options.store;
     this.#placement = options.placement;
     this.#authority = options.authority;
@@ -79,7 +79,7 @@ export class MerkleResponder {
         return await this.#partitionHashes(request);
       case 'range-sums': {
         this.#checkRanges(request.ranges);
-        const hashes = await this.#store.hashRanges(request.ranges, request.upToMs ?? noCutoffMs);
+        const hashes = await this.#store.hashRanges(request.ranges, request.upToMs ?? unboundedMs);
         return { kind: 'range-sums', hashes };
       }
       case 'list-versions':
@@ -188,14 +188,14 @@ export class MerkleResponder {
     // use this reply to raise the floors. The versions that the reply covers must therefore be durable first.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
-    const unreadableBefore = await this.#corruptPartitions(partitions, request.upToMs);
+    const corruptBefore = await this.#findCorruptPartitions(partitions, request.upToMs);
     const hashes = await this.#computeHashes(partitions, request.upToMs);
-    const unreadable = new Set([
-      ...unreadableBefore,
-      ...(await this.#corruptPartitions(partitions, request.upToMs)),
+    const corruptPartitions = new Set([
+      ...corruptBefore,
+      ...(await this.#findCorruptPartitions(partitions, request.upToMs)),
     ]);
     const states = partitions.map((partition, index) => ({
-      authority: unreadable.has(partition) ? 'no' : this.#authority.stateOf(partition),
+      authority: corruptPartitions.has(partition) ? 'no' : this.#authority.stateOf(partition),
       floorMs: this.#store.partitionFloor(partition),
       hash: hashes[index] ?? { high: 0, low: 0, count: 0 },
     }));
@@ -207,7 +207,7 @@ export class MerkleResponder {
    * from the Merkle hashes, and may be the only copy of a write. If it became readable again after the watermark had passed its timestamp,
    * the other replicas would never accept it.
    */
-  async #corruptPartitions(
+  async #findCorruptPartitions(
     partitions: readonly number[],
     upToMs: number | undefined,
   ): Promise<readonly number[]> {
@@ -245,8 +245,8 @@ export class MerkleResponder {
   }
 
   #checkOwnership(partition: number): void {
-    if (this.#placement.replicaIds(partition).includes(this.#self)) return;
-    throw new StoreError('NOT_OWNER', `${this.#self} does not own partition ${partition}`);
+    if (this.#placement.replicaIds(partition).includes(this.#selfId)) return;
+    throw new StoreError('NOT_OWNER', `${this.#selfId} does not own partition ${partition}`);
   }
 
   /**

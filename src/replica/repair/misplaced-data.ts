@@ -71,7 +71,7 @@ export class MisplacedDataMover {
   }
 
   status(): MisplacedDataStatus {
-    const foreignPartitions = this.#foreignPartitions();
+    const foreignPartitions = this.#listForeignPartitions();
     return {
       foreignPartitions: foreignPartitions.length,
       foreignRecords: foreignPartitions.reduce(
@@ -88,7 +88,7 @@ export class MisplacedDataMover {
     this.#lastError = '';
     // Move the hints first, because a hint may be the only copy of an acknowledged write.
     await this.#readdressHints(signal);
-    for (const partition of this.#foreignPartitions()) {
+    for (const partition of this.#listForeignPartitions()) {
       if (signal.aborted) break;
       await this.#handOverPartition(partition, signal);
     }
@@ -204,7 +204,7 @@ export class MisplacedDataMover {
     return new Map(refusals);
   }
 
-  #foreignPartitions(): number[] {
+  #listForeignPartitions(): number[] {
     const { placement, config } = this.#nodeContext;
     const foreignPartitions: number[] = [];
     for (let partition = 0; partition < placement.partitions; partition++) {
@@ -248,7 +248,7 @@ export class MisplacedDataMover {
     const refusals = await Promise.all(
       replicaIds.map((replicaId) => this.#sendAndCollectRefusals(replicaId, batch)),
     );
-    const tryRelease = async (record: StoredRecord): Promise<boolean> => {
+    const canRelease = async (record: StoredRecord): Promise<boolean> => {
       const refusingReplicas = replicaIds.filter((_, index) => refusals[index]?.has(record));
       if (refusingReplicas.length === 0) return true;
       if (refusals.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
@@ -258,8 +258,8 @@ export class MisplacedDataMover {
       );
       return !hintResults.includes(false);
     };
-    const canDelete = await Promise.all(batch.map(tryRelease));
-    return batch.filter((_, index) => canDelete[index]);
+    const releaseFlags = await Promise.all(batch.map(canRelease));
+    return batch.filter((_, index) => releaseFlags[index]);
   }
 
   #splitIntoBatches(records: readonly StoredRecord[]): StoredRecord[][] {

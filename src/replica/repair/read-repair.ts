@@ -12,7 +12,7 @@ import { sendRecords, type NodeContext } from '../node-context.ts';
 
 export class ReadRepair {
   readonly #nodeContext: NodeContext;
-  #inFlight = 0;
+  #inFlightCount = 0;
 
   constructor(nodeContext: NodeContext) {
     this.#nodeContext = nodeContext;
@@ -23,11 +23,11 @@ export class ReadRepair {
     const { observer, config, replica, checksum } = this.#nodeContext;
     const replicaIds = staleReplicas.filter((node) => replica.owns(record.token, node));
     if (replicaIds.length === 0) return;
-    if (this.#inFlight + replicaIds.length > replicaLimits.readRepairsInFlightMax) {
+    if (this.#inFlightCount + replicaIds.length > replicaLimits.readRepairsInFlightMax) {
       observer.count('read-repairs.skipped', replicaIds.length);
       return;
     }
-    this.#inFlight += replicaIds.length;
+    this.#inFlightCount += replicaIds.length;
     sendRecords(this.#nodeContext, {
       run: buildRun([record], checksum),
       nodeIds: replicaIds,
@@ -36,7 +36,7 @@ export class ReadRepair {
       ageMsMax: undefined,
       timeoutMs: config.timing.requestTimeoutMs,
       onResult: (_, result) => {
-        this.#inFlight--;
+        this.#inFlightCount--;
         const isStored = result.kind === 'stored' && result.refusals.length === 0;
         observer.count(isStored ? 'read-repairs.done' : 'read-repairs.failed');
       },

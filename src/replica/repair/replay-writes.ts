@@ -50,19 +50,19 @@ export async function deliverHints(
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
 ): Promise<HandOverResult> {
-  const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
+  const plainWrites = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
   // compat(level 4): below this protocol level, replicas don't fsync a replayed write, so the write is also sent to the target with
   // `handOver`.
   const supportsReplay = nodeContext.placement.level >= featureLevels.lateWrites;
-  const directHints = hints.filter((hint) => !supportsReplay || !writes.has(hint));
+  const directHints = hints.filter((hint) => !supportsReplay || !plainWrites.has(hint));
   const outcome = directHints.length === 0 ? undefined : await handOver(nodeContext, target, directHints);
   if (outcome?.kind === 'failed') return outcome;
   const directRefusals = new Map(directHints.map((hint, index) => [hint, outcome?.refusals[index]]));
-  const replayRefusals = await replayWrites(nodeContext, { target, signal }, [...writes]);
+  const replayRefusals = await replayWrites(nodeContext, { target, signal }, [...plainWrites]);
   if ([...replayRefusals.values()].includes(noReplyCode)) return { kind: 'failed', reason: 'no answer' };
   return {
     kind: 'answered',
-    refusals: hints.map((hint) => (writes.has(hint) ? replayRefusals : directRefusals).get(hint)),
+    refusals: hints.map((hint) => (plainWrites.has(hint) ? replayRefusals : directRefusals).get(hint)),
   };
 }
 
@@ -79,7 +79,7 @@ export async function replayWrites(
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
   const replies = await sendToReplicas(nodeContext, writes, replicaSetOf);
-  const settle = async (write: StoredRecord): Promise<ErrorCode | undefined> => {
+  const settleWrite = async (write: StoredRecord): Promise<ErrorCode | undefined> => {
     const replicaSet = replicaSetOf(write);
     const refusalOf = (replicaId: NodeId): ErrorCode | undefined => {
       const refusalsByWrite = replies.get(replicaId);
@@ -103,7 +103,7 @@ export async function replayWrites(
     }
     return (await consensus.replay(write, signal)) ? undefined : 'QUORUM_NOT_MET';
   };
-  return new Map(await Promise.all(writes.map(async (write) => [write, await settle(write)] as const)));
+  return new Map(await Promise.all(writes.map(async (write) => [write, await settleWrite(write)] as const)));
 }
 
 /** Sends the writes to their live replicas, in one RPC per replica. */
@@ -118,10 +118,10 @@ async function sendToReplicas(
       if (batches.get(replicaId)?.push(write) === undefined) batches.set(replicaId, [write]);
     }
   }
-  const pending = [...batches].map(
+  const pendingSends = [...batches].map(
     async ([replicaId, batch]) => [replicaId, await sendToReplica(nodeContext, replicaId, batch)] as const,
   );
-  return new Map(await Promise.all(pending));
+  return new Map(await Promise.all(pendingSends));
 }
 
 async function sendToReplica(

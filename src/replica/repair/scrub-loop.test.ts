@@ -51,21 +51,21 @@ test('a node scrubs slowly, first an hour after its start and then once in every
   await settle();
   await pass(clock, replicaLimits.scrubDelayMs - 1);
   assert.equal(scrubs.length, 0);
-  assert.deepEqual(loop.status(), { periodMs: 2 * hour, newest: undefined, completed: 0 });
+  assert.deepEqual(loop.status(), { periodMs: 2 * hour, latestRun: undefined, completedCount: 0 });
   await pass(clock, 1);
   assert.equal(scrubs[0]?.bytesPerSecond, replicaLimits.scrubBytesPerSecond);
-  assert.equal(loop.status().newest?.state, 'running');
+  assert.equal(loop.status().latestRun?.state, 'running');
   scrubs[0]?.resolve(clean);
   await settle();
-  assert.equal(loop.status().newest?.state, 'done');
-  assert.equal(loop.status().newest?.isManual, false);
+  assert.equal(loop.status().latestRun?.state, 'done');
+  assert.equal(loop.status().latestRun?.isManual, false);
   await pass(clock, 2 * hour - 1);
   assert.equal(scrubs.length, 1);
   await pass(clock, 1);
   assert.equal(scrubs.length, 2);
   scrubs[1]?.resolve(clean);
   await loop.stop();
-  assert.equal(loop.status().completed, 1);
+  assert.equal(loop.status().completedCount, 1);
 });
 
 test('a failed automatic scrub is retried after an hour', async () => {
@@ -93,7 +93,7 @@ test('with a period of 0 a node scrubs only when it is asked to', async () => {
   assert.equal(scrubs[0]?.bytesPerSecond, replicaLimits.manualScrubBytesPerSecond);
   scrubs[0]?.resolve(clean);
   assert.deepEqual(await asked, clean);
-  assert.equal(loop.status().newest?.isManual, true);
+  assert.equal(loop.status().latestRun?.isManual, true);
   await loop.stop();
 });
 
@@ -106,8 +106,8 @@ test('a second scrub is refused while one is running, and allowed afterwards', a
   const second = loop.runNow();
   scrubs[1]?.reject(new Error('the disk is gone'));
   await assert.rejects(second, /the disk is gone/);
-  assert.equal(loop.status().newest?.state, 'failed');
-  assert.equal(loop.status().newest?.error, 'the disk is gone');
+  assert.equal(loop.status().latestRun?.state, 'failed');
+  assert.equal(loop.status().latestRun?.error, 'the disk is gone');
   const third = loop.runNow();
   scrubs[2]?.resolve(clean);
   assert.deepEqual(await third, clean);
@@ -118,7 +118,7 @@ test('a scrub reports its progress, and logs corruption as an error', async () =
   const shown: number[] = [];
   const asked = loop.runNow(({ records }) => void shown.push(records));
   scrubs[0]?.onProgress?.({ ...clean, records: 4 });
-  assert.equal(loop.status().newest?.report.records, 4);
+  assert.equal(loop.status().latestRun?.report.records, 4);
   scrubs[0]?.resolve({ ...clean, corrupt: 1 });
   await asked;
   assert.deepEqual(shown, [4]);
@@ -132,6 +132,6 @@ test('a stopping node aborts its scrub and waits for it', async () => {
   assert.equal(scrubs[0]?.signal?.aborted, true);
   scrubs[0]?.resolve(clean);
   await Promise.all([asked, stopped]);
-  assert.equal(loop.status().newest?.state, 'stopped');
-  assert.equal(loop.status().completed, 0);
+  assert.equal(loop.status().latestRun?.state, 'stopped');
+  assert.equal(loop.status().completedCount, 0);
 });

@@ -30,9 +30,9 @@ export interface ScrubStatus {
   /** Milliseconds between automatic scrubs; 0 if they are disabled. */
   readonly periodMs: number;
   /** The running or most recent scrub; undefined if no scrub has run since the node started. */
-  readonly newest: ScrubRun | undefined;
+  readonly latestRun: ScrubRun | undefined;
   /** The number of scrubs completed since the node started. */
-  readonly completed: number;
+  readonly completedCount: number;
 }
 
 /** The longest single sleep of the background task. */
@@ -87,7 +87,7 @@ export class ScrubLoop {
 
   /** Starts a scrub immediately. Rejects with `OVERLOADED` if a scrub is already running. */
   async runNow(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport> {
-    return await this.#run({
+    return await this.#runScrub({
       isManual: true,
       bytesPerSecond: replicaLimits.manualScrubBytesPerSecond,
       onProgress,
@@ -95,7 +95,7 @@ export class ScrubLoop {
   }
 
   status(): ScrubStatus {
-    return { periodMs: this.#periodMs, newest: this.#latestRun, completed: this.#completedCount };
+    return { periodMs: this.#periodMs, latestRun: this.#latestRun, completedCount: this.#completedCount };
   }
 
   /**
@@ -106,7 +106,7 @@ export class ScrubLoop {
     const waitMs = this.#dueAtMs - this.#clock.monotonicNow();
     if (waitMs > 0) return Math.min(waitMs, idleMs);
     this.#dueAtMs = this.#clock.monotonicNow() + Math.min(replicaLimits.scrubDelayMs, this.#periodMs);
-    await this.#run({
+    await this.#runScrub({
       isManual: false,
       bytesPerSecond: replicaLimits.scrubBytesPerSecond,
       onProgress: undefined,
@@ -115,7 +115,7 @@ export class ScrubLoop {
     return idleMs;
   }
 
-  async #run(options: {
+  async #runScrub(options: {
     readonly isManual: boolean;
     readonly bytesPerSecond: number;
     readonly onProgress: ((report: ScrubReport) => void) | undefined;
@@ -146,7 +146,7 @@ export class ScrubLoop {
       const isComplete = !this.#stopController.signal.aborted;
       recordRun(isComplete ? 'done' : 'stopped', report, '');
       if (isComplete) this.#completedCount++;
-      this.#report(report);
+      this.#logReport(report);
       return report;
     } catch (error) {
       recordRun('failed', latestReport, errorMessageOf(error));
@@ -154,7 +154,7 @@ export class ScrubLoop {
     }
   }
 
-  #report(report: ScrubReport): void {
+  #logReport(report: ScrubReport): void {
     this.#observer.count('scrub.runs');
     this.#observer.count('scrub.corrupt', report.corrupt);
     if (report.corrupt === 0 && report.sumMismatches === 0) return;

@@ -78,7 +78,7 @@ export class StoryCluster {
     // Wait for the initial replication. Until it finishes, the new region cannot tell an absent key from a key that has not arrived yet.
     const isReplicated = (): boolean =>
       follower.nodes.every(
-        ({ api }) => api?.antiEntropy().nonAuthoritative === undefined && api?.readiness().ready,
+        ({ api }) => api?.antiEntropy().authorityGap === undefined && api?.readiness().ready,
       );
     if (!(await home.waitUntil(isReplicated, replicationTimeoutMicros)))
       throw new StoreError('INTERNAL', `the initial replication to region ${name} timed out`);

@@ -466,7 +466,7 @@ export class MemoryNode implements NodeApi {
     return {
       isEnabled: true,
       intervalMs: 1_000,
-      nonAuthoritative: { cause: 'lost', partitions: 2 },
+      authorityGap: { cause: 'lost', partitions: 2 },
       lastSession: {
         peer: 'n2' as NodeId,
         atWallMs: 1_700_000_000_500,

@@ -57,7 +57,7 @@ export function memoryOperator(node: NodeState): OperatorApi {
     },
     scrubStatus: () => {
       const run = { isManual: true, state: 'done', startedAtWallMs: 9, elapsedMs: 2.5, error: '' } as const;
-      return { periodMs: 86_400_000, completed: 1, newest: { ...run, report: scrubbed } };
+      return { periodMs: 86_400_000, completedCount: 1, latestRun: { ...run, report: scrubbed } };
     },
     compact: async () => await node.work,
     backup: async () => await node.work,

@@ -95,16 +95,20 @@ function scrubReportJson(report: ScrubReport): Record<string, unknown> {
 }
 
 /** The scrub status in `/debug/persist`. */
-export function scrubStatusJson({ periodMs, newest, completed }: ScrubStatus): Record<string, unknown> {
-  const base = { days: periodMs / 86_400_000, completed };
-  if (newest === undefined) return { ...base, state: 'idle' };
+export function scrubStatusJson({
+  periodMs,
+  latestRun,
+  completedCount,
+}: ScrubStatus): Record<string, unknown> {
+  const base = { days: periodMs / 86_400_000, completed: completedCount };
+  if (latestRun === undefined) return { ...base, state: 'idle' };
   return {
     ...base,
-    state: newest.state,
-    asked: newest.isManual,
-    started_ms: newest.startedAtWallMs,
-    took_ms: Math.round(newest.elapsedMs),
-    error: newest.error,
-    ...scrubReportJson(newest.report),
+    state: latestRun.state,
+    asked: latestRun.isManual,
+    started_ms: latestRun.startedAtWallMs,
+    took_ms: Math.round(latestRun.elapsedMs),
+    error: latestRun.error,
+    ...scrubReportJson(latestRun.report),
   };
 }

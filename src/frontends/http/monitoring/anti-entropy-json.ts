@@ -12,7 +12,7 @@ const listedUnreadableKeysMax = 100;
 
 /** Builds the response. Corrupt keys are listed only if `user` may read them. Without a user, the list is not filtered. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
-  const { isEnabled, intervalMs, nonAuthoritative, lastSession, peers, misplaced, unreadable } = status;
+  const { isEnabled, intervalMs, authorityGap, lastSession, peers, misplaced, unreadable } = status;
   const visibleKeys =
     user === undefined || user.mayReadAll
       ? unreadable
@@ -35,9 +35,9 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     total_pulled: total((replica) => replica.fetched),
     level: peers.every((replica) => replica.isEqual),
     evidence: {
-      complete: nonAuthoritative === undefined,
-      cause: nonAuthoritative?.cause ?? null,
-      incomplete_partitions: nonAuthoritative?.partitions ?? 0,
+      complete: authorityGap === undefined,
+      cause: authorityGap?.cause ?? null,
+      incomplete_partitions: authorityGap?.partitions ?? 0,
     },
     owners: peers.map(replicaJson),
     foreign: {
