@@ -186,7 +186,7 @@ export class EpochState {
       isUp: services.isUp,
       checksum,
       observer,
-      pages: store.pages,
+      pageStore: store.pages,
       removed,
       remoteRegions: regions,
     }));

@@ -100,7 +100,7 @@ function hashOf(records: readonly StoredRecord[]): RangeHash {
     const { wallMs, counter } = version.dot;
     sum.add({ token, wallMs, counter, checksum: version.checksum });
   }
-  return sum.value();
+  return sum.snapshot();
 }
 
 /**

@@ -182,8 +182,8 @@ class RemotePages implements PageSource {
     this.#stored = stored;
   }
 
-  page(name: PageId): Page | undefined {
-    return this.#fetched.has(formatPageName(name)) ? this.#stored.page(name) : undefined;
+  getPage(name: PageId): Page | undefined {
+    return this.#fetched.has(formatPageName(name)) ? this.#stored.getPage(name) : undefined;
   }
 
   /** Retries an operation until all pages that it needs are loaded. */
@@ -371,7 +371,7 @@ test('a tree that moves to another record is copied whole, with its nested trees
   const { tree } = here.commit(BTree.of([...items, list], here, smallPages));
   assert.equal(tree.within(tree), tree);
   const lookAt = (name: string): BTree =>
-    new BTree(tree.root, { name, page: (page) => here.page(page) }, smallPages);
+    new BTree(tree.root, { name, getPage: (page) => here.getPage(page) }, smallPages);
   const earlier = lookAt('one');
   assert.equal(earlier.within(lookAt('one')), earlier, 'two looks at one stored tree have the same pages');
   assert.notEqual(earlier.within(lookAt('another')), earlier);

@@ -28,7 +28,7 @@ import {
   isPageId,
   isTreePage,
   needsOverflowPage,
-  unsavedChild,
+  childIfUnstored,
   StoredLeaf,
   type Branch,
   type Entry,
@@ -45,11 +45,11 @@ export interface PageSource {
   /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
   /** Returns a page, or undefined if it is not in memory and must be fetched first. `bytes` is the page's size, if it is known. */
-  page(id: PageId, bytes?: number): Page | undefined;
+  getPage(id: PageId, bytes?: number): Page | undefined;
 }
 
 /** The page source for a tree that has never been stored. */
-export const noPages: PageSource = { page: () => undefined };
+export const noPages: PageSource = { getPage: () => undefined };
 
 /** Thrown by a read or an edit that needs pages that are not in memory. The caller loads them and retries. */
 export class MissingPagesError extends Error {
@@ -110,8 +110,8 @@ export class BTree {
 
   /** Builds a tree from entries that are sorted by key. */
   static of(entries: readonly Entry[], source: PageSource, limits: PageLimits = pageLimits): BTree {
-    const pageCount = splitPage({ kind: 'leaf', entries }, limits, 'end');
-    return new BTree(emptyLeaf, source, limits).#withRoots(pageCount, 'end');
+    const pages = splitPage({ kind: 'leaf', entries }, limits, 'end');
+    return new BTree(emptyLeaf, source, limits).#withTopLevel(pages, 'end');
   }
 
   /** Number of entries. */
@@ -159,10 +159,10 @@ export class BTree {
           continue;
         }
         const branchIndex = branchIndexFor(page.branches, key);
-        const next = Math.min(end, findRunEnd(sorted, from, page.branches[branchIndex + 1]?.key));
+        const runEnd = Math.min(end, findRunEnd(sorted, from, page.branches[branchIndex + 1]?.key));
         const child = missing.try(() => this.#loadChild(branchAt(page.branches, branchIndex)));
-        if (child !== undefined) visit(child, from, next);
-        from = next;
+        if (child !== undefined) visit(child, from, runEnd);
+        from = runEnd;
       }
     };
     visit(this.root, 0, sorted.length);
@@ -181,7 +181,7 @@ export class BTree {
   readContent({ value }: Entry): Uint8Array | NestedTrees {
     if (value instanceof Uint8Array) return value;
     if (!isOverflow(value)) return this.#openNestedTrees(value);
-    const page = this.#source.page(value.name, value.length);
+    const page = this.#source.getPage(value.name, value.length);
     if (page === undefined) throw new MissingPagesError([value.name]);
     if (page.kind === 'value') return page.value;
     if (page.kind === 'trees') return this.#openNestedTrees(page);
@@ -205,7 +205,7 @@ export class BTree {
     let rank = 0;
     while (page.kind === 'inner') {
       const index = branchIndexFor(page.branches, key);
-      for (const { entries } of page.branches.slice(0, index)) rank += entries;
+      for (const { entries: entryCount } of page.branches.slice(0, index)) rank += entryCount;
       page = this.#loadChild(branchAt(page.branches, index));
     }
     return rank + lowerBound(page.entries, key);
@@ -283,26 +283,26 @@ export class BTree {
     const effectiveEdits = edits.filter((edit) => !noOps.has(edit));
     if (effectiveEdits.length === 0) return this;
     effectiveEdits.sort((first, second) => compareBytes(first.key, second.key));
-    const { pages: pageCount, growthPoint } = this.#applyEdits(this.root, effectiveEdits, {
+    const { pages, growthPoint } = this.#applyEdits(this.root, effectiveEdits, {
       isFirst: true,
       isLast: true,
     });
-    return this.#withRoots(pageCount, growthPoint);
+    return this.#withTopLevel(pages, growthPoint);
   }
 
   /** Inserts entries at a position, in a tree that is ordered by position. */
   insertAt(position: number, newEntries: readonly Entry[]): BTree {
-    const { pages: pageCount, growthPoint } = this.#insert(this.root, position, newEntries, {
+    const { pages, growthPoint } = this.#insert(this.root, position, newEntries, {
       isFirst: true,
       isLast: true,
     });
-    return this.#withRoots(pageCount, growthPoint);
+    return this.#withTopLevel(pages, growthPoint);
   }
 
   /** Removes the entries from `start` to `end` (exclusive). Pages entirely inside the range need not be in memory. */
   removeRange(start: number, end: number): BTree {
     if (end <= start) return this;
-    return this.#withRoots(this.#removeRange(this.root, { start, end }), 'within');
+    return this.#withTopLevel(this.#removeRange(this.root, { start, end }), 'within');
   }
 
   /**
@@ -322,13 +322,7 @@ export class BTree {
   #copyPage(page: TreePage, missing: MissingPageIds): TreePage {
     if (page.kind === 'inner') {
       const branches = page.branches.map((branch) => {
-        const {
-          key,
-          entries,
-          pages: pageCount,
-          expiresAtMs: earliestExpiryMs,
-          lastExpiresAtMs: latestExpiryMs,
-        } = branch;
+        const { key, entries, pages: pageCount, expiresAtMs, lastExpiresAtMs } = branch;
         const child = missing.try(() => this.#loadChild(branch));
         const copy = child === undefined ? emptyLeaf : this.#copyPage(child, missing);
         return {
@@ -336,54 +330,54 @@ export class BTree {
           below: copy,
           entries,
           pages: pageCount,
-          expiresAtMs: earliestExpiryMs,
-          lastExpiresAtMs: latestExpiryMs,
+          expiresAtMs,
+          lastExpiresAtMs,
         };
       });
       return { kind: 'inner', branches };
     }
     const entries = page.entries.map((entry): Entry => {
-      const { key, expiresAtMs: earliestExpiryMs } = entry;
+      const { key, expiresAtMs } = entry;
       const content = missing.try(() => this.readContent(entry)) ?? noBytes;
-      if (content instanceof Uint8Array) return { key, value: content, expiresAtMs: earliestExpiryMs };
+      if (content instanceof Uint8Array) return { key, value: content, expiresAtMs };
       const roots = content.trees.map(({ root }) => this.#copyPage(root, missing));
-      return { key, value: { kind: 'trees', head: content.head, roots }, expiresAtMs: earliestExpiryMs };
+      return { key, value: { kind: 'trees', head: content.head, roots }, expiresAtMs };
     });
     return { kind: 'leaf', entries };
   }
 
-  /** Assigns names to all new pages, bottom up, adds them to `pageCount`, and returns the encoded root. */
-  write(pageCount: NewPages): Uint8Array {
-    return encodePage(this.#writeRoot(this.root, pageCount));
+  /** Assigns names to all new pages, bottom up, adds them to `newPages`, and returns the encoded root. */
+  write(newPages: NewPages): Uint8Array {
+    return encodePage(this.#writeRoot(this.root, newPages));
   }
 
-  #writeRoot(root: TreePage, pageCount: NewPages): TreePage {
-    return this.#writePage(root, pageCount, rootInlineBytesMax(root, this.#limits));
+  #writeRoot(root: TreePage, newPages: NewPages): TreePage {
+    return this.#writePage(root, newPages, rootInlineBytesMax(root, this.#limits));
   }
 
-  #writeValue(value: Entry['value'], pageCount: NewPages): Entry['value'] {
+  #writeValue(value: Entry['value'], newPages: NewPages): Entry['value'] {
     if (value instanceof Uint8Array)
-      return { name: pageCount.add(encodePage({ kind: 'value', value })), length: value.length, pages: 1 };
+      return { name: newPages.add(encodePage({ kind: 'value', value })), length: value.length, pages: 1 };
     if (isOverflow(value)) return value;
-    const descendants = value.roots.reduce((sum, root) => sum + countDescendants(root, this.#limits), 0);
-    const roots = value.roots.map((root) => this.#writeRoot(root, pageCount));
-    return { name: pageCount.add(encodePage({ ...value, roots })), length: 0, pages: 1 + descendants };
+    const descendantCount = value.roots.reduce((sum, root) => sum + countDescendants(root, this.#limits), 0);
+    const roots = value.roots.map((root) => this.#writeRoot(root, newPages));
+    return { name: newPages.add(encodePage({ ...value, roots })), length: 0, pages: 1 + descendantCount };
   }
 
-  #writePage(page: TreePage, pageCount: NewPages, inlineMax = this.#limits.inlineBytesMax): TreePage {
+  #writePage(page: TreePage, newPages: NewPages, inlineMax = this.#limits.inlineBytesMax): TreePage {
     if (page.kind === 'leaf') {
       const entries = page.entries.map((entry) => {
         if (!needsOverflowPage(entry, inlineMax)) return entry;
-        const { key, value, expiresAtMs: earliestExpiryMs } = entry;
-        return { key, value: this.#writeValue(value, pageCount), expiresAtMs: earliestExpiryMs };
+        const { key, value, expiresAtMs } = entry;
+        return { key, value: this.#writeValue(value, newPages), expiresAtMs };
       });
       return { kind: 'leaf', entries };
     }
     const branches = page.branches.map((branch) => {
-      const child = unsavedChild(branch);
+      const child = childIfUnstored(branch);
       return child === undefined
         ? branch
-        : { ...branch, below: pageCount.add(encodePage(this.#writePage(child, pageCount))) };
+        : { ...branch, below: newPages.add(encodePage(this.#writePage(child, newPages))) };
     });
     return { kind: 'inner', branches };
   }
@@ -449,14 +443,9 @@ export class BTree {
     const { index, offset } = findChildAt(branches, position);
     const branch = branchAt(branches, index);
     const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
-    const { pages: pageCount, growthPoint } = this.#insert(
-      this.#loadChild(branch),
-      offset,
-      newEntries,
-      edges,
-    );
-    const newBranches = branches.toSpliced(index, 1, ...createBranches(pageCount, branch.key, this.#limits));
-    if (pageCount.length === 1) this.#mergeIfUnderfull(newBranches, index);
+    const { pages, growthPoint } = this.#insert(this.#loadChild(branch), offset, newEntries, edges);
+    const newBranches = branches.toSpliced(index, 1, ...createBranches(pages, branch.key, this.#limits));
+    if (pages.length === 1) this.#mergeIfUnderfull(newBranches, index);
     return {
       pages: splitPage({ kind: 'inner', branches: newBranches }, this.#limits, growthPoint),
       growthPoint,
@@ -495,19 +484,19 @@ export class BTree {
   }
 
   /** Builds a new tree from the sibling pages that replace the root, adding or removing levels as needed. */
-  #withRoots(level: readonly TreePage[], growthPoint: GrowthPoint): BTree {
+  #withTopLevel(level: readonly TreePage[], growthPoint: GrowthPoint): BTree {
     if (this.root.kind === 'leaf') {
       const entries = level.flatMap((page) => (page.kind === 'leaf' ? page.entries : []));
       const leaf: TreePage = { kind: 'leaf', entries };
       if (rootInlineBytesMax(leaf, this.#limits) === Infinity)
         return new BTree(leaf, this.#source, this.#limits);
     }
-    let pageCount = level;
-    while (pageCount.length > 1) {
-      const branches = createBranches(pageCount, noBytes, this.#limits);
-      pageCount = splitPage({ kind: 'inner', branches }, this.#limits, growthPoint);
+    let pages = level;
+    while (pages.length > 1) {
+      const branches = createBranches(pages, noBytes, this.#limits);
+      pages = splitPage({ kind: 'inner', branches }, this.#limits, growthPoint);
     }
-    let root = pageCount[0] ?? emptyLeaf;
+    let root = pages[0] ?? emptyLeaf;
     while (root.kind === 'inner' && root.branches.length === 1)
       root = this.#loadChild(branchAt(root.branches, 0));
     return new BTree(root, this.#source, this.#limits);
@@ -515,7 +504,7 @@ export class BTree {
 
   #loadChild({ below: child }: Branch): TreePage {
     if (!isPageId(child)) return child;
-    const page = this.#source.page(child);
+    const page = this.#source.getPage(child);
     if (page === undefined) throw new MissingPagesError([child]);
     if (!isTreePage(page)) throw unexpectedTypeError();
     return page;
@@ -567,9 +556,9 @@ function wrongCountError(): StoreError {
 
 function countEntries(page: TreePage): number {
   if (page.kind === 'leaf') return page instanceof StoredLeaf ? page.count : page.entries.length;
-  let entries = 0;
-  for (const branch of page.branches) entries += branch.entries;
-  return entries;
+  let count = 0;
+  for (const branch of page.branches) count += branch.entries;
+  return count;
 }
 
 /** Merges edits, sorted by key, into the entries of a leaf. */
@@ -614,9 +603,9 @@ function findChildAt(
   let offset = position;
   let index = 0;
   for (; index < branches.length - 1; index++) {
-    const { entries } = branchAt(branches, index);
-    if (offset <= entries) break;
-    offset -= entries;
+    const { entries: entryCount } = branchAt(branches, index);
+    if (offset <= entryCount) break;
+    offset -= entryCount;
   }
   return { index, offset };
 }

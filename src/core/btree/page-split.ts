@@ -4,8 +4,8 @@ import {
   branchBytes,
   entryBytes,
   needsOverflowPage,
-  unsavedChild,
-  overflowPages,
+  childIfUnstored,
+  countOverflowPages,
   type Branch,
   type Entry,
   type TreePage,
@@ -35,7 +35,7 @@ const branchesMin = 2;
 /** Where entries are being inserted. If a tree grows at one end, a split leaves free space only in the page at that end. */
 export type GrowthPoint = 'start' | 'end' | 'within';
 
-function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inlineBytesMax'>): number {
+function pageBytes(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inlineBytesMax'>): number {
   let length = 1;
   if (page.kind === 'leaf') for (const entry of page.entries) length += entryBytes(entry, inlineBytesMax);
   else for (const branch of page.branches) length += branchBytes(branch);
@@ -46,14 +46,14 @@ function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inline
 export function splitPage(page: TreePage, limits: PageLimits, growthPoint: GrowthPoint): TreePage[] {
   if (page.kind === 'leaf') {
     const { entries } = page;
-    const lengthOf = (entry: Entry): number => entryBytes(entry, limits.inlineBytesMax);
-    return splitItems(entries, { lengthOf, limits, growthPoint, itemsMin: 1 }).map((chunk) => ({
+    const bytesOf = (entry: Entry): number => entryBytes(entry, limits.inlineBytesMax);
+    return splitItems(entries, { bytesOf, limits, growthPoint, itemsMin: 1 }).map((chunk) => ({
       kind: 'leaf',
       entries: chunk,
     }));
   }
   const { branches } = page;
-  return splitItems(branches, { lengthOf: branchBytes, limits, growthPoint, itemsMin: branchesMin }).map(
+  return splitItems(branches, { bytesOf: branchBytes, limits, growthPoint, itemsMin: branchesMin }).map(
     (chunk) => ({
       kind: 'inner',
       branches: chunk,
@@ -64,45 +64,47 @@ export function splitPage(page: TreePage, limits: PageLimits, growthPoint: Growt
 function splitItems<Item>(
   items: readonly Item[],
   {
-    lengthOf,
+    bytesOf,
     limits: { pageBytesMax },
     growthPoint,
     itemsMin,
   }: {
-    readonly lengthOf: (item: Item) => number;
+    readonly bytesOf: (item: Item) => number;
     readonly limits: PageLimits;
     readonly growthPoint: GrowthPoint;
     readonly itemsMin: number;
   },
 ): (readonly Item[])[] {
   if (items.length === 0) return [];
-  let total = 1;
-  for (const item of items) total += lengthOf(item);
-  if (total <= pageBytesMax) return [items];
+  let totalBytes = 1;
+  for (const item of items) totalBytes += bytesOf(item);
+  if (totalBytes <= pageBytesMax) return [items];
   if (growthPoint === 'start') {
     const reversed = splitItems(items.toReversed(), {
-      lengthOf,
+      bytesOf,
       limits: { pageBytesMax, inlineBytesMax: 0 },
       growthPoint: 'end',
       itemsMin,
     });
     return reversed.map((chunk) => chunk.toReversed()).reverse();
   }
-  const targetBytes = growthPoint === 'end' ? pageBytesMax : total / Math.ceil(total / pageBytesMax);
+  const targetBytes =
+    growthPoint === 'end' ? pageBytesMax : totalBytes / Math.ceil(totalBytes / pageBytesMax);
   const chunks: Item[][] = [];
   let chunk: Item[] = [];
-  let length = 1;
+  let chunkBytes = 1;
   for (const item of items) {
-    const itemBytes = lengthOf(item);
+    const itemBytes = bytesOf(item);
     const isFull =
-      length + itemBytes > pageBytesMax || (growthPoint === 'within' && length + itemBytes / 2 > targetBytes);
+      chunkBytes + itemBytes > pageBytesMax ||
+      (growthPoint === 'within' && chunkBytes + itemBytes / 2 > targetBytes);
     if (isFull && chunk.length >= itemsMin) {
       chunks.push(chunk);
       chunk = [];
-      length = 1;
+      chunkBytes = 1;
     }
     chunk.push(item);
-    length += itemBytes;
+    chunkBytes += itemBytes;
   }
   chunks.push(chunk);
   return chunks;
@@ -119,7 +121,7 @@ export function createBranches(pages: readonly TreePage[], key: Uint8Array, limi
 /** The maximum size of an inline value in the root page. There is no limit if the whole root fits in `rootBytesMax`. */
 export function rootInlineBytesMax(root: TreePage, { inlineBytesMax, rootBytesMax }: PageLimits): number {
   if (root.kind !== 'leaf' || rootBytesMax === undefined) return inlineBytesMax;
-  return pageLength(root, { inlineBytesMax: Infinity }) <= rootBytesMax ? Infinity : inlineBytesMax;
+  return pageBytes(root, { inlineBytesMax: Infinity }) <= rootBytesMax ? Infinity : inlineBytesMax;
 }
 
 /** Number of pages below the root. */
@@ -129,7 +131,7 @@ export function countDescendants(root: TreePage, limits: PageLimits): number {
 
 /** Number of pages that an entry's value occupies; 0 if the value is inline. */
 function countEntryPages(entry: Entry, limits: PageLimits, inlineMax: number): number {
-  if (!needsOverflowPage(entry, inlineMax)) return overflowPages(entry);
+  if (!needsOverflowPage(entry, inlineMax)) return countOverflowPages(entry);
   const { value } = entry;
   return 'roots' in value ? value.roots.reduce((sum, root) => sum + countDescendants(root, limits), 1) : 1;
 }
@@ -140,22 +142,22 @@ function createBranch(
   limits: PageLimits,
   inlineMax = limits.inlineBytesMax,
 ): Branch {
-  let entries = 0;
-  let pages = 1;
+  let entryCount = 0;
+  let pageCount = 1;
   if (page.kind === 'leaf') {
-    entries = page.entries.length;
-    for (const entry of page.entries) pages += countEntryPages(entry, limits, inlineMax);
+    entryCount = page.entries.length;
+    for (const entry of page.entries) pageCount += countEntryPages(entry, limits, inlineMax);
   } else {
     for (const branch of page.branches) {
-      entries += branch.entries;
-      pages += branch.pages;
+      entryCount += branch.entries;
+      pageCount += branch.pages;
     }
   }
   return {
     key,
     below: page,
-    entries,
-    pages,
+    entries: entryCount,
+    pages: pageCount,
     expiresAtMs: earliestExpiry(page),
     lastExpiresAtMs: latestExpiry(page),
   };
@@ -198,14 +200,14 @@ export function mergeIfUnderfull(
   { limits, load }: { readonly limits: PageLimits; readonly load: (branch: Branch) => TreePage },
 ): void {
   const branch = branches[index];
-  const page = branch && unsavedChild(branch);
+  const page = branch && childIfUnstored(branch);
   if (page === undefined || branches.length < 2) return;
-  if (pageLength(page, limits) > limits.pageBytesMax * underfullRatio) return;
+  if (pageBytes(page, limits) > limits.pageBytesMax * underfullRatio) return;
   const leftIndex = index > 0 ? index - 1 : index;
   const [left, right] = branches.slice(leftIndex, leftIndex + 2);
   if (left === undefined || right === undefined) return;
   const merged = mergePages(load(left), load(right), right.key);
-  if (pageLength(merged, limits) > limits.pageBytesMax * mergedRatioMax) return;
+  if (pageBytes(merged, limits) > limits.pageBytesMax * mergedRatioMax) return;
   branches.splice(leftIndex, 2, createBranch(merged, left.key, limits));
 }
 
@@ -224,8 +226,8 @@ function mergePages(left: TreePage, right: TreePage, rightKey: Uint8Array): Tree
 }
 
 function withKey(
-  { below: child, entries, pages, expiresAtMs, lastExpiresAtMs }: Branch,
+  { below: child, entries: entryCount, pages: pageCount, expiresAtMs, lastExpiresAtMs }: Branch,
   key: Uint8Array,
 ): Branch {
-  return { key, below: child, entries, pages, expiresAtMs, lastExpiresAtMs };
+  return { key, below: child, entries: entryCount, pages: pageCount, expiresAtMs, lastExpiresAtMs };
 }

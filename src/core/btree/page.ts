@@ -95,7 +95,7 @@ export function isPageId(child: TreePage | PageId): child is PageId {
 }
 
 /** A branch's child page if it is not stored yet; otherwise undefined. */
-export function unsavedChild(branch: Branch): TreePage | undefined {
+export function childIfUnstored(branch: Branch): TreePage | undefined {
   if (branch instanceof StoredBranch) return undefined;
   const { below: child } = branch;
   return isPageId(child) ? undefined : child;
@@ -172,7 +172,7 @@ export function valueLength(entry: Entry): number {
 }
 
 /** Number of stored pages that an entry's value occupies; 0 if the value is inline. */
-export function overflowPages(entry: Entry): number {
+export function countOverflowPages(entry: Entry): number {
   if (entry instanceof StoredEntry) return entry.pages ?? 0;
   return isOverflow(entry.value) ? entry.value.pages : 0;
 }
@@ -182,11 +182,11 @@ export function entryBytes(entry: Entry, inlineMax: number): number {
   if (entry instanceof StoredEntry && (entry.pages !== undefined || entry.length <= inlineMax))
     return entry.bytes;
   const { key, value, expiresAtMs } = entry;
-  const expiry = expiresAtMs === 0 ? 0 : expiryBytes;
+  const expiryLength = expiresAtMs === 0 ? 0 : expiryBytes;
   const length = 'kind' in value ? 0 : value.length;
   const isInline = value instanceof Uint8Array && length <= inlineMax;
   const payloadBytes = isInline ? length : pageIdBytes + varintBytes(isOverflow(value) ? value.pages : 1);
-  return prefixedBytes(key.length) + varintBytes(length * 4) + expiry + payloadBytes;
+  return prefixedBytes(key.length) + varintBytes(length * 4) + expiryLength + payloadBytes;
 }
 
 /** Compares the key of an entry or a branch with `key`. */
@@ -197,9 +197,15 @@ export function compareKey(item: Entry | Branch, key: Uint8Array): number {
 
 export function branchBytes(branch: Branch): number {
   if (branch instanceof StoredBranch) return branch.bytes;
-  const { key, entries, pages, expiresAtMs, lastExpiresAtMs } = branch;
-  const expiry = (expiresAtMs === 0 ? 0 : expiryBytes) + (lastExpiresAtMs === 0 ? 0 : expiryBytes);
-  return pageIdBytes + varintBytes(entries * 4) + varintBytes(pages) + expiry + prefixedBytes(key.length);
+  const { key, entries: entryCount, pages: pageCount, expiresAtMs, lastExpiresAtMs } = branch;
+  const expiryLength = (expiresAtMs === 0 ? 0 : expiryBytes) + (lastExpiresAtMs === 0 ? 0 : expiryBytes);
+  return (
+    pageIdBytes +
+    varintBytes(entryCount * 4) +
+    varintBytes(pageCount) +
+    expiryLength +
+    prefixedBytes(key.length)
+  );
 }
 
 /** Encodes a page. Every page that it refers to must already have a name. */
@@ -414,7 +420,7 @@ class PageWriter {
 
   /** Copies the pending range, and returns the encoded page. */
   finish(): Uint8Array {
-    this.#copy(noBytes, 0, 0);
+    this.#deferCopy(noBytes, 0, 0);
     return this.#bytes;
   }
 
@@ -425,34 +431,34 @@ class PageWriter {
   }
 
   entry(entry: Entry): void {
-    if (entry instanceof StoredEntry) return this.#copy(entry.page, entry.start, entry.end);
-    this.#copy(noBytes, 0, 0);
+    if (entry instanceof StoredEntry) return this.#deferCopy(entry.page, entry.start, entry.end);
+    this.#deferCopy(noBytes, 0, 0);
     const { key, value, expiresAtMs } = entry;
     if ('kind' in value) throw invalidPageError('cannot encode an entry before its nested trees are stored');
     this.lengthPrefixed(key);
     this.varint(value.length * 4 + (isOverflow(value) ? 1 : 0) + (expiresAtMs === 0 ? 0 : 2));
-    this.#expiry(expiresAtMs);
+    this.#putExpiry(expiresAtMs);
     if (!isOverflow(value)) return this.#put(value);
     this.#put(value.name);
     this.varint(value.pages);
   }
 
   branch(branch: Branch): void {
-    if (branch instanceof StoredBranch) return this.#copy(branch.page, branch.start, branch.end);
-    this.#copy(noBytes, 0, 0);
-    const { key, below: child, entries, pages, expiresAtMs, lastExpiresAtMs } = branch;
+    if (branch instanceof StoredBranch) return this.#deferCopy(branch.page, branch.start, branch.end);
+    this.#deferCopy(noBytes, 0, 0);
+    const { key, below: child, entries: entryCount, pages: pageCount, expiresAtMs, lastExpiresAtMs } = branch;
     if (!isPageId(child))
       throw invalidPageError('cannot encode an inner page before its children are stored');
     this.#put(child);
-    this.varint(entries * 4 + (expiresAtMs === 0 ? 0 : 1) + (lastExpiresAtMs === 0 ? 0 : 2));
-    this.varint(pages);
-    this.#expiry(expiresAtMs);
-    this.#expiry(lastExpiresAtMs);
+    this.varint(entryCount * 4 + (expiresAtMs === 0 ? 0 : 1) + (lastExpiresAtMs === 0 ? 0 : 2));
+    this.varint(pageCount);
+    this.#putExpiry(expiresAtMs);
+    this.#putExpiry(lastExpiresAtMs);
     this.lengthPrefixed(key);
   }
 
   /** Extends the pending range, or copies it and starts a new range. */
-  #copy(source: Uint8Array, start: number, end: number): void {
+  #deferCopy(source: Uint8Array, start: number, end: number): void {
     if (source !== this.#source || start !== this.#end) {
       const length = this.#end - this.#start;
       copyShort(this.#source, this.#start, length, this.#bytes, this.#offset);
@@ -463,7 +469,7 @@ class PageWriter {
     this.#end = end;
   }
 
-  #expiry(expiresAtMs: number): void {
+  #putExpiry(expiresAtMs: number): void {
     if (expiresAtMs === 0) return;
     writeUint48(this.#bytes, this.#offset, expiresAtMs);
     this.#offset += expiryBytes;
@@ -528,10 +534,10 @@ class PageReader {
 
   /** Compares the length-prefixed byte string at the current position with `other`, without advancing. */
   comparePrefixed(other: Uint8Array): number {
-    const saved = this.offset;
+    const savedOffset = this.offset;
     const length = this.varint();
     const start = this.offset;
-    this.offset = saved;
+    this.offset = savedOffset;
     const commonLength = Math.min(length, other.length);
     for (let index = 0; index < commonLength; index++) {
       const difference = (this.#bytes[start + index] ?? 0) - (other[index] ?? 0);

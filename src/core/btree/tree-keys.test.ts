@@ -6,7 +6,7 @@ import { compareBytes } from '../bytes/bytes.ts';
 import {
   hashBytes,
   decodeKeyHash,
-  encodeHashKey,
+  minKeyForHash,
   encodeNameKey,
   encodeScoreKey,
   scoreBytes,
@@ -36,7 +36,7 @@ test("a name's key is a hash, from which a scan can resume, followed by the name
     fc.property(member, (name) => {
       const key = encodeNameKey(name);
       assert.deepEqual(key.subarray(hashBytes), name);
-      assert.ok(compareBytes(encodeHashKey(decodeKeyHash(key)), key) <= 0);
+      assert.ok(compareBytes(minKeyForHash(decodeKeyHash(key)), key) <= 0);
     }),
   );
 });

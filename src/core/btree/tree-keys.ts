@@ -22,7 +22,7 @@ export function encodeNameKey(name: Uint8Array): Uint8Array {
 }
 
 /** The smallest key with this hash. */
-export function encodeHashKey(hash: number): Uint8Array {
+export function minKeyForHash(hash: number): Uint8Array {
   const key = new Uint8Array(hashBytes);
   writeUint32(key, 0, hash);
   return key;

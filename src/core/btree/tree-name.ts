@@ -19,9 +19,9 @@ const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).pad
 
 /** Builds a tree name. `createdBy` is the id of the version that created the tree, as encoded by `encodeVersionId`. */
 export function formatTreeName(token: Token, createdBy: Uint8Array): TreeName {
-  let version = '';
-  for (const byte of createdBy) version += hexDigits[byte] ?? '';
-  return `.tree${formatToken(token)}${version}` as TreeName;
+  let versionHex = '';
+  for (const byte of createdBy) versionHex += hexDigits[byte] ?? '';
+  return `.tree${formatToken(token)}${versionHex}` as TreeName;
 }
 
 export function isTreeName(name: string): name is TreeName {

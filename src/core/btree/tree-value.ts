@@ -90,8 +90,8 @@ export function countPages({ roots }: TreeValue): number {
 }
 
 /** Estimates the stored size of a tree in bytes from its page count. */
-export function estimateTreeBytes(pages: number): number {
-  return pages * typicalPageBytes;
+export function estimateTreeBytes(pageCount: number): number {
+  return pageCount * typicalPageBytes;
 }
 
 /** The names of the pages that the roots refer to directly. */

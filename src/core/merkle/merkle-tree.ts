@@ -42,19 +42,19 @@ export function merkleChildren(node: MerkleNode): readonly MerkleNode[] {
   }));
 }
 
-/** Whether a tree node received from a peer is valid in a cluster with `partitions` partitions. */
-export function isValidMerkleNode(node: MerkleNode, partitions: number): boolean {
+/** Whether a tree node received from a peer is valid in a cluster with `partitionCount` partitions. */
+export function isValidMerkleNode(node: MerkleNode, partitionCount: number): boolean {
   return (
-    isIndexBelow(node.partition, partitions) &&
+    isIndexBelow(node.partition, partitionCount) &&
     isIndexBelow(node.depth, merkleDepthMax + 1) &&
     isIndexBelow(node.prefix, merkleFanOut ** node.depth)
   );
 }
 
-/** Returns the token range that a node covers. `partitions` is the partition count: a power of two, at most 2^16. */
-export function merkleRange(node: MerkleNode, partitions: number): TokenRange {
-  assert(isValidMerkleNode(node, partitions), 'expected a valid Merkle tree node');
-  const prefixBits = Math.log2(partitions) + bitsPerLevel * node.depth;
+/** Returns the token range that a node covers. `partitionCount` is the partition count: a power of two, at most 2^16. */
+export function merkleRange(node: MerkleNode, partitionCount: number): TokenRange {
+  assert(isValidMerkleNode(node, partitionCount), 'expected a valid Merkle tree node');
+  const prefixBits = Math.log2(partitionCount) + bitsPerLevel * node.depth;
   // `prefixValue` is less than 2^48, so the floating-point arithmetic that follows is exact.
   const prefixValue = node.partition * merkleFanOut ** node.depth + node.prefix;
   if (prefixBits <= 32) {

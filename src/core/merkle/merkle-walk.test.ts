@@ -38,7 +38,7 @@ class TestReplica {
     for (const version of this.all()) {
       if (isInRange(version.token, range) && version.wallMs <= upToMs) sum.add(version);
     }
-    return sum.value();
+    return sum.snapshot();
   }
 
   list(ranges: readonly TokenRange[]): StoredVersion[] {
@@ -70,7 +70,7 @@ function pull(
 ): Traffic {
   const { page = 1_000, upToMs = everything } = options;
   const travelled: Traffic = { byToken: [], byRange: [], questions: 0, ownListed: 0 };
-  const walk = new MerkleWalk({ rootPartitions: [0, 1, 2, 3], partitions, upToMs });
+  const walk = new MerkleWalk({ rootPartitions: [0, 1, 2, 3], partitionCount: partitions, upToMs });
   for (let question = walk.next(); question !== undefined; question = walk.next()) {
     assert.ok(++travelled.questions < 10_000, 'a walk ends');
     switch (question.kind) {

@@ -56,13 +56,13 @@ export class MerkleWalk {
   #requestedNodes: readonly MerkleNode[] = [];
   readonly #divergentPartitions: number[] = [];
 
-  /** `partitions` is the number of partitions in the cluster. Versions later than `upToMs` are ignored. */
+  /** `partitionCount` is the number of partitions in the cluster. Versions later than `upToMs` are ignored. */
   constructor(options: {
     readonly rootPartitions: readonly number[];
-    readonly partitions: number;
+    readonly partitionCount: number;
     readonly upToMs: number;
   }) {
-    this.#partitionCount = options.partitions;
+    this.#partitionCount = options.partitionCount;
     this.#upToMs = options.upToMs;
     this.#pendingNodes = options.rootPartitions.map(merkleRoot);
   }

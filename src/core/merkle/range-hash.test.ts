@@ -27,7 +27,7 @@ function hashOf(versions: readonly HashedVersion[]): RunningHash {
 }
 
 /** The 64-bit hash of a version is its sum alone. */
-const hashVersion = (version: HashedVersion): RangeHash => hashOf([version]).value();
+const hashVersion = (version: HashedVersion): RangeHash => hashOf([version]).snapshot();
 
 /** The sum computed directly from its definition, in 64-bit arithmetic. */
 function referenceHash(versions: readonly HashedVersion[]): unknown {
@@ -42,7 +42,7 @@ function referenceHash(versions: readonly HashedVersion[]): unknown {
 test('a sum is the sum of the hashes modulo 2^64', () => {
   fc.assert(
     fc.property(fc.array(version), (versions) => {
-      assert.deepEqual(hashOf(versions).value(), referenceHash(versions));
+      assert.deepEqual(hashOf(versions).snapshot(), referenceHash(versions));
     }),
   );
 });
@@ -54,7 +54,7 @@ test('a sum does not depend on the order in which versions are added and removed
       for (const each of gone) sum.add(each);
       for (const each of kept.toReversed()) sum.add(each);
       for (const each of gone.toReversed()) sum.subtract(each);
-      assert.deepEqual(sum.value(), hashOf(kept).value());
+      assert.deepEqual(sum.snapshot(), hashOf(kept).snapshot());
     }),
   );
 });
@@ -62,13 +62,13 @@ test('a sum does not depend on the order in which versions are added and removed
 test('sums of parts add up to the sum of the whole', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (left, right) => {
-      const sum = addHashes(hashOf(left).value(), hashOf(right).value());
-      assert.deepEqual(sum, hashOf([...left, ...right]).value());
+      const sum = addHashes(hashOf(left).snapshot(), hashOf(right).snapshot());
+      assert.deepEqual(sum, hashOf([...left, ...right]).snapshot());
       assert.ok(equalHashes(sum, addHashes(hashOf(right), hashOf(left))));
-      assert.deepEqual(subtractHashes(sum, hashOf(right).value()), hashOf(left).value());
+      assert.deepEqual(subtractHashes(sum, hashOf(right).snapshot()), hashOf(left).snapshot());
     }),
   );
-  assert.deepEqual(new RunningHash().value(), emptyRangeHash);
+  assert.deepEqual(new RunningHash().snapshot(), emptyRangeHash);
 });
 
 test('adding a version by its words equals adding it by its fields', () => {
@@ -83,7 +83,7 @@ test('adding a version by its words equals adding it by its fields', () => {
       words[before + 4] = checksum;
       const sum = new RunningHash();
       sum.addWords(words, before);
-      assert.deepEqual(sum.value(), { ...hashVersion(version) });
+      assert.deepEqual(sum.snapshot(), { ...hashVersion(version) });
       sum.subtractWords(words, before);
       assert.ok(equalHashes(sum, emptyRangeHash));
     }),

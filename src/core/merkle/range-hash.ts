@@ -123,7 +123,7 @@ export class RunningHash implements RangeHash {
   }
 
   /** Returns a snapshot of the current sum. */
-  value(): RangeHash {
+  snapshot(): RangeHash {
     return { high: this.high, low: this.low, count: this.#count };
   }
 }

@@ -45,38 +45,38 @@ export class PageCache {
  * entire older one is dropped, and with it the slabs that hold its pages.
  */
 class GenerationalCache {
-  readonly #max: number;
-  #newer = new PageMap<Uint8Array>();
-  #older = new PageMap<Uint8Array>();
+  readonly #pagesMax: number;
+  #newerPages = new PageMap<Uint8Array>();
+  #olderPages = new PageMap<Uint8Array>();
   /** The number of pages copied into the slabs of the newer generation. A page that is added twice counts twice. */
   #copyCount = 0;
   #slab = new Uint8Array(0);
   #slabOffset = 0;
 
-  constructor(max: number) {
-    this.#max = max;
+  constructor(pagesMax: number) {
+    this.#pagesMax = pagesMax;
   }
 
   get(tree: TreeName, id: PageId): Uint8Array | undefined {
-    const newer = this.#newer.get(id, tree);
+    const newer = this.#newerPages.get(id, tree);
     if (newer !== undefined) return newer;
-    const older = this.#older.get(id, tree);
+    const older = this.#olderPages.get(id, tree);
     return older && this.add(tree, id, older);
   }
 
   /** Caches a copy of a page, since `id` and `bytes` may be views of a much larger buffer. Returns the copy. */
   add(tree: TreeName, id: PageId, bytes: Uint8Array): Uint8Array {
-    if (this.#copyCount++ >= this.#max / 2) {
-      this.#older = this.#newer;
-      this.#newer = new PageMap();
+    if (this.#copyCount++ >= this.#pagesMax / 2) {
+      this.#olderPages = this.#newerPages;
+      this.#newerPages = new PageMap();
       this.#copyCount = 1;
     }
-    const copy = this.#copy(bytes);
-    this.#newer.set(this.#copy(id), copy, tree);
+    const copy = this.#copyToSlab(bytes);
+    this.#newerPages.set(this.#copyToSlab(id), copy, tree);
     return copy;
   }
 
-  #copy(bytes: Uint8Array): Uint8Array {
+  #copyToSlab(bytes: Uint8Array): Uint8Array {
     if (this.#slabOffset + bytes.length > this.#slab.length) {
       this.#slab = new Uint8Array(slabBytes);
       this.#slabOffset = 0;

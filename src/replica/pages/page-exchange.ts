@@ -27,7 +27,7 @@ export interface PageExchangeOptions extends Pick<
   NodeContext,
   'config' | 'placement' | 'calls' | 'isUp' | 'checksum' | 'observer'
 > {
-  readonly pages: PageStore;
+  readonly pageStore: PageStore;
   /** Former members. One of them may come back online with pages that no other node has. */
   readonly removed: readonly NodeId[];
   /** The peers in other regions. A region that replicates a record to this region also has that record's pages. */
@@ -37,7 +37,7 @@ export interface PageExchangeOptions extends Pick<
 /** A node that may have the missing pages, and the RPC client for it. */
 interface PeerSource {
   readonly peer: NodeId;
-  readonly calls: Pick<NodeContext['calls'], 'callOne'>;
+  readonly rpc: Pick<NodeContext['calls'], 'callOne'>;
 }
 
 export class PageExchange implements PageSources {
@@ -45,11 +45,11 @@ export class PageExchange implements PageSources {
   readonly cache = new PageCache();
   readonly limits: PageLimits;
   readonly #options: PageExchangeOptions;
-  readonly #largeFetches = new LargeFetchLimiter();
+  readonly #largeFetchLimiter = new LargeFetchLimiter();
 
   constructor(options: PageExchangeOptions) {
     this.#options = options;
-    this.store = options.pages;
+    this.store = options.pageStore;
     this.limits = options.config.pageLimits ?? pageLimits;
   }
 
@@ -78,18 +78,18 @@ export class PageExchange implements PageSources {
    */
   async fetch(tree: TreeName, ids: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
     if (valueBytes === 0) return await this.#fetch(tree, ids);
-    await new Promise<void>((start) => this.#largeFetches.acquire(valueBytes, start));
-    return await this.#fetch(tree, ids).finally(() => this.#largeFetches.release(valueBytes));
+    await new Promise<void>((start) => this.#largeFetchLimiter.acquire(valueBytes, start));
+    return await this.#fetch(tree, ids).finally(() => this.#largeFetchLimiter.release(valueBytes));
   }
 
   async #fetch(tree: TreeName, ids: readonly PageId[]): Promise<readonly StoredRecord[]> {
     const foundPages = new PageMap<StoredRecord>();
     let missingIds = ids;
-    for (const { peer, calls } of this.#listSources(tree)) {
+    for (const { peer, rpc } of this.#listSources(tree)) {
       while (missingIds.length > 0) {
         const requestedIds = missingIds.slice(0, pagesPerRequest);
         const receivedPages = new PageMap<StoredRecord>();
-        for (const record of await this.#requestPages(peer, calls, tree, requestedIds))
+        for (const record of await this.#requestPages(peer, rpc, tree, requestedIds))
           receivedPages.set(record.key, record);
         const stillMissing = requestedIds.filter((id) => {
           const record = receivedPages.get(id);
@@ -118,20 +118,20 @@ export class PageExchange implements PageSources {
       region
         .replicasOf(partition)
         .filter((id) => remoteRegions?.isUp(id) === true)
-        .map((peer) => ({ peer, calls: region.calls })),
+        .map((peer) => ({ peer, rpc: region.calls })),
     );
-    return [...localPeers.map((peer) => ({ peer, calls })), ...remoteSources];
+    return [...localPeers.map((peer) => ({ peer, rpc: calls })), ...remoteSources];
   }
 
   async #requestPages(
     peer: NodeId,
-    calls: PeerSource['calls'],
+    rpc: PeerSource['rpc'],
     tree: TreeName,
     ids: readonly PageId[],
   ): Promise<readonly StoredRecord[]> {
     const { config, checksum } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const reply = await calls.callOne(peer, { kind: 'get-pages', timeoutMs, tree, names: ids }, timeoutMs);
+    const reply = await rpc.callOne(peer, { kind: 'get-pages', timeoutMs, tree, names: ids }, timeoutMs);
     if (reply.kind !== 'pages') return [];
     const isValid = (record: StoredRecord): boolean =>
       verifyRecord(record, checksum) && ids.some((id) => equalBytes(id, record.key));

@@ -47,7 +47,7 @@ type NextVisit = 'next-sweep' | 'changed' | 'floor-raised' | { readonly expiresA
 
 /** A tree that needs no visit while its state stays the same. */
 interface SweptTree {
-  readonly state: string;
+  readonly fingerprint: string;
   /** The partition's floor at the last visit; undefined if the tree need not be visited again when the floor changes. */
   readonly floorMs: number | undefined;
   /** The tree must be visited again once the expiry horizon has passed this time; 0 if it need not. */
@@ -55,7 +55,7 @@ interface SweptTree {
 }
 
 /** Sorts after all actor ids, so a version id (dot) with this actor is later than any version with the same timestamp. */
-const lastActor = '\u007e';
+const maxActor = '\u007e';
 
 export class PageSweep {
   readonly #nodeContext: NodeContext;
@@ -105,27 +105,34 @@ export class PageSweep {
       if (signal.aborted) return 0;
       const { tree, pages, corruptPages } = storedTree;
       // Capture the state before the visit, so that a concurrent change triggers another visit.
-      const state = `${pages} ${corruptPages}${this.#store.pages.rootFingerprint(tree)}`;
+      const fingerprint = `${pages} ${corruptPages}${this.#store.pages.rootFingerprint(tree)}`;
       const floorMs = this.#store.partitionFloor(partitionOf(parseTreeToken(tree), placement.partitions));
       const previous = this.#sweptTrees.get(tree);
       if (
-        previous?.state === state &&
+        previous?.fingerprint === fingerprint &&
         (previous.floorMs ?? floorMs) === floorMs &&
         !isExpiredBy(previous, horizonMs)
       ) {
         sweptTrees.set(tree, previous);
         continue;
       }
-      const next = await this.#sweepTree(storedTree, signal);
-      if (next === 'next-sweep') continue;
-      const expiresAtMs = typeof next === 'object' ? next.expiresAtMs : 0;
-      sweptTrees.set(tree, { state, floorMs: next === 'floor-raised' ? floorMs : undefined, expiresAtMs });
+      const nextVisit = await this.#sweepTree(storedTree, signal);
+      if (nextVisit === 'next-sweep') continue;
+      const expiresAtMs = typeof nextVisit === 'object' ? nextVisit.expiresAtMs : 0;
+      sweptTrees.set(tree, {
+        fingerprint,
+        floorMs: nextVisit === 'floor-raised' ? floorMs : undefined,
+        expiresAtMs,
+      });
     }
     this.#sweptTrees = sweptTrees;
     return sweepIntervalMs;
   }
 
-  async #sweepTree({ tree, pages, corruptPages }: StoredTree, signal: AbortSignal): Promise<NextVisit> {
+  async #sweepTree(
+    { tree, pages: pageCount, corruptPages: corruptCount }: StoredTree,
+    signal: AbortSignal,
+  ): Promise<NextVisit> {
     const { replica, placement, observer } = this.#nodeContext;
     const token = parseTreeToken(tree);
     const partition = partitionOf(token, placement.partitions);
@@ -147,9 +154,9 @@ export class PageSweep {
     if (!this.#isAuthoritative(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
     // The round below replaces a long-expired tree with a tombstone, which releases all its pages.
     if (root !== undefined && !this.#isPurgeOverdue(root, partition)) {
-      const isComplete = corruptPages === 0 || (await this.#completeness.repair(root));
-      const livePages = countPages(decodeTreeValue(root.version.value));
-      if (pages <= livePages * (1 + deadRatioMax) + deadPagesMin)
+      const isComplete = corruptCount === 0 || (await this.#completeness.repair(root));
+      const livePageCount = countPages(decodeTreeValue(root.version.value));
+      if (pageCount <= livePageCount * (1 + deadRatioMax) + deadPagesMin)
         return isComplete ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
     }
     const [record, ...others] = records;
@@ -185,12 +192,12 @@ export class PageSweep {
    * Commits the key's value again in a new Paxos round. Returns the chosen version, provided that this node holds that version or a later
    * one. A version is chosen as soon as a quorum has it, so it may not have reached the local disk yet.
    */
-  async #recommit(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
+  async #recommit(record: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { consensus, config, clock, homes } = this.#nodeContext;
     // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
     // own pages.
-    if (homes?.runsConsensusFor(key) === false) return key;
-    const chosenRecord = await consensus.settle(key, config.timing.requestTimeoutMs, signal);
+    if (homes?.runsConsensusFor(record) === false) return record;
+    const chosenRecord = await consensus.settle(record, config.timing.requestTimeoutMs, signal);
     if (chosenRecord === undefined) return undefined;
     if (!(await this.#hasLocally(chosenRecord))) await sleep(clock, localWriteWaitMs, signal);
     return (await this.#hasLocally(chosenRecord)) ? chosenRecord : undefined;
@@ -211,5 +218,5 @@ function isRootOf(record: StoredRecord, tree: string): boolean {
 }
 
 function maxDotAt(wallMs: number): Dot {
-  return { wallMs, counter: 0xffff, actor: lastActor };
+  return { wallMs, counter: 0xffff, actor: maxActor };
 }

@@ -54,11 +54,11 @@ function written(tree: BTree, dot: Dot, before?: StoredRecord): LargeValue {
 function appended({ root, pages }: LargeValue, wallMs: number): LargeValue {
   const [top] = decodeTreeValue(root.version.value).roots;
   assert.ok(top !== undefined);
-  const page = (name: PageId): Page | undefined => {
+  const getPage = (name: PageId): Page | undefined => {
     const record = pages.get(formatPageName(name));
     return record && decodePage(record.version.value);
   };
-  const tree = new BTree(top, { page }, limits);
+  const tree = new BTree(top, { getPage }, limits);
   const lines = Array.from({ length: 20 }, (): Entry => {
     return { key: new Uint8Array(0), value: new TextEncoder().encode(`at ${wallMs}`), expiresAtMs: 0 };
   });
@@ -158,7 +158,7 @@ test('a replica that has stored a version does not check older pages of versions
       'pages of the second version are missing',
     );
     assert.equal(await trees.fill(root, given({ root, pages })), true);
-    trees.recordStored(root);
+    trees.markStored(root);
   }
   looked.length = 0;
   assert.equal(trees.isComplete(third.root, given(third)), true);

@@ -69,17 +69,17 @@ export class TreeCompleteness {
       lastCompleteDot !== undefined && determineOutcome(lastCompleteDot, record, 0) === 'took-effect'
         ? lastCompleteDot
         : undefined;
-    const isPresent = (page: PageId): boolean => {
-      const record = receivedPages.get(page);
-      if (record === undefined) return this.#exchange.store.has(tree, page);
+    const isPresent = (pageId: PageId): boolean => {
+      const record = receivedPages.get(pageId);
+      if (record === undefined) return this.#exchange.store.has(tree, pageId);
       return scanReferencedIds(record.version.value, baseDot).every(isPresent);
     };
     return roots.every((root) => scanReferencedIds(root, baseDot).every(isPresent));
   }
 
   /** Notes that this node has stored `record` and all its pages. */
-  recordStored(record: StoredRecord): void {
-    if (record.isIntent) for (const candidate of possibleRecords(record)) this.recordStored(candidate);
+  markStored(record: StoredRecord): void {
+    if (record.isIntent) for (const candidate of possibleRecords(record)) this.markStored(candidate);
     // A rewrite or a copy has a ballot later than its write time. After a partial failover, its successor may be a version of the former
     // home region, whose new pages are older than that ballot.
     if (!record.isTree || record.history?.written !== undefined) return;
@@ -103,7 +103,7 @@ export class TreeCompleteness {
       return true;
     }
     if (!record.isTree) return true;
-    const { name, children } = decodeTopLevel(record);
+    const { name, children } = decodeRootRefs(record);
     const fetchMissing = (): Promise<boolean> =>
       this.#fetchMissing(name, toPageIds(children), indexPages(name, pages));
     const previousFill = this.#pendingFills.get(name);
@@ -168,7 +168,7 @@ export class TreeCompleteness {
 
   /** Walks the tree of a version, and fetches any missing or unreadable pages. Returns false if a page is unavailable. */
   async repair(record: StoredRecord): Promise<boolean> {
-    const { name, children } = decodeTopLevel(record);
+    const { name, children } = decodeRootRefs(record);
     return await this.#repairSubtrees(name, children);
   }
 
@@ -177,14 +177,14 @@ export class TreeCompleteness {
     for (const { name, pages } of children) {
       // A subtree of one page is a leaf.
       if (pages === 1) continue;
-      const page = await this.#read(tree, name);
+      const page = await this.#readPage(tree, name);
       if (page === undefined || !(await this.#repairSubtrees(tree, pageRefs(page)))) return false;
     }
     return true;
   }
 
   /** Reads a page, and fetches it again if it is corrupt. */
-  async #read(tree: TreeName, id: PageId): Promise<Page | undefined> {
+  async #readPage(tree: TreeName, id: PageId): Promise<Page | undefined> {
     const { store } = this.#exchange;
     let record = await store.get(tree, id);
     if (record === undefined && (await this.#fetchMissing(tree, [id], new PageMap())))
@@ -196,7 +196,7 @@ export class TreeCompleteness {
    * The names of all pages reachable from a version's root. Undefined if an inner page is missing, since its descendants are then unknown.
    */
   async listReachablePages(record: StoredRecord): Promise<readonly PageId[] | undefined> {
-    const { name: tree, children: topLevel } = decodeTopLevel(record);
+    const { name: tree, children: topLevel } = decodeRootRefs(record);
     const ids: PageId[] = [];
     const visit = async (children: readonly PageRef[]): Promise<boolean> => {
       for (const { name, pages } of children) {
@@ -226,7 +226,7 @@ export class TreeCompleteness {
   }
 }
 
-function decodeTopLevel(record: StoredRecord): {
+function decodeRootRefs(record: StoredRecord): {
   readonly name: TreeName;
   readonly children: readonly PageRef[];
 } {

@@ -32,7 +32,7 @@ test('pages that were just written are available, although the disk may not have
   const options = { name: tree, value: { createdBy: name, roots: [] }, sources };
   new TreePages(options).cacheWritten(pages);
   const next = new TreePages(options);
-  assert.equal(next.page(name)?.kind, 'leaf');
+  assert.equal(next.getPage(name)?.kind, 'leaf');
   assert.equal(next.hasMissing, false);
 });
 

@@ -37,7 +37,7 @@ const loadsBeforePrefetch = 3;
 const prefetchPagesMax = 8_192;
 const prefetchBytesMax = 8 * 1024 * 1024;
 /** The memory that a loaded leaf or inner page takes. */
-const pageBytes = 1_280;
+const loadedPageBytes = 1_280;
 /** A page with a larger value is cached only if it had to be loaded. */
 const cachedValueBytesMax = 2_048;
 /** A page with a larger value is always read by `load`, so that the request can reserve memory for it first. */
@@ -94,13 +94,15 @@ export class TreePages implements PageSource {
     return new TreePages({ name: this.name, value, sources: this.#sources });
   }
 
-  page(id: PageId, bytes = 0): Page | undefined {
+  getPage(id: PageId, bytes = 0): Page | undefined {
     const decoded = this.#decodedPages.get(id);
     if (decoded !== undefined) return decoded;
     const page =
-      bytes > unreservedBytesMax ? undefined : (this.#sources.cache.get(this.name, id) ?? this.#read(id));
+      bytes > unreservedBytesMax
+        ? undefined
+        : (this.#sources.cache.get(this.name, id) ?? this.#readLocalPage(id));
     if (page === undefined) {
-      if (!this.#missingIds.has(id)) this.#missingBytes += pageBytes + bytes;
+      if (!this.#missingIds.has(id)) this.#missingBytes += loadedPageBytes + bytes;
       if (bytes > unreservedBytesMax) this.#missingValueBytes = Math.max(this.#missingValueBytes, bytes);
       this.#missingIds.set(id, id);
     } else if (this.#decodedPages.size < decodedPagesMax && bytes <= cachedValueBytesMax)
@@ -109,7 +111,7 @@ export class TreePages implements PageSource {
   }
 
   /** Reads a page from the local store; undefined if the page is absent or can't be read synchronously. */
-  #read(id: PageId): Page | undefined {
+  #readLocalPage(id: PageId): Page | undefined {
     const { cache, store } = this.#sources;
     const record = store.get(this.name, id);
     return record === undefined || record instanceof Promise
@@ -130,31 +132,31 @@ export class TreePages implements PageSource {
   /** Loads the missing pages from the local disk or from other nodes. Returns false if a page is unavailable. */
   async load(): Promise<boolean> {
     const { store } = this.#sources;
-    const missing = this.#missingIds.values();
-    const prefetched = this.#choosePrefetch(
+    const missingIds = this.#missingIds.values();
+    const prefetchIds = this.#choosePrefetch(
       Math.min(prefetchPagesMax, 2 ** (++this.#loadCount - loadsBeforePrefetch)),
     );
     this.#missingIds = new PageMap();
     const valueBytes = this.#missingValueBytes;
     this.#missingBytes = this.#missingValueBytes = 0;
-    const ids = [...missing, ...prefetched];
+    const ids = [...missingIds, ...prefetchIds];
     const stored = await Promise.all(ids.map(async (id) => await store.get(this.name, id)));
     const idsToFetch = ids.filter((_, index) => stored[index] === undefined);
     const fetched =
       idsToFetch.length === 0 ? [] : await this.#sources.fetch(this.name, idsToFetch, valueBytes);
     for (const record of [...stored, ...fetched]) if (record !== undefined) this.#addLoaded(record);
-    return missing.every((id) => this.#decodedPages.has(id));
+    return missingIds.every((id) => this.#decodedPages.has(id));
   }
 
-  /** Selects up to `count` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */
-  #choosePrefetch(count: number): Iterable<PageId> {
+  /** Selects up to `countMax` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */
+  #choosePrefetch(countMax: number): Iterable<PageId> {
     const prefetchIds = new PageMap<PageId>();
     let isPastMissing = false;
     // Large values are prefetched only in proportion to what the request has asked for.
     let bytesLeft = Math.min(prefetchBytesMax, this.bytes);
     const visit = (page: Page): void => {
       for (const { name, length = 0 } of pageRefs(page)) {
-        if (prefetchIds.size >= count || bytesLeft < 0) return;
+        if (prefetchIds.size >= countMax || bytesLeft < 0) return;
         const child = this.#decodedPages.get(name) ?? this.#sources.cache.get(this.name, name);
         if (this.#missingIds.has(name)) isPastMissing = true;
         else if (child !== undefined) visit(child);
@@ -162,7 +164,7 @@ export class TreePages implements PageSource {
           prefetchIds.set(name, name);
       }
     };
-    for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) visit(root);
+    for (let pass = 0; pass < 2 && countMax > 1; pass++) for (const { root } of this.trees) visit(root);
     return prefetchIds.values();
   }
 
@@ -172,7 +174,7 @@ export class TreePages implements PageSource {
   }
 
   #addLoaded(record: StoredRecord): void {
-    this.#loadedBytes += Math.max(pageBytes, record.length);
+    this.#loadedBytes += Math.max(loadedPageBytes, record.length);
     this.#decodedPages.set(record.key, decodePage(this.#sources.cache.put(this.name, record)));
   }
 }
@@ -182,10 +184,10 @@ export class TreePages implements PageSource {
  * a `Promise` only if a page must be loaded.
  */
 export function withPages<Result>(
-  pages: PageLoader | undefined,
+  loader: PageLoader | undefined,
   run: () => Result,
 ): MaybePromise<{ readonly result: Result } | undefined> {
-  return pages === undefined ? { result: run() } : (runOnce(pages, run) ?? loadAndRun(pages, run));
+  return loader === undefined ? { result: run() } : (runOnce(loader, run) ?? loadAndRun(loader, run));
 }
 
 /** The error to report when `withPages` returns undefined because a page is unavailable. */
@@ -209,13 +211,13 @@ export class DelegatingPageLoader implements PageLoader {
   }
 
   /** Combines the loaders of several trees into one. */
-  static all(trees: readonly PageLoader[]): DelegatingPageLoader {
+  static all(loaders: readonly PageLoader[]): DelegatingPageLoader {
     const load = async (): Promise<boolean> => {
-      const incomplete = trees.filter(({ hasMissing }) => hasMissing);
-      return (await Promise.all(incomplete.map((pages) => pages.load()))).every(Boolean);
+      const incomplete = loaders.filter(({ hasMissing }) => hasMissing);
+      return (await Promise.all(incomplete.map((loader) => loader.load()))).every(Boolean);
     };
-    const bytes = (): number => trees.reduce((sum, pages) => sum + (pages.bytes ?? 0), 0);
-    return new DelegatingPageLoader(() => trees.some(({ hasMissing }) => hasMissing), load, bytes);
+    const bytes = (): number => loaders.reduce((sum, loader) => sum + (loader.bytes ?? 0), 0);
+    return new DelegatingPageLoader(() => loaders.some(({ hasMissing }) => hasMissing), load, bytes);
   }
 
   get bytes(): number {
@@ -228,22 +230,22 @@ export class DelegatingPageLoader implements PageLoader {
 }
 
 /** Calls `run` once. Returns undefined if `run` needed a missing page. */
-function runOnce<Result>(pages: PageLoader, run: () => Result): { readonly result: Result } | undefined {
+function runOnce<Result>(loader: PageLoader, run: () => Result): { readonly result: Result } | undefined {
   try {
     const result = run();
-    return pages.hasMissing ? undefined : { result };
+    return loader.hasMissing ? undefined : { result };
   } catch (error) {
-    if (pages.hasMissing) return undefined;
+    if (loader.hasMissing) return undefined;
     throw error;
   }
 }
 
 async function loadAndRun<Result>(
-  pages: PageLoader,
+  loader: PageLoader,
   run: () => Result,
 ): Promise<{ readonly result: Result } | undefined> {
-  while (await pages.load()) {
-    const outcome = runOnce(pages, run);
+  while (await loader.load()) {
+    const outcome = runOnce(loader, run);
     if (outcome !== undefined) return outcome;
   }
   return undefined;

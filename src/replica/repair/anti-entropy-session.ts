@@ -211,7 +211,7 @@ export class AntiEntropySession {
     const isUrgent = rootPartitions.some((partition) => !authority.isAuthoritative(partition));
     const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#compareUpToMs();
     const { partitions: partitionCount } = nodeContext.placement;
-    const walk = new MerkleWalk({ rootPartitions, partitions: partitionCount, upToMs: upToMs ?? wallMsMax });
+    const walk = new MerkleWalk({ rootPartitions, partitionCount, upToMs: upToMs ?? wallMsMax });
     const fetchedPartitions = new Set<number>();
     for (let query = walk.next(); query !== undefined; query = walk.next()) {
       const startMs = nodeContext.clock.monotonicNow();

@@ -225,7 +225,7 @@ describe('an inquiry', () => {
   }
 
   test('starts only after any request that relied on this node has timed out', () =>
-    inquire({ sum: sum.value(), records: [older] }, async ({ clock, asked, heldMs, settle }) => {
+    inquire({ sum: sum.snapshot(), records: [older] }, async ({ clock, asked, heldMs, settle }) => {
       clock.advance(defaultTiming.requestTimeoutMs - 1);
       await settle();
       assert.deepEqual(asked, []);
@@ -237,7 +237,7 @@ describe('an inquiry', () => {
 
   test("replaces nothing if an owner's records differ from its testimony", async () => {
     for (const says of [
-      { sum: sum.value(), records: [] },
+      { sum: sum.snapshot(), records: [] },
       { sum: emptyRangeHash, records: [older] },
     ]) {
       await inquire(says, async ({ clock, asked, heldMs, settle }) => {

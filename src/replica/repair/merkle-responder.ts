@@ -177,7 +177,7 @@ export class MerkleResponder {
     return {
       isAuthoritative: authorityState === 'yes' && corruptVersions.length === 0,
       newest,
-      hash: hash.value(),
+      hash: hash.snapshot(),
     };
   }
 

@@ -39,7 +39,7 @@ function oldKeys(count: number): PartitionIndex {
 function checkAt(table: PartitionIndex, atMs: number): void {
   const sum = new RunningHash();
   table.addRangeTo(sum, 0, { last: allTokens.last, upToMs: atMs, budget: { slots: Infinity } });
-  assert.deepEqual(table.hashUpTo(atMs, Infinity)?.hash, sum.value());
+  assert.deepEqual(table.hashUpTo(atMs, Infinity)?.hash, sum.snapshot());
   let from = 0;
   for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
     const { wallMs, tombstone, expiresAtMs } = table.read(slot);

@@ -70,7 +70,7 @@ class SortedModel {
   sum(): RangeHash {
     const sum = new RunningHash();
     for (const entry of this.entries) if (!entry.isCorrupt) sum.add({ ...entry, token: tokenOfEntry(entry) });
-    return sum.value();
+    return sum.snapshot();
   }
 
   at(token: Token): SlotEntry[] {
@@ -410,9 +410,9 @@ test('a loaded or recounted table has the sum of its slots', () => {
   }
   for (const each of [index, loaded]) {
     assert.equal(each.hash.count, 100, 'the corrupt one is left out');
-    assert.deepEqual(each.hash, ofSlots.value());
+    assert.deepEqual(each.hash, ofSlots.snapshot());
     assert.ok(each.recomputeHash(), 'it was right');
-    assert.deepEqual(each.hash, ofSlots.value());
-    assert.deepEqual(each.hashUpTo(upToMs, Infinity)?.hash, ofSlots.value());
+    assert.deepEqual(each.hash, ofSlots.snapshot());
+    assert.deepEqual(each.hashUpTo(upToMs, Infinity)?.hash, ofSlots.snapshot());
   }
 });

@@ -119,7 +119,7 @@ export class PartitionIndex {
 
   /** The Merkle hash of all versions that are not corrupt. */
   get hash(): RangeHash {
-    return this.#hash.value();
+    return this.#hash.snapshot();
   }
 
   /** The backing array, with `slotWords` words per slot. An insert or a removal may replace the array and free the old one's memory. */
@@ -298,7 +298,7 @@ export class PartitionIndex {
 
   /** Recomputes the Merkle hash from all slots. Returns whether the previous hash was correct. */
   recomputeHash(): boolean {
-    const previousHash = this.#hash.value();
+    const previousHash = this.#hash.snapshot();
     this.#hash.clear();
     this.#corruptCount = 0;
     for (let slotStart = 0; slotStart < this.#words.length; slotStart += slotWords) {

@@ -74,7 +74,7 @@ export class MerkleReader {
           slot = table.seek(token);
         }
       }
-      hashes.push(hash.value());
+      hashes.push(hash.snapshot());
     }
     return hashes;
   }

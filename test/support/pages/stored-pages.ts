@@ -14,7 +14,7 @@ export class StoredPages implements PageSource {
     this.#limits = limits;
   }
 
-  page(name: PageId): Page | undefined {
+  getPage(name: PageId): Page | undefined {
     const bytes = this.#pages.get(formatPageName(name));
     return bytes && decodePage(bytes);
   }

@@ -143,7 +143,7 @@ export class MemoryStore implements ModelledStore {
       if (isCounted(record))
         sum.add({ ...record.version.dot, token: record.token, checksum: record.version.checksum });
     }
-    return sum.value();
+    return sum.snapshot();
   }
 }
 

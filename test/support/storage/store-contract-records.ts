@@ -109,7 +109,7 @@ export async function computeHashByScan(
     const { wallMs, counter } = fingerprint.dot;
     if (!excluded.has(keyText(key))) sum.add({ token, wallMs, counter, checksum: fingerprint.checksum });
   }
-  return sum.value();
+  return sum.snapshot();
 }
 
 /** Returns the range hash that the store reports for the whole ring, which excludes hints. */

@@ -5,7 +5,7 @@
 
 import { BTree, noPages } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
-import { decodeKeyHash, encodeHashKey, encodeNameKey } from '../../../core/btree/tree-keys.ts';
+import { decodeKeyHash, minKeyForHash, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { compareBytes } from '../../../core/bytes/bytes.ts';
 import { toBytes, type BinaryText } from '../text-codec.ts';
 import type { AnyCollection, Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
@@ -148,11 +148,11 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   scan(cursor: number, count: number): ScanBatch<MapEntry<Value>> {
     if (this.#map !== undefined) return scanMap(this.#map, cursor, count);
     const { tree } = this.#editor;
-    const start = tree.rank(encodeHashKey(cursor));
+    const start = tree.rank(minKeyForHash(cursor));
     for (let limit = count; ; limit *= 2) {
       const batch = tree.slice(start, start + limit + 1);
       if (batch.length <= limit) return { elements: this.#decodeEntries(batch), next: 0 };
-      const nextHash = decodeKeyHash(batch.at(-1)?.key ?? encodeHashKey(0));
+      const nextHash = decodeKeyHash(batch.at(-1)?.key ?? minKeyForHash(0));
       const elements = batch.filter(({ key }) => decodeKeyHash(key) < nextHash);
       if (elements.length > 0) return { elements: this.#decodeEntries(elements), next: nextHash };
     }

@@ -12,9 +12,9 @@ import type { Field } from './unexpired-fields.ts';
 class CountedPages extends StoredPages {
   reads = 0;
 
-  override page(name: PageId): Page | undefined {
+  override getPage(name: PageId): Page | undefined {
     this.reads++;
-    return super.page(name);
+    return super.getPage(name);
   }
 }
 

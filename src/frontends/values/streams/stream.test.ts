@@ -17,9 +17,9 @@ class CountedPages implements PageSource {
     this.#pages = pages;
   }
 
-  page(name: PageId): Page | undefined {
+  getPage(name: PageId): Page | undefined {
     this.read++;
-    return this.#pages.page(name);
+    return this.#pages.getPage(name);
   }
 }
 
