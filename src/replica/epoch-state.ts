@@ -140,10 +140,10 @@ export class EpochState {
   readonly antiEntropyRequests: AntiEntropyRequests;
   readonly handler: RequestHandler;
   readonly handoff: HintedHandoff;
-  readonly #calls: RemoteCalls;
+  readonly #rpc: RemoteCalls;
   readonly #promiseSweep: PromiseSweep;
   readonly #pageSweep: PageSweep;
-  readonly #pages: PageExchange;
+  readonly #pageExchange: PageExchange;
   /** Anti-entropy with other regions; undefined if there are none. */
   readonly regionAntiEntropy: RegionAntiEntropy | undefined;
   readonly regionSender: RegionSender | undefined;
@@ -171,15 +171,15 @@ export class EpochState {
       fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
     }));
     const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);
-    this.#calls = new RemoteCalls({
+    this.#rpc = new RemoteCalls({
       ...services,
       epoch: placement.epoch,
       clockReading: () => nodeClock.last,
       peerIncarnation: (peer) => health.incarnationOf(peer),
       onStaleEpoch: (peer) => crossEpoch.onNewerEpoch(peer),
     });
-    const calls = new BatchedCalls(this.#calls, { checksum, level: placement.level });
-    const pages = (this.#pages = new PageExchange({
+    const calls = new BatchedCalls(this.#rpc, { checksum, level: placement.level });
+    const pages = (this.#pageExchange = new PageExchange({
       config,
       placement,
       calls,
@@ -236,7 +236,7 @@ export class EpochState {
     this.handler = new RequestHandler({
       ...services,
       replica: this.replica,
-      rpc: this.#calls,
+      rpc: this.#rpc,
       pages,
       antiEntropy: this.antiEntropyRequests,
       floor: this.floor,
@@ -263,7 +263,7 @@ export class EpochState {
 
   async #fetchForeignPartitions(member: NodeId): Promise<readonly number[] | undefined> {
     const timeoutMs = this.config.timing.requestTimeoutMs;
-    const reply = await this.#calls.callOne(member, { kind: 'floor-report', timeoutMs }, timeoutMs);
+    const reply = await this.#rpc.callOne(member, { kind: 'floor-report', timeoutMs }, timeoutMs);
     return reply.kind === 'floor-report' ? reply.foreignPartitions : undefined;
   }
 
@@ -271,7 +271,7 @@ export class EpochState {
   async handleRegionRequest(request: RegionRequest, from: NodeId): Promise<Reply> {
     try {
       if (request.kind === 'put') return await this.#regionReceiver.handlePut(request, from);
-      if (request.kind === 'get-pages') return await this.#pages.handle(request);
+      if (request.kind === 'get-pages') return await this.#pageExchange.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
       return await this.merkle.handle(request);
     } catch (error) {
@@ -280,18 +280,18 @@ export class EpochState {
   }
 
   /** The number of RPCs in flight. */
-  get callsInFlight(): number {
-    return this.#calls.inFlight;
+  get rpcsInFlight(): number {
+    return this.#rpc.inFlight;
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    this.#calls.onDisconnected(peer);
+    this.#rpc.onDisconnected(peer);
   }
 
   /** Stops serving peers, and cancels all RPCs to them. Later replies are ignored. */
   stopServing(): void {
     this.handler.endEpoch();
-    this.#calls.stop();
+    this.#rpc.stop();
   }
 
   /** Stops the loops, and resolves once all accepted records are in the store. */

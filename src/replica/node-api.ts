@@ -203,7 +203,7 @@ export interface MemberStatus {
   /** The other members that can reach this member. */
   readonly reachableBy: readonly NodeId[];
   /** The number of partitions that the member still has to fetch; undefined if it has not reported the number. */
-  readonly toFetch: number | undefined;
+  readonly partitionsToFetch: number | undefined;
   /** The member's software version; undefined if it has not reported a version. */
   readonly softwareVersion: string | undefined;
   /** The highest compatibility level that both the member and this node support; undefined while the member is down. */
@@ -216,7 +216,7 @@ export interface RemovedMember {
   readonly isUp: boolean;
   readonly silentMs: number | undefined;
   /** The number of records and hints that the member still has to hand over; undefined while it is down. */
-  readonly toHandOver: number | undefined;
+  readonly recordsToHandOver: number | undefined;
 }
 
 /**
@@ -252,7 +252,7 @@ export interface MembersApi {
    * Removes members that are permanently lost, even if the remaining members do not form a majority. Records that existed only on those
    * members are lost. If such a member turns out to be running, the remaining members reject it.
    */
-  forceRemove(lost: readonly NodeId[]): Promise<ClusterRecord>;
+  forceRemove(lostIds: readonly NodeId[]): Promise<ClusterRecord>;
 }
 
 /** The node's clocks. */
@@ -357,7 +357,7 @@ export interface AdmissionApi {
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
   readonly isSaturated: boolean;
   /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
-  watchStalls(listener: (stalls: number) => void): void;
+  watchStalls(listener: (stallCount: number) => void): void;
   /**
    * True if the client has disconnected, and may have sent its request before or during a recent stall of this process. Such a request must
    * not be executed, because the client may since have written a newer value through another node.

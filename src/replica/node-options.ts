@@ -42,9 +42,9 @@ export interface NodeOptions {
   readonly onPeerLog: OnPeerLogLength;
   readonly members: Pick<
     MembershipOptions,
-    'file' | 'initialRecord' | 'diskIdOf' | 'adoptedId' | 'onRemoved'
+    'file' | 'initialRecord' | 'diskIdOf' | 'adoptedClusterId' | 'onRemoved'
   > & {
     /** Called before this node switches to a new cluster record. */
-    readonly onRecord: (record: ClusterRecord) => void;
+    readonly onClusterRecord: (record: ClusterRecord) => void;
   };
 }

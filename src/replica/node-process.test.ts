@@ -90,7 +90,7 @@ test('a start that the store refuses changes neither the identity nor what is kn
     addressesOf: () => undefined,
     lockDisk: () => Promise.resolve(),
     openStore: () => Promise.reject(refusal),
-    createPorts: () => assert.fail('it does not serve'),
+    createNetwork: () => assert.fail('it does not serve'),
     onFatal: () => undefined,
   });
   await assert.rejects(start, refusal);

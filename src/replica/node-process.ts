@@ -46,7 +46,7 @@ import { IncarnationCheck } from './peers/identity/incarnation-check.ts';
 import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
 
 /** The connections to peers and clients, which are re-created for each incarnation. */
-export interface IncarnationPorts {
+export interface IncarnationNetwork {
   readonly transport: Transport;
   /** Starts accepting clients once the node is running, and adds the corresponding shutdown step to `closers`. */
   readonly startFrontends: (node: DynamoNode, closers: CloserStack) => Promise<void>;
@@ -71,14 +71,14 @@ export interface NodeEnvironment extends Pick<
   /** Converts the data files of an earlier release. This may start a new disk generation, which tells peers that the log was replaced. */
   readonly convertData?: () => Promise<void>;
   readonly openStore: () => Promise<Store>;
-  readonly createPorts: (incarnation: {
+  readonly createNetwork: (incarnation: {
     readonly self: PeerInfo;
     readonly admission: PeerAdmission;
     /** The cluster record at the start of this incarnation. */
     readonly record: ClusterRecord;
     /** The other members. */
     readonly peers: readonly PeerEndpoint[];
-  }) => IncarnationPorts;
+  }) => IncarnationNetwork;
   /** Called when the process must exit, because another process has the same node id or the next incarnation can't start. */
   readonly onFatal: (reason: string) => void;
   /** Called when the process must exit because the node has left the cluster or was removed. Defaults to `onFatal`. */
@@ -170,17 +170,22 @@ export class NodeProcess {
       }
       const identity = await NodeIdentity.open({ disk, config, random, previous: previousState, logEntries });
       const { record } = clusterFile.state ?? {};
-      const members = (record === undefined ? config.members : listAdmittedNodes(record)).map(
+      const memberIds = (record === undefined ? config.members : listAdmittedNodes(record)).map(
         (member) => member.id,
       );
       const onPeersDropped = (peers: readonly NodeId[]): void =>
         assertNoReplicaLoss(config, clusterFile.state, peers);
-      const knownPeers = await KnownPeers.open({ disk, members, observer, onRemoved: onPeersDropped });
+      const knownPeers = await KnownPeers.open({
+        disk,
+        members: memberIds,
+        observer,
+        onRemoved: onPeersDropped,
+      });
       processClosers.add(() => knownPeers.close());
-      const process = new NodeProcess(environment, processClosers, { store, knownPeers, clusterFile });
-      processClosers.add(() => process.#stopIncarnation());
-      await process.#startIncarnation(identity);
-      return process;
+      const nodeProcess = new NodeProcess(environment, processClosers, { store, knownPeers, clusterFile });
+      processClosers.add(() => nodeProcess.#stopIncarnation());
+      await nodeProcess.#startIncarnation(identity);
+      return nodeProcess;
     } catch (error) {
       await processClosers.closeAll();
       throw error;
@@ -204,20 +209,24 @@ export class NodeProcess {
   }
 
   async #startIncarnation(identity: NodeIdentity): Promise<void> {
-    const { config, clock, onFatal, createPorts, addressesOf } = this.#environment;
-    const [file, knownPeers, clusterIdentity] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
+    const { config, clock, onFatal, createNetwork, addressesOf } = this.#environment;
+    const [clusterFile, knownPeers, clusterIdentity] = [
+      this.#clusterFile,
+      this.#knownPeers,
+      this.#clusterIdentity,
+    ];
     const { self } = identity;
     // A peer may reject this incarnation during start-up. The switch to the next incarnation then waits until the start-up is complete.
     const startup = createDeferred<void>();
-    const admission = new IncarnationCheck({
+    const incarnationCheck = new IncarnationCheck({
       self,
       store: knownPeers,
       cluster: clusterIdentity,
       monotonicNow: () => clock.monotonicNow(),
       events: {
-        onRolledBack: (reporter, knownIncarnation) => {
+        onRolledBack: (reporterId, knownIncarnation) => {
           this.#pendingRestart = startup.promise.then(() =>
-            this.#restartAsNewIncarnation(identity, reporter, knownIncarnation),
+            this.#restartAsNewIncarnation(identity, reporterId, knownIncarnation),
           );
         },
         onIdInUse: onFatal,
@@ -225,9 +234,13 @@ export class NodeProcess {
     });
     const initialRecord = createInitialRecord(
       config.members.map((member) => ({ ...member, ...(addressesOf(member.id) ?? emptyAddresses) })),
-      { partitions: config.partitions, replicas: config.quorum.n, ...resolveRecordHead(file.state, config) },
+      {
+        partitions: config.partitions,
+        replicas: config.quorum.n,
+        ...resolveRecordHeader(clusterFile.state, config),
+      },
     );
-    const record = file.state?.record ?? initialRecord;
+    const record = clusterFile.state?.record ?? initialRecord;
     clusterIdentity.applyRecord(record);
     await this.#saveAuthoritativePartitions(record);
     const listPeers = (current: ClusterRecord): PeerEndpoint[] => [
@@ -238,26 +251,31 @@ export class NodeProcess {
         nodes.map((node) => ({ ...node, founding: foundingId })),
       ),
     ];
-    const { transport, startFrontends } = createPorts({ self, admission, record, peers: listPeers(record) });
+    const { transport, startFrontends } = createNetwork({
+      self,
+      admission: incarnationCheck,
+      record,
+      peers: listPeers(record),
+    });
     const node = new DynamoNode({
       ...this.#environment,
       identity,
-      isNew: file.state?.head?.version === initialVersion,
+      isNew: clusterFile.state?.head?.version === initialVersion,
       store: this.#store,
       transport,
       members: {
-        file,
+        file: clusterFile,
         initialRecord,
         onRemoved: (reason) => void this.#leave(reason),
         diskIdOf: (peer) => knownPeers.get(peer)?.log.generation,
-        adoptedId: () => clusterIdentity.id,
-        onRecord: (next) => {
+        adoptedClusterId: () => clusterIdentity.id,
+        onClusterRecord: (next) => {
           clusterIdentity.applyRecord(next);
           knownPeers.setMembers(listAdmittedNodes(next).map(({ id }) => id));
           transport.setPeers(listPeers(next), next);
         },
       },
-      onPeerLog: (peer, logEntries) => admission.recordLogLength(peer, logEntries),
+      onPeerLog: (peer, logEntries) => incarnationCheck.recordLogLength(peer, logEntries),
     });
     this.#incarnationClosers.add(() => node.stop());
     await node.start();
@@ -280,14 +298,14 @@ export class NodeProcess {
   /** Saves the set of partitions for which this node is authoritative. The node may own different partitions now if the nodes file was edited. */
   async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#environment;
-    const file = this.#clusterFile;
+    const clusterFile = this.#clusterFile;
     const authoritativePartitions = initialAuthority(
-      file.state?.vouched,
+      clusterFile.state?.vouched,
       toPlacement(record, config.quorum.n),
       config.id,
     );
     try {
-      await file.update((state) => ({ ...state, vouched: authoritativePartitions }));
+      await clusterFile.update((state) => ({ ...state, vouched: authoritativePartitions }));
     } catch (error) {
       // A disk that refuses writes may still serve reads.
       observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
@@ -305,7 +323,7 @@ export class NodeProcess {
    */
   async #restartAsNewIncarnation(
     identity: NodeIdentity,
-    reporter: NodeId,
+    reporterId: NodeId,
     knownIncarnation: IncarnationId,
   ): Promise<void> {
     if (this.#isStopping) return;
@@ -314,7 +332,7 @@ export class NodeProcess {
       'error',
       'node.rolled-back',
       `the data directory was lost or rolled back to an older copy: this is ${describeIncarnation(identity.self)}, ` +
-        `but ${reporter} has already seen ${describeKnownIncarnation(knownIncarnation, identity.self)}. This node restarts as a new incarnation. Its ` +
+        `but ${reporterId} has already seen ${describeKnownIncarnation(knownIncarnation, identity.self)}. This node restarts as a new incarnation. Its ` +
         'replies do not count toward read quorums until it is in sync with the other replicas',
     );
     try {
@@ -367,13 +385,13 @@ function assertNoReplicaLoss(
 }
 
 /** Returns the cluster's agreed version and compatibility level, for use while the membership still comes from the nodes file. */
-function resolveRecordHead(
+function resolveRecordHeader(
   state: ClusterState | undefined,
   { foundingLevel: initialLevel }: Pick<NodeConfig, 'foundingLevel'>,
 ): ClusterRecordHeader {
   const head = state?.head ?? { version: initialVersion, level: initialLevel ?? firstLevel };
-  const isPreset = head.version === initialVersion && head.level >= featureLevels.clusterIds;
-  return isPreset ? { ...head, id: presetClusterId } : head;
+  const hasPresetId = head.version === initialVersion && head.level >= featureLevels.clusterIds;
+  return hasPresetId ? { ...head, id: presetClusterId } : head;
 }
 
 /** The nodes that may connect: members, removed members that may come back, and the nodes of other regions. */

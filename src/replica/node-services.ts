@@ -29,7 +29,7 @@ interface NodeServicesDependencies {
   readonly observer: Counters;
   readonly liveness: PeerLiveness;
   readonly master: Pick<MasterTracker, 'report'>;
-  readonly epoch: () => EpochState;
+  readonly epochState: () => EpochState;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
   readonly status: () => NodeStatus;
@@ -42,29 +42,20 @@ export function createNodeServices(
   dependencies: NodeServicesDependencies,
 ): NodeServices {
   const { identity, store, random, checksum, members } = options;
-  const {
-    clock,
-    nodeClock,
-    observer,
-    liveness,
-    master,
-    epoch: currentEpoch,
-    membership,
-    pipeline,
-    status,
-  } = dependencies;
+  const { clock, nodeClock, observer, liveness, master, epochState, membership, pipeline, status } =
+    dependencies;
   const { health, suspicion, heartbeat } = liveness;
   const inFlightWrites = new InFlightWrites();
   const serving = createServingGate(dependencies);
   const { messages, keyWatch } = createMessaging(options, {
     ...{ clock, observer, nodeClock, health, suspicion },
-    peers: () => listPeers(currentEpoch().config),
+    peers: () => listPeers(epochState().config),
     replicasOf: (token) => pipeline().coordinator.replicaSetOf(token).replicaIds,
   });
   const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
     status: () => ({ ...status(), ...master.report() }),
-    currentComponents: () => ({ membership: membership(), epoch: currentEpoch() }),
+    currentComponents: () => ({ membership: membership(), epoch: epochState() }),
   });
   return {
     incarnation: identity.incarnation,
@@ -100,8 +91,8 @@ export function createNodeServices(
     consensus: RequestPipeline.lazyConsensus(pipeline),
     isUp: liveness.isUp,
     silentMs: (peer) => heartbeat.unresponsiveMs(peer),
-    onSuspectGossip: (...suspects) =>
-      [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...suspects)),
+    onSuspectGossip: (...args) =>
+      [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...args)),
     status: () => ({ ...status(), ...nodeClock.reportConfirmedTimestamp(), ...master.report() }),
     onPeerLog: options.onPeerLog,
     tracing: options.tracing,
@@ -116,14 +107,14 @@ export function createNodeServices(
 function createWorkerRequests(
   { config: fileConfig, identity, transport, serialStart = 0 }: NodeOptions,
   config: NodeConfig,
-  { clock, nodeClock, observer, liveness, epoch, pipeline, replicasOf }: NodeServicesDependencies,
+  { clock, nodeClock, observer, liveness, epochState, pipeline, replicasOf }: NodeServicesDependencies,
 ): WorkerRequests | undefined {
   const isWorker = [...fileConfig.members, ...config.members].some(
     ({ id, node }) => id === config.id && node !== undefined,
   );
   if (!isWorker) return undefined;
   return new WorkerRequests({
-    ...{ clock, observer, transport, serialStart, replicasOf, currentEpoch: epoch },
+    ...{ clock, observer, transport, serialStart, replicasOf, epochState },
     incarnation: identity.incarnation,
     health: liveness.health,
     suspicion: liveness.suspicion,
@@ -136,15 +127,15 @@ function createServingGate({
   clock,
   nodeClock,
   liveness,
-  epoch: currentEpoch,
+  epochState,
   pipeline,
 }: NodeServicesDependencies): ServingGate {
   return new ServingGate({
-    config: () => currentEpoch().config,
+    config: () => epochState().config,
     clock,
-    liveMemberCount: () => currentEpoch().config.members.filter((member) => liveness.isUp(member.id)).length,
+    liveMemberCount: () => epochState().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
-    isEpochStale: () => listPeers(currentEpoch().config).some((peer) => liveness.hasNewerEpoch(peer)),
+    isEpochStale: () => listPeers(epochState().config).some((peer) => liveness.hasNewerEpoch(peer)),
     isAwaitingGroups: () => pipeline().groups.arePending,
   });
 }

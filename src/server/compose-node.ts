@@ -108,7 +108,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       await caches.open(
         openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesForDisk(await disk.sizeBytes()) }),
       ),
-    createPorts: (incarnation) => ports.createPorts(incarnation),
+    createNetwork: (incarnation) => ports.createNetwork(incarnation),
     addressesOf: (id) => {
       const node = settings.nodes.find((candidate) => candidate.id === id);
       return node && toMemberAddresses(node);

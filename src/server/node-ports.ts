@@ -48,7 +48,7 @@ import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import { startCaches } from '../replica/caches/start-caches.ts';
 import type { DynamoNode } from '../replica/node.ts';
-import type { CloserStack, IncarnationPorts, NodeEnvironment } from '../replica/node-process.ts';
+import type { CloserStack, IncarnationNetwork, NodeEnvironment } from '../replica/node-process.ts';
 import { Counters } from '../replica/operator/counters.ts';
 import { logDirectory } from '../storage/log/segment-name.ts';
 import { snapshotDirectory } from '../storage/recovery/checkpoint-file.ts';
@@ -139,12 +139,12 @@ export class NodePorts {
   }
 
   /** Creates the peer transport for one incarnation, and the function that starts its frontends and listeners. */
-  createPorts({
+  createNetwork({
     self,
     admission,
     record,
     peers,
-  }: Parameters<NodeEnvironment['createPorts']>[0]): IncarnationPorts {
+  }: Parameters<NodeEnvironment['createNetwork']>[0]): IncarnationNetwork {
     const { settings, clock, random } = this.#options;
     const { config } = settings;
     this.#setRecordSource(() => record);

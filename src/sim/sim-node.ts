@@ -288,7 +288,7 @@ export class SimNode {
         incarnation.store = isObserved ? withNarration(this.id, store, { narrator, traceLog }) : store;
         return incarnation.store;
       },
-      createPorts: ({ self, admission, peers, record }) => ({
+      createNetwork: ({ self, admission, peers, record }) => ({
         transport: this.#network.attach({
           self,
           scope,

@@ -163,8 +163,8 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'strict-reads-owners',
     guarantee: 'under a strict quorum what a fallback holds proves nothing',
     file: 'src/core/ring/quorum.ts',
-    find: 'if (!isStrictQuorum && !replicaIds.includes(node))',
-    replace: 'if (!replicaIds.includes(node))',
+    find: 'if (!isStrictQuorum && !replicaIds.includes(nodeId))',
+    replace: 'if (!replicaIds.includes(nodeId))',
     tests: ['src/sim/sim-cluster.test.ts', nodeContext],
   },
   {

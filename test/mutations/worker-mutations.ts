@@ -81,8 +81,8 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-never-resent',
     guarantee: 'an update whose worker has died is not run a second time',
     file: 'src/replica/workers/worker-requests.ts',
-    find: "answer === 'not sent' || answer.kind === 'refused'",
-    replace: "answer === 'not sent' || answer.kind !== 'answered'",
+    find: "outcome === 'not sent' || outcome.kind === 'refused'",
+    replace: "outcome === 'not sent' || outcome.kind !== 'answered'",
     tests: forwarding,
   },
   {

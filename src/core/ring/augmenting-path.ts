@@ -38,7 +38,7 @@ export function findAugmentingPath(options: {
 }): AugmentingPath | undefined {
   const { memberCount, sources, isTarget, forEachEdge } = options;
   const distances = new Float64Array(memberCount).fill(Number.POSITIVE_INFINITY);
-  const previous = new Int32Array(memberCount).fill(-1);
+  const predecessors = new Int32Array(memberCount).fill(-1);
   const partitions = new Int32Array(memberCount).fill(-1);
   for (const source of sources) distances[source] = 0;
   let queue = [...sources];
@@ -47,30 +47,30 @@ export function findAugmentingPath(options: {
     for (const from of queue) {
       const distance = distances[from] ?? outOfRange();
       forEachEdge(from, (to, partition, cost) => {
-        const candidate = distance + cost * costWeight + 1;
-        if (candidate >= (distances[to] ?? outOfRange())) return;
-        distances[to] = candidate;
-        previous[to] = from;
+        const newDistance = distance + cost * costWeight + 1;
+        if (newDistance >= (distances[to] ?? outOfRange())) return;
+        distances[to] = newDistance;
+        predecessors[to] = from;
         partitions[to] = partition;
         improved.add(to);
       });
     }
     queue = [...improved];
   }
-  let best = -1;
+  let bestTarget = -1;
   for (let member = 0; member < memberCount; member++) {
     const isReached = (distances[member] ?? outOfRange()) < Number.POSITIVE_INFINITY;
     if (
       isReached &&
       isTarget(member) &&
-      (best < 0 || (distances[member] ?? outOfRange()) < (distances[best] ?? outOfRange()))
+      (bestTarget < 0 || (distances[member] ?? outOfRange()) < (distances[bestTarget] ?? outOfRange()))
     )
-      best = member;
+      bestTarget = member;
   }
-  if (best < 0) return undefined;
+  if (bestTarget < 0) return undefined;
   const transfers: Transfer[] = [];
-  for (let to = best; (previous[to] ?? -1) >= 0; to = previous[to] ?? -1) {
-    transfers.unshift({ from: previous[to] ?? -1, to, partition: partitions[to] ?? -1 });
+  for (let to = bestTarget; (predecessors[to] ?? -1) >= 0; to = predecessors[to] ?? -1) {
+    transfers.unshift({ from: predecessors[to] ?? -1, to, partition: partitions[to] ?? -1 });
   }
-  return { cost: Math.floor((distances[best] ?? outOfRange()) / costWeight), transfers };
+  return { cost: Math.floor((distances[bestTarget] ?? outOfRange()) / costWeight), transfers };
 }

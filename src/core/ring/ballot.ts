@@ -65,10 +65,10 @@ export function isEligibleVoter({ members }: ClusterRecord, { id, disk, isFirstD
 /** Whether the replies form a quorum: either all voters replied, or a majority of them cast valid votes (`isEligibleVoter`). */
 export function isVoteQuorum(
   record: ClusterRecord,
-  voters: readonly NodeId[],
+  voterIds: readonly NodeId[],
   responders: readonly Voter[],
 ): boolean {
-  if (responders.length >= voters.length) return true;
+  if (responders.length >= voterIds.length) return true;
   const eligible = responders.filter((voter) => isEligibleVoter(record, voter));
-  return eligible.length > voters.length / 2;
+  return eligible.length > voterIds.length / 2;
 }

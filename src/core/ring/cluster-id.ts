@@ -16,8 +16,8 @@ export const presetClusterId = '0'.repeat(32);
 
 /** Generates a cluster id of 32 hexadecimal digits. Pass `Random.below` as the source of randomness. */
 export function newClusterId(randomBelow: (bound: number) => number): string {
-  const word = (): string => randomBelow(2 ** 32).toString(16);
-  return Array.from({ length: 4 }, () => word().padStart(8, '0')).join('');
+  const randomHex = (): string => randomBelow(2 ** 32).toString(16);
+  return Array.from({ length: 4 }, () => randomHex().padStart(8, '0')).join('');
 }
 
 export function isClusterId(text: string): boolean {

@@ -45,18 +45,18 @@ export function serializeClusterRecord(record: ClusterRecord): string {
     regions,
     lastRegions,
   } = record;
-  const indexes = new Map(members.map(({ id }, index) => [id, index]));
-  const formatTable = (table: ReplicaTable): string[] =>
-    table.map((replicaIds) => replicaIds.map((replicaId) => indexes.get(replicaId)).join(' '));
+  const indexById = new Map(members.map(({ id }, index) => [id, index]));
+  const formatReplicas = (table: ReplicaTable): string[] =>
+    table.map((replicaIds) => replicaIds.map((replicaId) => indexById.get(replicaId)).join(' '));
   return JSON.stringify({
     version,
     id: record.id,
     founding,
     members: members.map(memberToJson),
-    owners: formatTable(owners),
+    owners: formatReplicas(owners),
     ...(next === undefined
       ? {}
-      : { next: { owners: formatTable(next.owners), acceptLoss: next.acceptLoss } }),
+      : { next: { owners: formatReplicas(next.owners), acceptLoss: next.acceptLoss } }),
     ...(removed === undefined ? {} : { removed: removed.map(memberToJson) }),
     ...(settings === undefined ? {} : { settings: settingsToJson(settings) }),
     ...(regions === undefined ? {} : { regions: regionsToJson(regions) }),
@@ -215,14 +215,14 @@ function parseHome(value: unknown): PrefixHome {
     home: readString(fields, 'home'),
     from: readString(fields, 'from'),
     state,
-    sinceMs: readTime(fields, 'sinceMs'),
-    ...(fields.get('hadUpToMs') === undefined ? {} : { hadUpToMs: readTime(fields, 'hadUpToMs') }),
+    sinceMs: readTimeMs(fields, 'sinceMs'),
+    ...(fields.get('hadUpToMs') === undefined ? {} : { hadUpToMs: readTimeMs(fields, 'hadUpToMs') }),
     ...(fields.get('isReconciling') === true ? { isReconciling: true } : {}),
     term: readUint32(fields, 'term'),
   };
 }
 
-function readTime(fields: Fields, name: string): number {
+function readTimeMs(fields: Fields, name: string): number {
   const value = fields.get(name);
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value;
   throw invalidRecordError(`"${name}" must be an integer, got ${JSON.stringify(value)}`);

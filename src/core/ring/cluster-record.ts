@@ -132,26 +132,26 @@ export function createInitialRecord(
     settings,
   }: { readonly partitions: number; readonly replicas: number } & Partial<ClusterRecordHeader>,
 ): ClusterRecord {
-  const table = computePlacement({ members, partitions, replicationFactor, epoch: version });
+  const placement = computePlacement({ members, partitions, replicationFactor, epoch: version });
   return {
     version,
     ...(id === undefined ? {} : { id }),
-    founding: placementFingerprint(table),
+    founding: placementFingerprint(placement),
     level,
     followsFile: true,
     members: members.map((member) => ({ ...member, disk: '' })),
-    owners: Array.from({ length: partitions }, (_, partition) => table.replicaIds(partition)),
+    owners: Array.from({ length: partitions }, (_, partition) => placement.replicaIds(partition)),
     ...(settings === undefined ? {} : { settings }),
   };
 }
 
 export function toPlacement(record: ClusterRecord, replicationFactor: number): PlacementTable {
   const { version, level, members, owners: replicaIds, next } = record;
-  const removedMembers =
+  const lostMembers =
     next?.acceptLoss === true
       ? members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove')
       : [];
-  const lostIds = new Set(removedMembers.map(({ id }) => id));
+  const lostIds = new Set(lostMembers.map(({ id }) => id));
   return createPlacement({
     epoch: version,
     level,
@@ -242,7 +242,7 @@ export function stageChanges(
 /** Computes the partition moves that the staged changes require, without changing the record. */
 export function planRebalance(record: ClusterRecord, rules: QuorumRules): RebalancePlan {
   const replicationFactor = rules.quorum.n;
-  const { version, members, owners: currentReplicas } = record;
+  const { version, members, owners: currentTable } = record;
   const successors = new Map(
     members.flatMap(({ id, wish: stagedChange }) =>
       stagedChange?.replacedBy ? [[id, stagedChange.replacedBy]] : [],
@@ -252,20 +252,20 @@ export function planRebalance(record: ClusterRecord, rules: QuorumRules): Rebala
     epoch: version,
     replicationFactor,
     members,
-    replicaIds: currentReplicas.map((replicaIds) =>
+    replicaIds: currentTable.map((replicaIds) =>
       replicaIds.map((replicaId) => successors.get(replicaId) ?? replicaId),
     ),
   });
-  const table = computePlacement({
+  const placement = computePlacement({
     members: members.filter((member) => !isLeaving(member)).map(applyStagedChange),
-    partitions: currentReplicas.length,
+    partitions: currentTable.length,
     replicationFactor,
     epoch: version + 1,
     previous,
   });
   return buildPlan(
     record,
-    currentReplicas.map((_, partition) => table.replicaIds(partition)),
+    currentTable.map((_, partition) => placement.replicaIds(partition)),
     rules,
   );
 }
@@ -287,7 +287,7 @@ export function findGainingMembers(
  */
 function findAtRiskPartitions(
   record: ClusterRecord,
-  nextReplicas: ReplicaTable,
+  nextTable: ReplicaTable,
   { quorum, quorumMode }: QuorumRules,
 ): readonly number[] {
   const membersToRemove = record.members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove');
@@ -301,9 +301,9 @@ function findAtRiskPartitions(
     return [...record.owners.keys()];
   }
   return record.owners.flatMap((replicaIds, partition) => {
-    const isGaining = nextReplicas[partition]?.some((replicaId) => !replicaIds.includes(replicaId)) === true;
+    const gainsReplica = nextTable[partition]?.some((replicaId) => !replicaIds.includes(replicaId)) === true;
     const sourceCount = replicaIds.filter((replicaId) => !removedIds.has(replicaId)).length;
-    return isGaining && sourceCount < requiredSourceCount(replicaIds.length, quorum) ? [partition] : [];
+    return gainsReplica && sourceCount < requiredSourceCount(replicaIds.length, quorum) ? [partition] : [];
   });
 }
 
@@ -399,8 +399,8 @@ export function removeLostMembers(
     members,
     replicaIds: record.owners,
   });
-  const table = computePlacement({ members, partitions, replicationFactor, epoch: version, previous });
-  const owners = record.owners.map((_, partition) => table.replicaIds(partition));
+  const placement = computePlacement({ members, partitions, replicationFactor, epoch: version, previous });
+  const owners = record.owners.map((_, partition) => placement.replicaIds(partition));
   const { next: _, ...rest } = record;
   return { ...rest, version, followsFile: false, members, owners };
 }
@@ -569,7 +569,7 @@ export function countOwnedPartitions(replicaTable: ReplicaTable, id: NodeId): nu
 }
 
 function buildPlan(record: ClusterRecord, owners: ReplicaTable, rules: QuorumRules): RebalancePlan {
-  const rows = record.members.map(({ id }) => ({
+  const memberRows = record.members.map(({ id }) => ({
     id,
     owns: countOwnedPartitions(record.owners, id),
     willOwn: countOwnedPartitions(owners, id),
@@ -587,7 +587,7 @@ function buildPlan(record: ClusterRecord, owners: ReplicaTable, rules: QuorumRul
     owners,
     moving,
     copies,
-    members: rows,
+    members: memberRows,
     endangered: findAtRiskPartitions(record, owners, rules),
   };
 }

@@ -25,7 +25,7 @@ export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedP
     if (!replicaIds.includes(self)) continue;
     owned.push({
       partition,
-      peers: sources.filter((replica) => replica !== self),
+      peers: sources.filter((replicaId) => replicaId !== self),
       replicaCount: before.length,
       isMoving,
       isNewReplica: !before.includes(self),
@@ -39,14 +39,14 @@ export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedP
  * number.
  */
 export function sharedPartitions(placement: PlacementTable, self: NodeId): Map<NodeId, number[]> {
-  const shared = new Map<NodeId, number[]>();
+  const partitionsByPeer = new Map<NodeId, number[]>();
   for (const { partition } of ownedPartitions(placement, self)) {
-    for (const replica of placement.replicaIds(partition)) {
-      if (replica === self) continue;
-      const partitions = shared.get(replica);
-      if (partitions === undefined) shared.set(replica, [partition]);
+    for (const replicaId of placement.replicaIds(partition)) {
+      if (replicaId === self) continue;
+      const partitions = partitionsByPeer.get(replicaId);
+      if (partitions === undefined) partitionsByPeer.set(replicaId, [partition]);
       else partitions.push(partition);
     }
   }
-  return new Map([...shared].sort(([left], [right]) => (left < right ? -1 : 1)));
+  return new Map([...partitionsByPeer].sort(([left], [right]) => (left < right ? -1 : 1)));
 }

@@ -41,8 +41,8 @@ export function createPartitioner({ partitioner = 'murmur3', partitions }: Parti
     name: partitioner,
     tokenOf: (bytes, start = 0, end = bytes.length) => {
       // A hash tag counts only in the name of a key group. Otherwise a million keys with one tag would all be in one partition.
-      const braces = isHashTag(bytes, start, end) ? 1 : 0;
-      const slot = computeSlot(bytes, start + braces, end - braces);
+      const braceBytes = isHashTag(bytes, start, end) ? 1 : 0;
+      const slot = computeSlot(bytes, start + braceBytes, end - braceBytes);
       const { high, low } = murmurHash(bytes, start, end);
       return { high: (((slot << slotShift) & ~hashMask) | (high & hashMask)) >>> 0, low };
     },
@@ -55,9 +55,11 @@ export function isPartitionerName(value: unknown): value is PartitionerName {
 
 /** The slot that Redis Cluster assigns to a key: the checksum of its hash tag (`user` in `{user}:name`), or else of the whole key. */
 export function slotOf(key: Uint8Array): number {
-  const open = key.indexOf(openingBrace);
-  const close = open < 0 ? -1 : key.indexOf(closingBrace, open + 1);
-  return close > open + 1 ? computeSlot(key, open + 1, close) : computeSlot(key, 0, key.length);
+  const openIndex = key.indexOf(openingBrace);
+  const closeIndex = openIndex < 0 ? -1 : key.indexOf(closingBrace, openIndex + 1);
+  return closeIndex > openIndex + 1
+    ? computeSlot(key, openIndex + 1, closeIndex)
+    : computeSlot(key, 0, key.length);
 }
 
 const [openingBrace, closingBrace] = [0x7b, 0x7d];

@@ -1,6 +1,6 @@
 /**
  * Chooses the lead of each partition: its first owner, and the preferred target of client requests. Each member leads 1/N of the partitions
- * that it owns, rounded down or up, where N is `replicas`.
+ * that it owns, rounded down or up, where N is `replicationFactor`.
  *
  * Such an assignment always exists. Splitting each partition's lead role evenly among its owners gives a fractional solution. This is a
  * flow problem with integer bounds, so it then also has an integer solution.
@@ -14,7 +14,7 @@ import { assert, outOfRange } from '../errors.ts';
 export interface LeaderOptions {
   /** The owners of each partition. All partitions have the same number of owners. */
   readonly replicaSets: readonly (readonly number[])[];
-  readonly replicas: number;
+  readonly replicationFactor: number;
   /** Number of partition replicas that each member owns. */
   readonly replicaCounts: readonly number[];
   /** The previous lead of each partition, or -1 if there is none. */
@@ -56,11 +56,11 @@ class LeaderAssignment {
     const { replicaSets, rank } = this.#options;
     replicaSets.forEach((candidates, partition) => {
       if ((this.leaders[partition] ?? -1) >= 0) return;
-      const [first] = [...candidates].sort(
+      const [neediest] = [...candidates].sort(
         (left, right) =>
           this.#deficit(right) - this.#deficit(left) || rank(partition, left) - rank(partition, right),
       );
-      if (first !== undefined) this.#setLeader(partition, first);
+      if (neediest !== undefined) this.#setLeader(partition, neediest);
     });
   }
 
@@ -108,7 +108,7 @@ class LeaderAssignment {
   /** How many more partitions the member should lead; negative if it leads too many. */
   #deficit(member: number): number {
     return (
-      (this.#options.replicaCounts[member] ?? outOfRange()) / this.#options.replicas -
+      (this.#options.replicaCounts[member] ?? outOfRange()) / this.#options.replicationFactor -
       (this.#ledPartitions[member]?.size ?? 0)
     );
   }

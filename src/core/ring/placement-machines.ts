@@ -3,16 +3,19 @@
 import type { Member, NodeId } from '../config.ts';
 
 /** The node (machine) of each member. */
-export type Machines = ReadonlyMap<NodeId, NodeId>;
+export type MachineByMember = ReadonlyMap<NodeId, NodeId>;
 
 /**
  * Returns the machine of each member; undefined if each member counts as a copy of its own. That is so without workers, and also on a single
  * machine or on fewer machines than replicas, where copies must share machines anyway.
  */
-export function mapMachines(members: readonly Member[], replicas: number): Machines | undefined {
+export function mapMachines(
+  members: readonly Member[],
+  replicationFactor: number,
+): MachineByMember | undefined {
   const machines = new Map(members.map(({ id, node = id }) => [id, node]));
   const { size } = new Set(machines.values());
-  return size < members.length && size >= Math.max(2, replicas) ? machines : undefined;
+  return size < members.length && size >= Math.max(2, replicationFactor) ? machines : undefined;
 }
 
 /**
@@ -26,12 +29,12 @@ export function spreadOverMachines(
   replicaSets: readonly (readonly number[])[],
   options: {
     readonly members: readonly Member[];
-    readonly replicas: number;
+    readonly replicationFactor: number;
     readonly previous: readonly (readonly number[])[];
   },
 ): readonly (readonly number[])[] {
-  const { members, replicas, previous } = options;
-  if (mapMachines(members, replicas) === undefined) return replicaSets;
+  const { members, replicationFactor, previous } = options;
+  if (mapMachines(members, replicationFactor) === undefined) return replicaSets;
   const candidates = members.map(({ id, node = id, zone, weight }, index) => ({
     index,
     node,

@@ -15,16 +15,16 @@ import { assert, outOfRange } from '../errors.ts';
 import type { Zones } from './placement-shares.ts';
 
 export interface ReplicaAssignmentOptions {
-  readonly replicas: number;
+  readonly replicationFactor: number;
   /** How many slots each member must own. The total is partitions × replicas. */
-  readonly slots: readonly number[];
+  readonly slotCounts: readonly number[];
   readonly zones: Zones;
   /** The previous owners of each partition, excluding nodes that are no longer members. */
   readonly previous: readonly (readonly number[])[];
   /** Tie-breaker that orders the members differently in each partition. */
   readonly rank: (partition: number, member: number) => number;
   /** The order in which partitions are considered for moves. It is shuffled, so that moves are spread evenly over the ring. */
-  readonly order: readonly number[];
+  readonly partitionOrder: readonly number[];
 }
 
 /** Returns the owners of each partition, in no particular order. */
@@ -52,11 +52,11 @@ class ReplicaAssignment {
   constructor(options: ReplicaAssignmentOptions) {
     this.#options = options;
     this.replicaSets = options.previous.map(() => []);
-    this.#vacantMember = options.slots.length;
-    this.#deficits = [...options.slots, -options.previous.length * options.replicas];
+    this.#vacantMember = options.slotCounts.length;
+    this.#deficits = [...options.slotCounts, -options.previous.length * options.replicationFactor];
     this.#zoneDeficits = options.zones.replicasMax.map(() => 0);
     this.#partitionsByMember = this.#deficits.map(() => new Set());
-    options.slots.forEach((slots, member) => this.#adjustZoneDeficit(member, slots));
+    options.slotCounts.forEach((slots, member) => this.#adjustZoneDeficit(member, slots));
     options.previous.forEach((_, partition) => this.#updateVacancy(partition));
   }
 
@@ -85,9 +85,9 @@ class ReplicaAssignment {
    */
   moveDirectly(): boolean {
     let hasMoved = false;
-    for (const partition of this.#options.order) {
+    for (const partition of this.#options.partitionOrder) {
       const replicaSet = this.replicaSets[partition] ?? [];
-      while (replicaSet.length < this.#options.replicas) {
+      while (replicaSet.length < this.#options.replicationFactor) {
         const to = this.#findBestRecipient(partition, this.#vacantMember);
         if (to < 0) break;
         this.#add(partition, to);
@@ -122,12 +122,12 @@ class ReplicaAssignment {
   }
 
   #forEachEdge(from: number, visit: EdgeVisitor): void {
-    const { previous, slots } = this.#options;
+    const { previous, slotCounts } = this.#options;
     for (const partition of this.#partitionsByMember[from] ?? []) {
       const replicaSet = this.replicaSets[partition] ?? [];
       const previousReplicas = previous[partition] ?? [];
       const refund = from === this.#vacantMember || previousReplicas.includes(from) ? 0 : 1;
-      for (let to = 0; to < slots.length; to++) {
+      for (let to = 0; to < slotCounts.length; to++) {
         if (this.#canReplace(replicaSet, from, to))
           visit(to, partition, (previousReplicas.includes(to) ? 0 : 1) - refund);
       }
@@ -149,16 +149,17 @@ class ReplicaAssignment {
     const zone = zoneByMember[member] ?? outOfRange();
     const zoneReplicaCount = replicaSet.filter((replica) => zoneByMember[replica] === zone).length;
     return (
-      replicaSet.length > this.#options.replicas || zoneReplicaCount > (replicasMax[zone] ?? outOfRange())
+      replicaSet.length > this.#options.replicationFactor ||
+      zoneReplicaCount > (replicasMax[zone] ?? outOfRange())
     );
   }
 
   /** Returns the member that most urgently needs a slot, among those that may replace `from` in this partition; -1 if there is none. */
   #findBestRecipient(partition: number, from: number): number {
-    const { slots } = this.#options;
+    const { slotCounts } = this.#options;
     const replicaSet = this.replicaSets[partition] ?? [];
     let best = -1;
-    for (let member = 0; member < slots.length; member++) {
+    for (let member = 0; member < slotCounts.length; member++) {
       if (this.#deficit(member) <= 0 || !this.#canReplace(replicaSet, from, member)) continue;
       if (best < 0 || this.#compareDeficits(partition, member, best) > 0) best = member;
     }
@@ -210,7 +211,7 @@ class ReplicaAssignment {
   }
 
   #updateVacancy(partition: number): void {
-    const isVacant = (this.replicaSets[partition]?.length ?? 0) < this.#options.replicas;
+    const isVacant = (this.replicaSets[partition]?.length ?? 0) < this.#options.replicationFactor;
     if (isVacant) this.#partitionsByMember[this.#vacantMember]?.add(partition);
     else this.#partitionsByMember[this.#vacantMember]?.delete(partition);
   }

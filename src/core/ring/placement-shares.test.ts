@@ -41,10 +41,10 @@ const tolerance = 1e-4;
 
 test('fair shares give out all slots, no member more than all partitions, no zone more than its limit', () => {
   fc.assert(
-    fc.property(cluster, ({ members, partitions, replicas }) => {
-      const shares = fairShares({ members, partitions, replicas });
-      const zones = computeZones(members, replicas);
-      assert.ok(Math.abs(sumWhere(shares, () => true) - partitions * replicas) < tolerance);
+    fc.property(cluster, ({ members, partitions, replicas: replicationFactor }) => {
+      const shares = fairShares({ members, partitions, replicationFactor });
+      const zones = computeZones(members, replicationFactor);
+      assert.ok(Math.abs(sumWhere(shares, () => true) - partitions * replicationFactor) < tolerance);
       for (const share of shares) assert.ok(share > 0 && share <= partitions + tolerance);
       zones.replicasMax.forEach((limit, zone) => {
         assert.ok(
@@ -58,9 +58,9 @@ test('fair shares give out all slots, no member more than all partitions, no zon
 
 test('a member gets less than its weighted share only because of a limit', () => {
   fc.assert(
-    fc.property(cluster, ({ members, partitions, replicas }) => {
-      const shares = fairShares({ members, partitions, replicas });
-      const zones = computeZones(members, replicas);
+    fc.property(cluster, ({ members, partitions, replicas: replicationFactor }) => {
+      const shares = fairShares({ members, partitions, replicationFactor });
+      const zones = computeZones(members, replicationFactor);
       const forWeight = members.map(({ weight }, index) => (shares[index] ?? 0) / weight);
       members.forEach((_, index) => {
         if ((shares[index] ?? 0) >= partitions - tolerance) return;
@@ -80,14 +80,14 @@ test('a member gets less than its weighted share only because of a limit', () =>
 
 test('integer shares are the fair shares rounded down or up, and respect the limits', () => {
   fc.assert(
-    fc.property(cluster, ({ members, partitions, replicas, held }) => {
-      const options = { members, partitions, replicas };
+    fc.property(cluster, ({ members, partitions, replicas: replicationFactor, held }) => {
+      const options = { members, partitions, replicationFactor };
       const shares = fairShares(options);
       const slots = roundShares(options, held);
-      const zones = computeZones(members, replicas);
+      const zones = computeZones(members, replicationFactor);
       assert.equal(
         sumWhere(slots, () => true),
-        partitions * replicas,
+        partitions * replicationFactor,
       );
       slots.forEach((count, index) => {
         const share = shares[index] ?? 0;
@@ -106,31 +106,33 @@ test('integer shares are the fair shares rounded down or up, and respect the lim
 
 test('a member that holds more than its share is rounded up', () => {
   const members = ['a', 'b', 'c'].map((id) => member(id));
-  const options = { members, partitions: 4, replicas: 1 };
+  const options = { members, partitions: 4, replicationFactor: 1 };
   assert.deepEqual(roundShares(options, [1, 2, 1]), [1, 2, 1]);
   assert.deepEqual(roundShares(options, [1, 1, 2]), [1, 1, 2]);
 });
 
 test('weights are shares of the slots', () => {
   const members = [member('a', 1), member('b', 2), member('c', 5)];
-  assert.deepEqual(fairShares({ members, partitions: 16, replicas: 1 }), [2, 4, 10]);
+  assert.deepEqual(fairShares({ members, partitions: 16, replicationFactor: 1 }), [2, 4, 10]);
 });
 
 test('a heavy member owns every partition once, and the others share the rest by weight', () => {
   const members = [member('a', 100), member('b', 1), member('c', 3)];
-  assert.deepEqual(fairShares({ members, partitions: 16, replicas: 2 }), [16, 4, 12]);
+  assert.deepEqual(fairShares({ members, partitions: 16, replicationFactor: 2 }), [16, 4, 12]);
 });
 
 test('with as many zones as replicas every zone owns each partition once, whatever the weights', () => {
   const members = [member('a', 1, 'x'), member('b', 1, 'y'), member('c', 1, 'z'), member('d', 3, 'z')];
-  assert.deepEqual(fairShares({ members, partitions: 16, replicas: 3 }), [16, 16, 4, 12]);
+  assert.deepEqual(fairShares({ members, partitions: 16, replicationFactor: 3 }), [16, 16, 4, 12]);
 });
 
 test('with fewer zones than replicas no zone owns more of a partition than it must', () => {
   const members = ['a', 'b', 'c', 'd'].map((id) => member(id, 1, id === 'a' ? 'x' : 'y'));
   assert.deepEqual(computeZones(members, 3).replicasMax, [1, 2]);
   assert.deepEqual(
-    fairShares({ members, partitions: 6, replicas: 3 }).map((share) => Math.round(share * 100) / 100),
+    fairShares({ members, partitions: 6, replicationFactor: 3 }).map(
+      (share) => Math.round(share * 100) / 100,
+    ),
     [6, 4, 4, 4],
   );
 });

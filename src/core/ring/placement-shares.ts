@@ -18,7 +18,7 @@ export interface ShareOptions {
   readonly members: readonly Member[];
   readonly partitions: number;
   /** The number of replicas per partition. It must not exceed the number of members. */
-  readonly replicas: number;
+  readonly replicationFactor: number;
 }
 
 /** The zones of a list of members, numbered in order of first appearance. */
@@ -32,30 +32,30 @@ export interface Zones {
 /** A share within this distance of an integer is treated as that integer, since floating-point sums are inexact. */
 const epsilon = 1e-6;
 
-export function computeZones(members: readonly Member[], replicas: number): Zones {
-  const names: string[] = [];
+export function computeZones(members: readonly Member[], replicationFactor: number): Zones {
+  const zoneNames: string[] = [];
   const zoneByMember = members.map((member) => {
-    const index = names.indexOf(member.zone);
-    return index >= 0 ? index : names.push(member.zone) - 1;
+    const index = zoneNames.indexOf(member.zone);
+    return index >= 0 ? index : zoneNames.push(member.zone) - 1;
   });
-  const sizes = names.map((_, zone) => zoneByMember.filter((other) => other === zone).length);
-  const capSizes = (limit: number): number[] => sizes.map((size) => Math.min(size, limit));
+  const zoneSizes = zoneNames.map((_, zone) => zoneByMember.filter((other) => other === zone).length);
+  const capSizes = (limit: number): number[] => zoneSizes.map((size) => Math.min(size, limit));
   let limit = 1;
-  while (sum(capSizes(limit)) < replicas) limit++;
+  while (sum(capSizes(limit)) < replicationFactor) limit++;
   return { zoneByMember, replicasMax: capSizes(limit) };
 }
 
 /** The fair share of each member in slots, before rounding. */
 export function fairShares(options: ShareOptions): number[] {
-  const { members, partitions, replicas } = options;
-  const zones = computeZones(members, replicas);
+  const { members, partitions, replicationFactor } = options;
+  const zones = computeZones(members, replicationFactor);
   const weights = members.map((member) => member.weight);
   const shares = members.map(() => 0);
-  let slotsLeft = partitions * replicas;
-  let uncapped = zones.replicasMax.map((_, zone) => zone);
+  let slotsLeft = partitions * replicationFactor;
+  let uncappedZones = zones.replicasMax.map((_, zone) => zone);
   // Cap each zone that exceeds its limit, and redistribute the remaining slots. Redistribution can only raise the other zones' shares.
   for (;;) {
-    const uncappedMembers = indexesWhere(zones.zoneByMember, (zone) => uncapped.includes(zone));
+    const uncappedMembers = indexesWhere(zones.zoneByMember, (zone) => uncappedZones.includes(zone));
     distribute({
       recipients: uncappedMembers,
       weights,
@@ -63,7 +63,7 @@ export function fairShares(options: ShareOptions): number[] {
       total: slotsLeft,
       target: shares,
     });
-    const overLimit = uncapped.filter((zone) => {
+    const overLimitZones = uncappedZones.filter((zone) => {
       const limit = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
       return (
         sum(
@@ -74,20 +74,20 @@ export function fairShares(options: ShareOptions): number[] {
         limit + epsilon
       );
     });
-    if (overLimit.length === 0) return shares.map(snapToInteger);
-    for (const zone of overLimit) {
+    if (overLimitZones.length === 0) return shares.map(snapToInteger);
+    for (const zone of overLimitZones) {
       const total = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
       const recipients = indexesWhere(zones.zoneByMember, (other) => other === zone);
       distribute({ recipients, weights, shareMax: partitions, total, target: shares });
       slotsLeft -= total;
     }
-    uncapped = uncapped.filter((zone) => !overLimit.includes(zone));
+    uncappedZones = uncappedZones.filter((zone) => !overLimitZones.includes(zone));
   }
 }
 
 /** Rounds the fair share of each member down or up. `currentSlots` is the number of slots that each member has now. */
 export function roundShares(options: ShareOptions, currentSlots: readonly number[]): number[] {
-  const zones = computeZones(options.members, options.replicas);
+  const zones = computeZones(options.members, options.replicationFactor);
   const shares = fairShares(options);
   const zoneMembers = zones.replicasMax.map((_, zone) =>
     indexesWhere(zones.zoneByMember, (other) => other === zone),
@@ -97,17 +97,17 @@ export function roundShares(options: ShareOptions, currentSlots: readonly number
   );
   /** For each zone, whether rounding its share up would let one more of its members keep a slot. */
   const shouldRoundUp = zoneMembers.map((members, zone) => {
-    const overShare = members.filter(
+    const overShareMembers = members.filter(
       (index) =>
         hasFraction(shares[index] ?? outOfRange()) &&
         (currentSlots[index] ?? outOfRange()) > (shares[index] ?? outOfRange()),
     );
     const roundedDown = sum(members.map((index) => Math.floor(shares[index] ?? outOfRange())));
-    return overShare.length > Math.floor(zoneShares[zone] ?? outOfRange()) - roundedDown;
+    return overShareMembers.length > Math.floor(zoneShares[zone] ?? outOfRange()) - roundedDown;
   });
   const zoneSlots = roundToTotal({
     shares: zoneShares,
-    total: options.partitions * options.replicas,
+    total: options.partitions * options.replicationFactor,
     roundUpFirst: shouldRoundUp,
   });
   const slots = shares.map(() => 0);
@@ -164,8 +164,9 @@ function roundToTotal(options: {
       ((shares[right] ?? outOfRange()) % 1) - ((shares[left] ?? outOfRange()) % 1) ||
       left - right,
   );
-  const missing = options.total - sum(rounded);
-  for (const index of candidates.slice(0, missing)) rounded[index] = (rounded[index] ?? outOfRange()) + 1;
+  const roundUpCount = options.total - sum(rounded);
+  for (const index of candidates.slice(0, roundUpCount))
+    rounded[index] = (rounded[index] ?? outOfRange()) + 1;
   return rounded;
 }
 

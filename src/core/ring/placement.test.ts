@@ -44,15 +44,15 @@ function movesBetween(before: PlacementTable, after: PlacementTable): number {
 /** Checks all guarantees that hold for a single table. */
 function checkTable(table: PlacementTable, members: readonly Member[]): void {
   const { partitions } = table;
-  const replicas = Math.min(table.replicationFactor, members.length);
+  const replicationFactor = Math.min(table.replicationFactor, members.length);
   const sorted = members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
-  const shares = fairShares({ members: sorted, partitions, replicas });
-  const zones = computeZones(sorted, replicas);
+  const shares = fairShares({ members: sorted, partitions, replicationFactor });
+  const zones = computeZones(sorted, replicationFactor);
   const zoneOf = new Map(sorted.map((member, index) => [member.id, zones.zoneByMember[index] ?? -1]));
   const ids = new Set(sorted.map((member) => member.id));
 
   replicasOf(table).forEach((owners, partition) => {
-    assert.equal(owners.length, replicas);
+    assert.equal(owners.length, replicationFactor);
     const everyone = [...owners, ...table.fallbacks(partition)];
     assert.equal(everyone.length, ids.size);
     assert.deepEqual(new Set(everyone), ids);
@@ -63,8 +63,8 @@ function checkTable(table: PlacementTable, members: readonly Member[]): void {
     }
     for (const [zone, count] of inZone)
       assert.ok(count <= (zones.replicasMax[zone] ?? 0), 'a zone owns too much');
-    if (new Set(zones.zoneByMember).size >= replicas)
-      assert.equal(inZone.size, replicas, 'two owners in one zone');
+    if (new Set(zones.zoneByMember).size >= replicationFactor)
+      assert.equal(inZone.size, replicationFactor, 'two owners in one zone');
   });
 
   const slots = slotCounts(table);
@@ -74,7 +74,10 @@ function checkTable(table: PlacementTable, members: readonly Member[]): void {
     const share = shares[index] ?? 0;
     assert.ok(Math.abs(count - share) < 1, `${id} owns ${count} slots, its fair share is ${share}`);
     const led = leads.get(id) ?? 0;
-    assert.ok(Math.abs(led - count / replicas) < 1, `${id} owns ${count} slots and comes first in ${led}`);
+    assert.ok(
+      Math.abs(led - count / replicationFactor) < 1,
+      `${id} owns ${count} slots and comes first in ${led}`,
+    );
   });
 }
 

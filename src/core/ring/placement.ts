@@ -21,7 +21,7 @@ import { jointReplicaSet, type ReplicaSet } from './quorum.ts';
 import { firstLevel } from './cluster-level.ts';
 import { assignLeaders } from './placement-leaders.ts';
 import { assignReplicas } from './placement-replicas.ts';
-import { mapMachines, spreadOverMachines, type Machines } from './placement-machines.ts';
+import { mapMachines, spreadOverMachines, type MachineByMember } from './placement-machines.ts';
 import { roundShares, computeZones } from './placement-shares.ts';
 import { murmurHash } from './token.ts';
 
@@ -43,8 +43,8 @@ export interface PlacementTable {
   fallbacks(partition: number): readonly NodeId[];
   /** The zone of each member; undefined if all members share one zone, or if every member has its own zone. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
-  /** See `Machines`. */
-  readonly machines?: Machines | undefined;
+  /** See `MachineByMember`. */
+  readonly machines?: MachineByMember | undefined;
 }
 
 export interface PartitionReplicas extends ReplicaSet {
@@ -111,21 +111,21 @@ export function computePlacement(options: {
     for (const replica of replicaSets) currentSlots[replica] = (currentSlots[replica] ?? 0) + 1;
 
   const rank = createRanking(members);
-  const replicaCounts = roundShares({ members, partitions, replicas: replicationFactor }, currentSlots);
+  const replicaCounts = roundShares({ members, partitions, replicationFactor }, currentSlots);
   const zones = computeZones(members, replicationFactor);
-  const order = Array.from({ length: partitions }, (_, partition) => partition);
-  order.sort((left, right) => mix(left) - mix(right));
+  const partitionOrder = Array.from({ length: partitions }, (_, partition) => partition);
+  partitionOrder.sort((left, right) => mix(left) - mix(right));
   const initialReplicaSets = assignReplicas({
-    replicas: replicationFactor,
-    slots: replicaCounts,
+    replicationFactor,
+    slotCounts: replicaCounts,
     zones,
     previous: previousReplicaSets,
     rank,
-    order,
+    partitionOrder,
   });
   const replicaSets = spreadOverMachines(initialReplicaSets, {
     members,
-    replicas: options.replicationFactor,
+    replicationFactor: options.replicationFactor,
     previous: previousReplicaSets,
   });
   const previousLeaders = previousReplicaSets.map((_, partition) => {
@@ -134,7 +134,7 @@ export function computePlacement(options: {
   });
   const leaders = assignLeaders({
     replicaSets,
-    replicas: replicationFactor,
+    replicationFactor,
     replicaCounts,
     previousLeaders,
     rank,
@@ -214,7 +214,7 @@ class StaticPlacementTable implements PlacementTable {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly zones: ReadonlyMap<NodeId, string> | undefined;
-  readonly machines: Machines | undefined;
+  readonly machines: MachineByMember | undefined;
   readonly moves: ReadonlyMap<number, PartitionReplicas> | undefined;
   readonly #memberIds: readonly NodeId[];
   readonly #replicaIds: readonly (readonly NodeId[])[];

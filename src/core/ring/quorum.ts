@@ -54,11 +54,11 @@ function minCount(votes: JointCount): number {
 /** A node's contribution to the counts: 1 for each set that contains it. If `isStrictQuorum` is false, a fallback counts in both sets. */
 export function voteWeight(
   { replicaIds, before, after }: ReplicaSet,
-  node: NodeId,
+  nodeId: NodeId,
   isStrictQuorum = true,
 ): JointCount {
-  if (!isStrictQuorum && !replicaIds.includes(node)) return jointVote;
-  return (before.includes(node) ? oldSetVote : 0) + (after.includes(node) ? newSetVote : 0);
+  if (!isStrictQuorum && !replicaIds.includes(nodeId)) return jointVote;
+  return (before.includes(nodeId) ? oldSetVote : 0) + (after.includes(nodeId) ? newSetVote : 0);
 }
 
 /** Counts the owners that satisfy a predicate in each set, and returns the smaller count. */

@@ -160,8 +160,8 @@ export const regionsMax = 2;
 /** Serialises the settings that regions must share. Two regions may exchange records only if they produce the same string. */
 export function serializeSharedConfig({ settings = {}, regions }: Omit<RegionConfig, 'version'>): string {
   const { siblings = [], groups = [], wholeGroups = [] } = settings;
-  const names = regions && [regions.here, ...regions.others.map(({ name }) => name)].toSorted();
-  return JSON.stringify([names, regions?.home, siblings, groups, wholeGroups, regions?.homes ?? []]);
+  const regionNames = regions && [regions.here, ...regions.others.map(({ name }) => name)].toSorted();
+  return JSON.stringify([regionNames, regions?.home, siblings, groups, wholeGroups, regions?.homes ?? []]);
 }
 
 /** Returns the checksum that requests between regions carry in their epoch field; never 0. */

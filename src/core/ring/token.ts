@@ -112,14 +112,14 @@ export function formatToken({ high, low }: Token): string {
   return high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0');
 }
 
-/** The partition that contains a token. `partitions` must be a power of two, at most 2^16. */
-export function partitionOf(token: Token, partitions: number): number {
-  return partitionOfHighBits(token.high, partitions);
+/** The partition that contains a token. `partitionCount` must be a power of two, at most 2^16. */
+export function partitionOf(token: Token, partitionCount: number): number {
+  return partitionOfHighBits(token.high, partitionCount);
 }
 
 /** Like `partitionOf`, given only the token's upper 32 bits, as a signed or unsigned number. */
-export function partitionOfHighBits(tokenHigh: number, partitions: number): number {
-  return partitions === 1 ? 0 : tokenHigh >>> (Math.clz32(partitions) + 1);
+export function partitionOfHighBits(tokenHigh: number, partitionCount: number): number {
+  return partitionCount === 1 ? 0 : tokenHigh >>> (Math.clz32(partitionCount) + 1);
 }
 
 /** Returns the next token in ring order; undefined if `token` is the largest. */

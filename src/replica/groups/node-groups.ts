@@ -155,7 +155,7 @@ export class NodeGroups extends GroupedKeys {
   async #areOldWritesDelivered(): Promise<boolean> {
     const { node } = this.#options;
     if (!this.#hasGraceElapsed()) return false;
-    const { spare: isSafeToStop, possible: isStopPossible } = await node.operator.checkSafeToStop();
+    const { isSafe: isSafeToStop, isPossible: isStopPossible } = await node.operator.checkSafeToStop();
     return isStopPossible
       ? isSafeToStop
       : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);

@@ -34,7 +34,7 @@ export interface LevelUpgradeOptions {
   readonly random: Random;
   readonly observer: Observer;
   /** Returns the cluster id that this node has adopted from a peer. It is used while this node's cluster record has no id. */
-  readonly adoptedId: () => string | undefined;
+  readonly adoptedClusterId: () => string | undefined;
   /** The highest level that both a member and this node support; undefined while the member is unreachable. */
   readonly commonLevel: (member: NodeId) => number | undefined;
   /** Whether a member started from an empty disk, on this release or a later one. Undefined while the member is unreachable. */
@@ -94,7 +94,7 @@ export class LevelUpgrade {
       const laggingMembers = this.#findLaggingMembers(record);
       if (laggingMembers.length === 0) {
         const level = Math.min(...record.members.map(({ id }) => commonLevel(id) ?? latestLevel));
-        return this.#withId(this.#withGroups(raiseLevel(record, level), record));
+        return this.#withClusterId(this.#withGroups(raiseLevel(record, level), record));
       }
       if (laggingMembers.includes(config.id)) return record;
       throw new StoreError(
@@ -107,20 +107,20 @@ export class LevelUpgrade {
   }
 
   /** True if the cluster has no id yet, and one can be assigned now because all members are reachable. */
-  canAssignId(record: ClusterRecord): boolean {
+  canAssignClusterId(record: ClusterRecord): boolean {
     const { commonLevel } = this.#options;
     return needsClusterId(record) && record.members.every(({ id }) => commonLevel(id) !== undefined);
   }
 
-  /** Returns the next version of the cluster record, with a cluster id assigned. Returns `record` unchanged if `canAssignId` is false. */
-  assignId(record: ClusterRecord): ClusterRecord {
-    return this.canAssignId(record) ? this.#withId(withNextVersion(record)) : record;
+  /** Returns the next version of the cluster record, with a cluster id assigned. Returns `record` unchanged if `canAssignClusterId` is false. */
+  assignClusterId(record: ClusterRecord): ClusterRecord {
+    return this.canAssignClusterId(record) ? this.#withClusterId(withNextVersion(record)) : record;
   }
 
-  #withId(next: ClusterRecord): ClusterRecord {
-    const { adoptedId, random } = this.#options;
-    if (!this.canAssignId(next)) return next;
-    return { ...next, id: adoptedId() ?? newClusterId((bound) => random.below(bound)) };
+  #withClusterId(next: ClusterRecord): ClusterRecord {
+    const { adoptedClusterId, random } = this.#options;
+    if (!this.canAssignClusterId(next)) return next;
+    return { ...next, id: adoptedClusterId() ?? newClusterId((bound) => random.below(bound)) };
   }
 
   /** The members that are not known to support a higher level than the current one. */
@@ -128,8 +128,8 @@ export class LevelUpgrade {
     const { clock, commonLevel } = this.#options;
     const { members, level } = record;
     const hasWaited = clock.monotonicNow() - this.#startedAtMs >= bootstrapWaitMs;
-    const unreachableLevel = hasWaited && this.#isBootstrapping(record) ? latestLevel : 0;
-    return members.map(({ id }) => id).filter((id) => (commonLevel(id) ?? unreachableLevel) <= level);
+    const assumedLevel = hasWaited && this.#isBootstrapping(record) ? latestLevel : 0;
+    return members.map(({ id }) => id).filter((id) => (commonLevel(id) ?? assumedLevel) <= level);
   }
 
   /** True if the reachable members are bootstrapping a new cluster, and form a majority. */

@@ -78,7 +78,7 @@ export class MembersService implements MembersApi {
       reachableBy: members
         .map(({ id }) => id)
         .filter((id) => replies.get(id)?.hears.includes(member.id) === true),
-      toFetch: partitionsToFetch(member.id),
+      partitionsToFetch: partitionsToFetch(member.id),
       softwareVersion: member.id === config.id ? softwareVersion : replies.get(member.id)?.program,
       maxLevel: commonLevel(member.id),
     }));
@@ -96,7 +96,7 @@ export class MembersService implements MembersApi {
         member,
         isUp: isUp(id),
         silentMs: silentMs(id),
-        toHandOver: knowsOfRemoval ? peerStatus.recordsToHandOff : undefined,
+        recordsToHandOver: knowsOfRemoval ? peerStatus.recordsToHandOff : undefined,
       };
     });
   }

@@ -69,7 +69,7 @@ class Cluster {
       timing: defaultTiming,
     };
     const membership = new Membership({
-      adoptedId: () => undefined,
+      adoptedClusterId: () => undefined,
       config,
       initialRecord: createInitialRecord(initialMembers, { partitions: 4, replicas: 3, ...file.state?.head }),
       clock: this.clock,
@@ -77,7 +77,7 @@ class Cluster {
       observer: silentObserver,
       file,
       voter: { id, disk: id, isFirstDisk: true, incarnation },
-      calls: () => ({
+      rpc: () => ({
         callOne: async (to, request) => {
           const other = this.members.get(to);
           if (this.answerMs > 0) await sleep(this.clock, this.answerMs);

@@ -66,14 +66,14 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
-  readonly calls: () => Pick<RemoteCalls, 'callOne'>;
+  readonly rpc: () => Pick<RemoteCalls, 'callOne'>;
   readonly isUp: (node: NodeId) => boolean;
   /** The generation of a peer's disk, as reported in its handshake. */
   readonly diskIdOf: (peer: NodeId) => string | undefined;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly commonLevel: LevelUpgradeOptions['commonLevel'];
   readonly isNew: LevelUpgradeOptions['isNew'];
-  readonly adoptedId: LevelUpgradeOptions['adoptedId'];
+  readonly adoptedClusterId: LevelUpgradeOptions['adoptedClusterId'];
   /** The key groups listed in the nodes file. */
   readonly groups?: readonly string[] | undefined;
   /** The software version, reported to operators. */
@@ -94,7 +94,7 @@ const heartbeatsBetweenMembers = 8;
 /**
  * The maximum time to retry a change that keeps losing to other members' changes. This is less than the 30-second timeout of CLI commands.
  */
-const changeMsMax = 25_000;
+const changeTimeoutMs = 25_000;
 
 /** Derives the next version of the cluster record from the current version. Throws if the change is not allowed. */
 export type RecordEdit = (record: ClusterRecord) => ClusterRecord;
@@ -113,8 +113,8 @@ export class Membership {
   /** When this node switched to the current version, in monotonic time. */
   #switchedAtMs = Number.NEGATIVE_INFINITY;
   /** The highest ballot number that this process has used or seen. */
-  #round = 0;
-  readonly #fetchingFrom = new Set<NodeId>();
+  #highestRound = 0;
+  readonly #fetchingPeerIds = new Set<NodeId>();
   #isAutoChangeRunning = false;
   /** The number of consecutive heartbeats at which an automatic change was due. */
   #heartbeatsWaited = 0;
@@ -153,14 +153,14 @@ export class Membership {
     const reachablePeers = this.#record.members
       .map(({ id }) => id)
       .filter((id) => id !== voter.id && isUp(id));
-    const upgrade = config.upgrade === 'manual' ? { awaitsOperator: true } : {};
+    const upgradeFields = config.upgrade === 'manual' ? { awaitsOperator: true } : {};
     const reply = {
       kind: 'record',
       disk,
       isFirstDisk,
       hears: reachablePeers,
       program: softwareVersion,
-      ...upgrade,
+      ...upgradeFields,
       isTaken: false,
     } as const;
     switch (request.step) {
@@ -188,11 +188,11 @@ export class Membership {
 
   /** Fetches the cluster record from a peer that uses a later version. */
   onNewerEpoch(peer: NodeId): void {
-    if (this.#fetchingFrom.has(peer)) return;
-    this.#fetchingFrom.add(peer);
+    if (this.#fetchingPeerIds.has(peer)) return;
+    this.#fetchingPeerIds.add(peer);
     void this.#call(peer, { step: 'ask' })
       .then((reply) => (reply?.record === undefined ? undefined : this.#learn(reply.record)))
-      .finally(() => this.#fetchingFrom.delete(peer));
+      .finally(() => this.#fetchingPeerIds.delete(peer));
   }
 
   /**
@@ -224,7 +224,7 @@ export class Membership {
   /** Shuts this node down after a grace period, unless a majority of the members is up. */
   #exitUnlessMajority(reason: string): void {
     const { clock, onRemoved } = this.#options;
-    if (this.#stopController.signal.aborted || this.#hasMajority()) return;
+    if (this.#stopController.signal.aborted || this.#checkMajority()) return;
     const nowMs = clock.monotonicNow();
     this.#rejectedSinceMs ??= nowMs;
     if (nowMs - this.#rejectedSinceMs < replicaLimits.rejectionGraceMs) return;
@@ -233,7 +233,7 @@ export class Membership {
   }
 
   /** True if a majority of the voters is up. If so, this node still belongs to the cluster, and any pending shutdown is cancelled. */
-  #hasMajority(): boolean {
+  #checkMajority(): boolean {
     const hasMajority = hasVoterMajority(this.#record, this.#options.isUp);
     if (hasMajority) this.#rejectedSinceMs = undefined;
     return hasMajority;
@@ -250,11 +250,13 @@ export class Membership {
       const { clusterChangeMsMax } = replicaLimits;
       // A successful competing change shows that a majority is available, so it restarts the timeout.
       const lastProgressMs = Math.max(startedAtMs, this.#switchedAtMs);
-      return clock.monotonicNow() >= Math.min(lastProgressMs + clusterChangeMsMax, startedAtMs + changeMsMax);
+      return (
+        clock.monotonicNow() >= Math.min(lastProgressMs + clusterChangeMsMax, startedAtMs + changeTimeoutMs)
+      );
     };
     // The records proposed so far. A proposal with an unknown outcome may still be chosen in a later round, by any member.
     const proposedRecords = new Set<string>();
-    for (let failures = 0; ; failures++) {
+    for (let failureCount = 0; ; failureCount++) {
       let [attemptStartMs, { signal }] = [startedAtMs, this.#supersededController];
       const attempt = this.#proposalQueue.then(async () => {
         [attemptStartMs, { signal }] = [clock.monotonicNow(), this.#supersededController];
@@ -265,15 +267,15 @@ export class Membership {
       if (record !== undefined) return record;
       if (this.#stopController.signal.aborted) throw this.#createStoppingError();
       if (isTimedOut()) throw this.#createNoMajorityError(this.#record);
-      if (signal.aborted) failures = 0;
+      if (signal.aborted) failureCount = 0;
       // Back off. A competing proposer needs about as long as this attempt took, and retrying sooner with a higher ballot would preempt
       // that proposer.
       const attemptMs = 1 + clock.monotonicNow() - attemptStartMs;
-      const pauseMs = Math.min(
+      const jitterMsMax = Math.min(
         config.timing.requestTimeoutMs,
-        Math.ceil(attemptMs) * 2 ** Math.min(failures, 10),
+        Math.ceil(attemptMs) * 2 ** Math.min(failureCount, 10),
       );
-      await sleep(clock, attemptMs + random.below(pauseMs), signal);
+      await sleep(clock, attemptMs + random.below(jitterMsMax), signal);
     }
   }
 
@@ -286,8 +288,8 @@ export class Membership {
     if (proposedRecords.has(serializeClusterRecord(base))) return base;
     const editedRecord = edit(base);
     if (editedRecord === base) return base;
-    const withDiskIds = withDisks(editedRecord, (id) => (id === voter.id ? voter.disk : diskIdOf(id)));
-    const proposedRecord = withFormerNodes(base, withDiskIds);
+    const recordWithDisks = withDisks(editedRecord, (id) => (id === voter.id ? voter.disk : diskIdOf(id)));
+    const proposedRecord = withFormerNodes(base, recordWithDisks);
     proposedRecords.add(serializeClusterRecord(proposedRecord));
     const chosenRecord = await this.#runPaxos(base, proposedRecord);
     if (chosenRecord === undefined) return undefined;
@@ -320,7 +322,7 @@ export class Membership {
   /** Called at each heartbeat. Completes a finished rebalance, and raises the compatibility level when that is possible. */
   onHeartbeat(): void {
     const { config, observer, isUp } = this.#options;
-    if (this.#rejectedSinceMs !== undefined) this.#hasMajority();
+    if (this.#rejectedSinceMs !== undefined) this.#checkMajority();
     const autoChange = this.#isAutoChangeRunning ? undefined : this.#findAutoChange();
     if (autoChange === undefined) {
       this.#heartbeatsWaited = 0;
@@ -429,17 +431,20 @@ export class Membership {
    */
   async #runPaxos(base: ClusterRecord, proposedRecord: ClusterRecord): Promise<ClusterRecord | undefined> {
     const { id: node, incarnation } = this.#options.voter;
-    const ballot: Ballot = { round: ++this.#round, node, incarnation };
+    const ballot: Ballot = { round: ++this.#highestRound, node, incarnation };
     const { version } = proposedRecord;
     const promises = await this.#collectVotes(base, { step: 'prepare', version, ballot });
     if (promises === undefined) return undefined;
-    let accepted: Proposal | undefined;
+    let highestAccepted: Proposal | undefined;
     for (const promise of promises) {
-      const other = promise.accepted;
-      if (other !== undefined && (accepted === undefined || isLowerBallot(accepted.ballot, other.ballot)))
-        accepted = other;
+      const proposal = promise.accepted;
+      if (
+        proposal !== undefined &&
+        (highestAccepted === undefined || isLowerBallot(highestAccepted.ballot, proposal.ballot))
+      )
+        highestAccepted = proposal;
     }
-    const record = accepted?.record ?? proposedRecord;
+    const record = highestAccepted?.record ?? proposedRecord;
     const votes = await this.#collectVotes(base, { step: 'accept', version, ballot, record });
     return votes === undefined ? undefined : record;
   }
@@ -458,7 +463,8 @@ export class Membership {
       const onReply = (id: NodeId, reply: ClusterRecordReply | undefined): void => {
         pendingCount--;
         if (reply?.record !== undefined) void this.#learn(reply.record);
-        if (reply?.promised !== undefined) this.#round = Math.max(this.#round, reply.promised.round);
+        if (reply?.promised !== undefined)
+          this.#highestRound = Math.max(this.#highestRound, reply.promised.round);
         if (reply?.isTaken === true) votes.push({ ...reply, id });
         if (isVoteQuorum(base, voters, votes)) resolve([...votes]);
         else if (pendingCount === 0) resolve(undefined);
@@ -468,11 +474,11 @@ export class Membership {
   }
 
   async #call(id: NodeId, action: ClusterRecordAction): Promise<ClusterRecordReply | undefined> {
-    const { config, calls, voter } = this.#options;
+    const { config, rpc, voter } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     if (id === voter.id) return await this.handle(action).catch(() => undefined);
     const request: ClusterRecordRequest = { ...action, kind: 'record', timeoutMs };
-    const reply = await calls().callOne(id, request, timeoutMs);
+    const reply = await rpc().callOne(id, request, timeoutMs);
     return reply.kind === 'record' ? reply : undefined;
   }
 
@@ -480,18 +486,21 @@ export class Membership {
    * Sends the record to all old and new members, and to removed members that are up. Resolves once this node has switched to the record.
    */
   async #broadcast(base: ClusterRecord, record: ClusterRecord): Promise<void> {
-    const liveRemoved = (base.removed ?? []).filter(({ id }) => this.#options.isUp(id));
-    const ids = new Set([...base.members, ...liveRemoved, ...record.members].map(({ id }) => id));
+    const liveRemovedMembers = (base.removed ?? []).filter(({ id }) => this.#options.isUp(id));
+    const ids = new Set([...base.members, ...liveRemovedMembers, ...record.members].map(({ id }) => id));
     ids.delete(this.#options.voter.id);
-    const calls = [...ids].map((id) => this.#call(id, { step: 'tell', record }));
+    const pendingCalls = [...ids].map((id) => this.#call(id, { step: 'tell', record }));
     // Switching cancels this node's in-flight RPCs, so notify the other members first.
-    await Promise.race([Promise.all(calls), sleep(this.#options.clock, replicaLimits.recordBroadcastWaitMs)]);
+    await Promise.race([
+      Promise.all(pendingCalls),
+      sleep(this.#options.clock, replicaLimits.recordBroadcastWaitMs),
+    ]);
     await this.#learn(record);
   }
 
   async #vote(
     version: number,
-    change: (vote: Vote | undefined) => Vote | undefined,
+    updateVote: (vote: Vote | undefined) => Vote | undefined,
   ): Promise<{ readonly isAccepted: boolean; readonly previousVote: Vote | undefined }> {
     const { file, initialRecord } = this.#options;
     let isAccepted = false;
@@ -500,7 +509,7 @@ export class Membership {
       previousVote = state.vote;
       // Only a node that knows the preceding version may vote.
       if ((state.record ?? state.head ?? initialRecord).version !== version - 1) return state;
-      const vote = change(previousVote);
+      const vote = updateVote(previousVote);
       if (vote === undefined) return state;
       isAccepted = true;
       return { ...state, vote };
@@ -527,8 +536,8 @@ export class Membership {
     const regionEdit = this.#options.findRegionEdit?.(record);
     if (regionEdit !== undefined) return ifUnchanged(regionEdit);
     if (next === undefined) {
-      if (this.levelUpgrade.canAssignId(record))
-        return ifUnchanged((current) => this.levelUpgrade.assignId(current));
+      if (this.levelUpgrade.canAssignClusterId(record))
+        return ifUnchanged((current) => this.levelUpgrade.assignClusterId(current));
       const departedMember = record.members.find((member) => {
         const status = statusOf(member.id);
         return hasLeft(record, member) && status?.epoch === version && status.recordsToHandOff === 0;

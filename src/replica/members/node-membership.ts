@@ -13,13 +13,13 @@ interface MembershipDependencies extends Pick<MembershipOptions, 'switchTo'> {
   readonly config: NodeConfig;
   readonly services: NodeServices;
   readonly liveness: PeerLiveness;
-  readonly epoch: () => EpochState;
+  readonly epochState: () => EpochState;
   readonly scan: KeyValueApi['scan'];
 }
 
 export function createMembership(
   options: NodeOptions,
-  { config, services, liveness, epoch: currentEpoch, switchTo, scan }: MembershipDependencies,
+  { config, services, liveness, epochState, switchTo, scan }: MembershipDependencies,
 ): { readonly membership: Membership; readonly service: MembersService } {
   const { identity, random, softwareVersion, store } = options;
   const { clock, nodeClock, observer, health, regions } = services;
@@ -42,7 +42,7 @@ export function createMembership(
       disk: identity.self.log.generation,
       isFirstDisk: identity.self.log.since === 0,
     },
-    calls: () => currentEpoch().nodeContext.calls,
+    rpc: () => epochState().nodeContext.calls,
     switchTo,
     findRegionEdit: (record) => homeMoves.findAutoEdit(record),
     resetFloors: () => store.resetFloors(),

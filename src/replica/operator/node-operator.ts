@@ -12,7 +12,7 @@ import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from '
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
-export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessAssuming'> {
+export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessIfUp'> {
   readonly store: Store;
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
   readonly currentEpoch: () => {
@@ -45,9 +45,9 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   checkSafeToStop(): Promise<SafeToStopStatus> {
-    const { store, readinessAssuming, currentEpoch } = this.#options;
+    const { store, readinessIfUp, currentEpoch } = this.#options;
     const { nodeContext, isWritable } = currentEpoch();
-    return new SafeToStopCheck({ store, readinessAssuming, nodeContext, isWritable }).run();
+    return new SafeToStopCheck({ store, readinessIfUp, nodeContext, isWritable }).run();
   }
 
   traceKey(key: Uint8Array): Promise<KeyTrace> {

@@ -47,7 +47,7 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
     const writing = writeSteadily(stage, () => isOver);
     for (const machine of cluster.nodes) {
       let waits = 0;
-      for (; (await machine.api?.operator.checkSafeToStop())?.spare !== true; waits++) {
+      for (; (await machine.api?.operator.checkSafeToStop())?.isSafe !== true; waits++) {
         assert.ok(waits < 200, `${machine.id} may go within twenty seconds`);
         await world.sleep(second / 10);
       }
@@ -62,7 +62,7 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
 
 test('a node may stop only when all others are up and have received their hints', () =>
   withSimCluster({}, async ({ cluster, machine, node, slowDown, world }) => {
-    const everybody = { spare: true, possible: true, waitingFor: [] };
+    const everybody = { isSafe: true, isPossible: true, waitingFor: [] };
     assert.deepEqual(await node(1).operator.checkSafeToStop(), everybody);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(2 * second);
@@ -97,10 +97,10 @@ test('a node may not stop while the disk of another node is full or slow', () =>
     assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['n1 cannot write to its disk']);
     await world.sleep(20 * second);
     assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['n1 cannot write to its disk']);
-    assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
+    assert.equal((await node(1).operator.checkSafeToStop()).isSafe, true);
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await world.sleep(20 * second);
-    assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
+    assert.equal((await node(2).operator.checkSafeToStop()).isSafe, true);
     machine(3).diskLatency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
     for (let index = 0; index < 50; index++) {
       void node(1).put({ key: keyOf(index), value: someValue });
@@ -132,10 +132,10 @@ test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
       assert.equal(node(3).health().ok, false);
       assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['the disk of n3 is slow']);
     }
-    assert.equal((await node(3).operator.checkSafeToStop()).spare, true, 'the slow node itself may go');
+    assert.equal((await node(3).operator.checkSafeToStop()).isSafe, true, 'the slow node itself may go');
     slow.diskLatency = usual;
     await writeSome();
-    assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
+    assert.equal((await node(2).operator.checkSafeToStop()).isSafe, true);
   }));
 
 test('a node whose disk was lost keeps other nodes from stopping until it is in sync', () =>
@@ -155,12 +155,12 @@ test('a node whose disk was lost keeps other nodes from stopping until it is in 
     const { waitingFor } = await node(2).operator.checkSafeToStop();
     assert.match(waitingFor.join(), /^n3 is still syncing \d+ of its partitions$/);
     await world.sleep(20 * second);
-    assert.equal((await node(2).operator.checkSafeToStop()).spare, true);
+    assert.equal((await node(2).operator.checkSafeToStop()).isSafe, true);
   }));
 
 test('if quorums need every node, none may ever stop, and the reason says so', () =>
   withSimCluster({ quorum: { n: 3, r: 1, w: 3 } }, async ({ node }) => {
-    const status = { spare: false, possible: false, waitingFor: ['writes (w = 3 of 3) need every node'] };
+    const status = { isSafe: false, isPossible: false, waitingFor: ['writes (w = 3 of 3) need every node'] };
     assert.deepEqual(await node(1).operator.checkSafeToStop(), status);
   }));
 
@@ -175,7 +175,7 @@ test('a node may not stop while the other nodes cannot reach each other', () =>
     ]);
     cluster.network.heal();
     await world.sleep(5 * second);
-    assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
+    assert.equal((await node(1).operator.checkSafeToStop()).isSafe, true);
   }));
 
 test('a node may not stop while another of its workers has undelivered hints', () =>

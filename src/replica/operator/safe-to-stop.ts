@@ -28,9 +28,9 @@ const slowSyncMs = 500;
 
 export interface SafeToStopStatus {
   /** True if the node may be stopped now. */
-  readonly spare: boolean;
+  readonly isSafe: boolean;
   /** False if the quorums need this node even when all other nodes are up, so waiting will not help. */
-  readonly possible: boolean;
+  readonly isPossible: boolean;
   /** The reasons to wait, one sentence each; empty when the node may be stopped. */
   readonly waitingFor: readonly string[];
 }
@@ -41,20 +41,20 @@ export interface SafeToStopOptions {
   /** True if a node can make records durable. */
   readonly isWritable: (node: NodeId) => boolean;
   /** Computes what readiness would be if only the nodes selected by `isUp` were up. */
-  readonly readinessAssuming: (isUp: (node: NodeId) => boolean) => Readiness;
+  readonly readinessIfUp: (isUp: (node: NodeId) => boolean) => Readiness;
 }
 
 export class SafeToStopCheck {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
   readonly #isWritable: SafeToStopOptions['isWritable'];
-  readonly #readinessAssuming: SafeToStopOptions['readinessAssuming'];
+  readonly #readinessIfUp: SafeToStopOptions['readinessIfUp'];
 
   constructor(options: SafeToStopOptions) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
     this.#isWritable = options.isWritable;
-    this.#readinessAssuming = options.readinessAssuming;
+    this.#readinessIfUp = options.readinessIfUp;
   }
 
   /** Runs the check, querying every other member. Never rejects. */
@@ -74,7 +74,7 @@ export class SafeToStopCheck {
     if (!bestCase.ready) {
       const { n, r, w } = config.quorum;
       const operations = bestCase.read ? `writes (w = ${w} of ${n})` : `reads (r = ${r} of ${n})`;
-      return { spare: false, possible: false, waitingFor: [`${operations} need every node`] };
+      return { isSafe: false, isPossible: false, waitingFor: [`${operations} need every node`] };
     }
     const otherMembers = config.members.map(({ id }) => id).filter(isStaying);
     const problems = await Promise.all([
@@ -87,19 +87,21 @@ export class SafeToStopCheck {
       ),
     ]);
     const waitingFor = problems.flat();
-    const readinessAfterStop = this.#readinessAssuming((node) => isStaying(node) && isUp(node));
+    const readinessAfterStop = this.#readinessIfUp((node) => isStaying(node) && isUp(node));
     if (waitingFor.length === 0 && !readinessAfterStop.ready)
       waitingFor.push(`the cluster would not be ready without this node: ${readinessAfterStop.message}`);
-    return { spare: waitingFor.length === 0, possible: true, waitingFor };
+    return { isSafe: waitingFor.length === 0, isPossible: true, waitingFor };
   }
 
   /** The members that would stop together: this member, and any other workers that run as part of the same node. */
   #stoppingMembers(): ReadonlySet<NodeId> {
     const { id, members } = this.#nodeContext.config;
-    const localNode = members.find((member) => member.id === id)?.node;
+    const localNodeName = members.find((member) => member.id === id)?.node;
     return new Set([
       id,
-      ...members.filter(({ node }) => node !== undefined && node === localNode).map((member) => member.id),
+      ...members
+        .filter(({ node }) => node !== undefined && node === localNodeName)
+        .map((member) => member.id),
     ]);
   }
 
@@ -123,7 +125,7 @@ export class SafeToStopCheck {
     const unreachable = otherMembers.filter((other) => other !== peer && !recordReply.hears.includes(other));
     if (unreachable.length > 0) return [`${peer} cannot reach ${unreachable.join(', ')}`];
     const sentAtMs = clock.monotonicNow();
-    const report = calls
+    const pendingReport = calls
       .callOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
       .then((reply) => ({ reply, elapsedMs: clock.monotonicNow() - sentAtMs }));
     const peerPartitions = ownedPartitions(placement, peer).map(({ partition }) => ({
@@ -138,15 +140,15 @@ export class SafeToStopCheck {
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
       syncingCount += reply.states.filter(({ authority }) => authority !== 'yes').length;
     }
-    const { reply, elapsedMs } = await report;
+    const { reply, elapsedMs } = await pendingReport;
     // A peer runs an fsync before it replies to `floor-report`. So the latency reveals a slow disk even if the peer has not noticed it yet,
     // or runs an earlier release that does not report slow disks.
     if (elapsedMs > slowSyncMs) return [slowDiskMessage];
     if (reply.kind !== 'floor-report') return [`${peer} is not responding`];
-    const hints = this.#describeOldHints(peer, reply.oldestHint);
+    const hintProblems = this.#describeOldHints(peer, reply.oldestHint);
     return syncingCount === 0
-      ? hints
-      : [`${peer} is still syncing ${syncingCount} of its partitions`, ...hints];
+      ? hintProblems
+      : [`${peer} is still syncing ${syncingCount} of its partitions`, ...hintProblems];
   }
 
   /** Queries the peer's current disk state, since the disk may have become full or slow after the last heartbeat. */

@@ -32,7 +32,7 @@ import { computeReadiness, type Readiness } from './readiness.ts';
 interface StatusReporterDependencies {
   readonly services: NodeServices;
   readonly liveness: PeerLiveness;
-  readonly epoch: () => EpochState;
+  readonly epochState: () => EpochState;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
   readonly isStopping: () => boolean;
@@ -41,12 +41,12 @@ interface StatusReporterDependencies {
 export class StatusReporter implements StatusApi {
   readonly #dependencies: StatusReporterDependencies;
   readonly #services: NodeServices;
-  readonly #currentEpoch: () => EpochState;
+  readonly #epochState: () => EpochState;
 
   constructor(dependencies: StatusReporterDependencies) {
     this.#dependencies = dependencies;
     this.#services = dependencies.services;
-    this.#currentEpoch = dependencies.epoch;
+    this.#epochState = dependencies.epochState;
   }
 
   health(): Health {
@@ -54,12 +54,12 @@ export class StatusReporter implements StatusApi {
   }
 
   readiness(): Readiness {
-    return this.readinessAssuming(this.#services.isUp);
+    return this.readinessIfUp(this.#services.isUp);
   }
 
   /** The readiness that this node would have if exactly the members for which `isUp` holds were up. */
-  readinessAssuming(isUp: (node: NodeId) => boolean): Readiness {
-    const { config, placement, authority } = this.#currentEpoch();
+  readinessIfUp(isUp: (node: NodeId) => boolean): Readiness {
+    const { config, placement, authority } = this.#epochState();
     const { health, nodeClock, regions } = this.#services;
     return computeReadiness({
       config,
@@ -86,36 +86,36 @@ export class StatusReporter implements StatusApi {
   }
 
   ring(): RingStatus {
-    return buildRingStatus(this.#currentEpoch());
+    return buildRingStatus(this.#epochState());
   }
 
   placementOf(key: Uint8Array): KeyPlacement {
     // A key in a key group is stored in the group's record, so the key has the replicas of that record.
-    const group = this.#dependencies.pipeline().groups.groupOf(keyBytes(key));
-    const { placement, partitioner } = this.#currentEpoch().nodeContext;
-    return buildKeyPlacement(partitioner.tokenOf(group ?? key), placement);
+    const groupKey = this.#dependencies.pipeline().groups.groupOf(keyBytes(key));
+    const { placement, partitioner } = this.#epochState().nodeContext;
+    return buildKeyPlacement(partitioner.tokenOf(groupKey ?? key), placement);
   }
 
   hints(): HintStatus {
     return buildHintStatus(
       this.#services.store,
       this.#services.observer,
-      this.#currentEpoch().handoff.lastError,
+      this.#epochState().handoff.lastError,
     );
   }
 
   antiEntropy(): AntiEntropyStatus {
-    return this.#currentEpoch().antiEntropy.status();
+    return this.#epochState().antiEntropy.status();
   }
 
   floor(): FloorStatus {
-    return this.#currentEpoch().floor.status(this.#services.observer);
+    return this.#epochState().floor.status(this.#services.observer);
   }
 
   peers(): readonly PeerStatus[] {
     const { clock, health, suspicion, store } = this.#services;
     const sources = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
-    return listPeers(this.#currentEpoch().config).map((id) => buildPeerStatus(id, sources));
+    return listPeers(this.#epochState().config).map((id) => buildPeerStatus(id, sources));
   }
 
   storage(): StoreStatus {
@@ -132,14 +132,14 @@ export class StatusReporter implements StatusApi {
 
   /** This node's state, as reported in heartbeats. */
   status(): NodeStatus {
-    const epoch = this.#currentEpoch();
+    const epochState = this.#epochState();
     const { nodeClock, store, regions } = this.#services;
     return {
       wallMs: nodeClock.reportWallTime(),
-      epoch: epoch.placement.epoch,
-      partitionsToFetch: epoch.authority.partitionsToFetch,
-      recordsToHandOff: countRecordsToHandOver(epoch, this.#dependencies.membership().record, store),
-      isAuthoritative: epoch.authority.isFullyAuthoritative,
+      epoch: epochState.placement.epoch,
+      partitionsToFetch: epochState.authority.partitionsToFetch,
+      recordsToHandOff: countRecordsToHandOver(epochState, this.#dependencies.membership().record, store),
+      isAuthoritative: epochState.authority.isFullyAuthoritative,
       supportsPubSub: true,
       ...(this.#dependencies.liveness.isClusterNew ? { isNew: true } : {}),
       ...buildStorageFlags(store),

@@ -20,7 +20,7 @@ interface PeerLivenessDependencies {
   readonly observer: Observer;
   readonly master: Pick<MasterTracker, 'recompute'>;
   readonly services: () => NodeServices;
-  readonly epoch: () => EpochState;
+  readonly epochState: () => EpochState;
   readonly membership: () => Membership;
   /** This node's state, as reported in heartbeats. */
   readonly status: () => NodeStatus;
@@ -43,7 +43,7 @@ export class PeerLiveness {
     { config, removed, placement }: EpochConfig,
     dependencies: PeerLivenessDependencies,
   ) {
-    const { clock, epoch: currentEpoch, status } = dependencies;
+    const { clock, epochState: currentEpoch, status } = dependencies;
     const peers = listPeers(config, removed);
     this.#id = config.id;
     this.#options = options;
@@ -92,7 +92,7 @@ export class PeerLiveness {
 
   /** True if a peer is in a later placement epoch than this node. */
   hasNewerEpoch(peer: NodeId): boolean {
-    return (this.health.statusOf(peer)?.epoch ?? 0) > this.#dependencies.epoch().placement.epoch;
+    return (this.health.statusOf(peer)?.epoch ?? 0) > this.#dependencies.epochState().placement.epoch;
   }
 
   setPeers(peers: readonly NodeId[], level: number): void {
@@ -131,7 +131,7 @@ export class PeerLiveness {
 
   /** Starts hinted handoff and anti-entropy immediately when a peer comes back. */
   onPeerUp(peer: NodeId): void {
-    const { handoff, antiEntropy } = this.#dependencies.epoch();
+    const { handoff, antiEntropy } = this.#dependencies.epochState();
     handoff.onPeerUp();
     antiEntropy.onPeerUp(peer);
   }
@@ -141,7 +141,7 @@ export class PeerLiveness {
     const wasUp = this.health.isUp(from.id, nowMs);
     this.health.onMessage(from.id, nowMs);
     if (!wasUp) this.onPeerUp(from.id);
-    this.#dependencies.epoch().handler.onFrame(from, frame);
+    this.#dependencies.epochState().handler.onFrame(from, frame);
   }
 
   #onConnected(peer: PeerIdentity): void {
@@ -156,7 +156,7 @@ export class PeerLiveness {
     const { leases, messages, keyWatch, workers } = this.#dependencies.services();
     this.health.onDisconnected(peer);
     leases.onDown(peer.id);
-    this.#dependencies.epoch().onDisconnected(peer);
+    this.#dependencies.epochState().onDisconnected(peer);
     messages.onDisconnected(peer);
     keyWatch.onDisconnected(peer);
     workers?.onDisconnected(peer);
@@ -174,7 +174,7 @@ export class PeerLiveness {
   }
 
   #onPong(peer: NodeId, { sharedHash, status }: Pong, sentAtMs: number): void {
-    const { epoch: currentEpoch, membership, master } = this.#dependencies;
+    const { epochState: currentEpoch, membership, master } = this.#dependencies;
     const { nodeClock, keyWatch, serving } = this.#dependencies.services();
     if (status !== undefined) {
       // Ignore the clocks of removed members.
@@ -192,7 +192,7 @@ export class PeerLiveness {
 
   /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */
   #checkClusterIsNew({ epoch, isNew = false }: NodeStatus): void {
-    if (!this.#isClusterNew || this.#dependencies.epoch().placement.epoch !== initialVersion) return;
+    if (!this.#isClusterNew || this.#dependencies.epochState().placement.epoch !== initialVersion) return;
     if (isNew) this.#dependencies.membership().onHeartbeat();
     else if (epoch === initialVersion) {
       this.#isClusterNew = false;

@@ -22,7 +22,7 @@ function choose({
 }: Situation): string | undefined {
   const members = ['a1', 'a2', 'a3', 'b1', 'b2'].map((id) => ({ id, node: `${id[0]}1` }));
   const options = {
-    currentEpoch: () => ({ config: { id: 'a1', members }, placement: { level } }),
+    epochState: () => ({ config: { id: 'a1', members }, placement: { level } }),
     replicasOf: () => replicas,
     clock: { monotonicNow: () => 0 },
     health: {

@@ -38,7 +38,7 @@ export type WorkerReply =
 
 export interface WorkerRequest extends ForwardedRequest {
   /** The number of updates in the request. */
-  readonly updates: number;
+  readonly updateCount: number;
   readonly client: WaitingClient;
 }
 
@@ -61,7 +61,7 @@ interface WorkerRequestsOptions {
   readonly observer: Observer;
   readonly health: PeerHealth;
   readonly suspicion: Pick<PeerSuspicion, 'isSuspect'>;
-  readonly currentEpoch: () => {
+  readonly epochState: () => {
     readonly config: NodeConfig;
     readonly placement: { readonly level: number };
   };
@@ -77,7 +77,7 @@ const transitMsMax = 250;
 /** How long a stopping worker waits for the forwarded updates that it is running. */
 const drainMsMax = 2_000;
 
-const declined = { kind: 'declined' } as const;
+const declinedReply = { kind: 'declined' } as const;
 const declinedRefusal = {
   kind: 'refused',
   code: 'NOT_READY',
@@ -86,7 +86,7 @@ const declinedRefusal = {
 
 export class WorkerRequests implements WorkersApi {
   readonly #options: WorkerRequestsOptions;
-  readonly #calls: RemoteCalls;
+  readonly #rpc: RemoteCalls;
   readonly #requests: ForwardedRequests;
   /** The other workers of this node, as of one configuration. */
   #workersCache: { readonly config: NodeConfig; readonly workers: ReadonlySet<NodeId> } | undefined;
@@ -98,24 +98,24 @@ export class WorkerRequests implements WorkersApi {
   constructor(options: WorkerRequestsOptions) {
     const { health, transport, clock, clockReading, incarnation } = options;
     this.#options = options;
-    this.#calls = new RemoteCalls({
+    this.#rpc = new RemoteCalls({
       ...{ transport, clock, clockReading, incarnation, epoch: anyEpoch },
       peerIncarnation: (peer) => health.incarnationOf(peer),
     });
     this.#requests = new ForwardedRequests({
       ...options,
       name: 'workers',
-      call: (peer, request, timeoutMs, onResult) => this.#calls.call([peer], request, timeoutMs, onResult),
+      call: (peer, request, timeoutMs, onResult) => this.#rpc.call([peer], request, timeoutMs, onResult),
     });
   }
 
   workerFor(key: Uint8Array): NodeId | undefined {
-    const { config, placement } = this.#options.currentEpoch();
+    const { config, placement } = this.#options.epochState();
     if (placement.level < featureLevels.workerForwarding) return undefined;
-    const replicas = this.#options.replicasOf(key);
-    if (replicas.includes(config.id)) return undefined;
-    const workers = this.#workers;
-    return replicas.find((replica) => workers.has(replica) && this.#isHealthy(replica));
+    const replicaIds = this.#options.replicasOf(key);
+    if (replicaIds.includes(config.id)) return undefined;
+    const workers = this.#peerWorkers;
+    return replicaIds.find((replicaId) => workers.has(replicaId) && this.#isHealthy(replicaId));
   }
 
   async send(worker: NodeId, request: WorkerRequest): Promise<WorkerReply> {
@@ -123,15 +123,18 @@ export class WorkerRequests implements WorkersApi {
     // After a stall, the request may come from a client that has long given up. The local path refuses such a request.
     const pendingEofs = stallDetector().waitForPendingEofs();
     if (pendingEofs !== undefined) await pendingEofs;
-    const answer = stallDetector().isAbandoned(request.client)
+    const outcome = stallDetector().isAbandoned(request.client)
       ? 'not sent'
       : await this.#requests.sendTo(worker, request);
-    if (answer === 'not sent' || answer.kind === 'refused') {
-      observer.count('workers.declined', request.updates);
-      return declined;
+    if (outcome === 'not sent' || outcome.kind === 'refused') {
+      observer.count('workers.declined', request.updateCount);
+      return declinedReply;
     }
-    observer.count(answer.kind === 'answered' ? 'workers.forwarded' : 'workers.unknown', request.updates);
-    return answer;
+    observer.count(
+      outcome.kind === 'answered' ? 'workers.forwarded' : 'workers.unknown',
+      request.updateCount,
+    );
+    return outcome;
   }
 
   serve(service: string, handler: ForwardService): void {
@@ -145,26 +148,26 @@ export class WorkerRequests implements WorkersApi {
     ageMs: number,
     send: (reply: Reply) => boolean,
   ): void {
-    const isSupported = this.#options.currentEpoch().placement.level >= featureLevels.workerForwarding;
+    const isSupported = this.#options.epochState().placement.level >= featureLevels.workerForwarding;
     const isAccepted =
-      isSupported && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
+      isSupported && !this.#isStopping && ageMs <= transitMsMax && this.#peerWorkers.has(from.id);
     const pendingReply = this.#requests.handleRequest(
       from,
       request,
       isAccepted ? undefined : declinedRefusal,
     );
-    if (pendingReply !== undefined) void this.#reply(from, pendingReply, send);
+    if (pendingReply !== undefined) void this.#sendReply(from, pendingReply, send);
   }
 
   /** The request is never resent, so a reply that finds the send queue full is retried. */
-  async #reply(
+  async #sendReply(
     to: PeerIdentity,
     pendingReply: Promise<Reply>,
     send: (reply: Reply) => boolean,
   ): Promise<void> {
     this.#servingCount++;
     const reply = await pendingReply;
-    for (let attempt = 1; !send(reply.kind === 'refused' ? declined : reply); attempt++) {
+    for (let attempt = 1; !send(reply.kind === 'refused' ? declinedReply : reply); attempt++) {
       if (attempt === regionLimits.forwardReplyAttemptsMax || !this.#isUp(to.id)) break;
       await sleep(this.#options.clock, regionLimits.forwardReplyRetryMs);
     }
@@ -172,19 +175,19 @@ export class WorkerRequests implements WorkersApi {
   }
 
   onReply(from: PeerIdentity, header: MessageHeader, reply: Reply): void {
-    this.#calls.onReply(from, header, reply.kind === 'declined' ? declinedRefusal : reply);
+    this.#rpc.onReply(from, header, reply.kind === 'declined' ? declinedRefusal : reply);
   }
 
   onDisconnected(peer: PeerIncarnation): void {
-    this.#calls.onDisconnected(peer);
+    this.#rpc.onDisconnected(peer);
     this.#requests.onPeerLost(peer);
   }
 
   /** Stops waiting for workers that count as down. A frozen process keeps its connections open. */
   abandonSilentWorkers(): void {
-    for (const id of this.#workers) {
+    for (const id of this.#peerWorkers) {
       const incarnation = this.#options.health.incarnationOf(id);
-      if (incarnation !== undefined && !this.#isUp(id)) this.#calls.onDisconnected({ id, incarnation });
+      if (incarnation !== undefined && !this.#isUp(id)) this.#rpc.onDisconnected({ id, incarnation });
     }
   }
 
@@ -197,11 +200,11 @@ export class WorkerRequests implements WorkersApi {
         this.#onIdle = () => resolve(cancel());
       });
     }
-    this.#calls.stop();
+    this.#rpc.stop();
   }
 
-  get #workers(): ReadonlySet<NodeId> {
-    const { config } = this.#options.currentEpoch();
+  get #peerWorkers(): ReadonlySet<NodeId> {
+    const { config } = this.#options.epochState();
     if (this.#workersCache?.config !== config) {
       const ownNode = config.members.find(({ id }) => id === config.id)?.node;
       const others = config.members.filter(

@@ -101,7 +101,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
           isUp: true,
           silentMs: 0,
           reachableBy: [],
-          toFetch: 0,
+          partitionsToFetch: 0,
           softwareVersion: '0.2.0',
           maxLevel: latestLevel,
         })),

@@ -19,7 +19,7 @@ export function memoryOperator(node: NodeState): OperatorApi {
   return {
     checkSafeToStop: async () => {
       const waitingFor = node.stopBlockers;
-      return await Promise.resolve({ spare: waitingFor.length === 0, possible: true, waitingFor });
+      return await Promise.resolve({ isSafe: waitingFor.length === 0, isPossible: true, waitingFor });
     },
     traceKey: async (key) => {
       const version = (await node.local.get(key))?.version;

@@ -310,13 +310,13 @@ function findWorkers({ members, removed = [] }: ClusterRecord, name: string): re
   return workers.length === 0 ? [name as NodeId] : workers.map((member) => member.id);
 }
 
-function removedJson({ member, isUp, silentMs, toHandOver }: RemovedMember): object {
+function removedJson({ member, isUp, silentMs, recordsToHandOver }: RemovedMember): object {
   return {
     id: member.id,
     node: member.node ?? member.id,
     up: isUp,
     silent_ms: silentMs === undefined ? null : Math.round(silentMs),
-    to_hand_over: toHandOver ?? null,
+    to_hand_over: recordsToHandOver ?? null,
   };
 }
 
@@ -333,7 +333,16 @@ function clusterJson(
     level,
     changing: next !== undefined,
     members: status.map(
-      ({ member, partitionCount, isUp, silentMs, reachableBy, toFetch, softwareVersion, maxLevel }) => {
+      ({
+        member,
+        partitionCount,
+        isUp,
+        silentMs,
+        reachableBy,
+        partitionsToFetch,
+        softwareVersion,
+        maxLevel,
+      }) => {
         const gains = next?.owners.filter(
           (nextReplicas, partition) =>
             nextReplicas.includes(member.id) && replicaSets[partition]?.includes(member.id) !== true,
@@ -345,7 +354,7 @@ function clusterJson(
           up: isUp,
           silent_ms: silentMs === undefined ? null : Math.round(silentMs),
           heard_by: isUp && member.id !== self ? [self, ...reachableBy] : reachableBy,
-          to_fetch: gains === undefined ? 0 : (toFetch ?? gains.length),
+          to_fetch: gains === undefined ? 0 : (partitionsToFetch ?? gains.length),
           gains: gains?.length ?? 0,
           program: softwareVersion ?? null,
           speaks: maxLevel ?? null,

@@ -54,7 +54,7 @@ export async function tryForwardToWorker(
   const answer = await node.workers.send(worker, {
     service: httpService,
     content,
-    updates: 1,
+    updateCount: 1,
     client: reply,
   });
   if (answer.kind !== 'declined') relayReply(reply, answer);

@@ -69,8 +69,8 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     }),
     ringRoute(node),
     route('GET /spare', 'none', async () => {
-      const { spare, possible, waitingFor } = await node.operator.checkSafeToStop();
-      return json({ spare, possible, waiting_for: waitingFor }, spare ? 200 : 503);
+      const { isSafe, isPossible, waitingFor } = await node.operator.checkSafeToStop();
+      return json({ spare: isSafe, possible: isPossible, waiting_for: waitingFor }, isSafe ? 200 : 503);
     }),
     route('GET /metrics', 'monitor', async () => {
       const process = await processStats?.();

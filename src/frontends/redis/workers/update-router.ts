@@ -217,7 +217,7 @@ class UpdateRouter {
     const answer = await this.#workers.send(worker, {
       service: updatesService,
       content,
-      updates: updates.length,
+      updateCount: updates.length,
       client: session,
       signal: this.#disconnectSignal,
     });

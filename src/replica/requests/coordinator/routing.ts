@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import type { Machines } from '../../../core/ring/placement-machines.ts';
+import type { MachineByMember } from '../../../core/ring/placement-machines.ts';
 import type { PeerRank } from '../../peers/liveness/peer-suspicion.ts';
 
 export interface PreferenceList {
@@ -12,7 +12,7 @@ export interface PreferenceList {
   readonly fallbacks: readonly NodeId[];
   /** The zone of each node, as in `PlacementTable`. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
-  readonly machines?: Machines | undefined;
+  readonly machines?: MachineByMember | undefined;
 }
 
 /**

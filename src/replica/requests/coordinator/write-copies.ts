@@ -11,13 +11,13 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import { countJointly, type ReplicaSet } from '../../../core/ring/quorum.ts';
-import type { Machines } from '../../../core/ring/placement-machines.ts';
+import type { MachineByMember } from '../../../core/ring/placement-machines.ts';
 
 export class WriteCopies {
   readonly #replicaSet: ReplicaSet;
   readonly #w: number;
   readonly #plainWriteQuorum: number;
-  readonly #machines: Machines | undefined;
+  readonly #machines: MachineByMember | undefined;
   /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
   readonly #replicaIds: NodeId[] = [];
   readonly #refusedIndexes: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
@@ -31,7 +31,7 @@ export class WriteCopies {
       w,
       quorum,
       machines,
-    }: { readonly w: number; readonly quorum: number; readonly machines?: Machines | undefined },
+    }: { readonly w: number; readonly quorum: number; readonly machines?: MachineByMember | undefined },
   ) {
     this.#replicaSet = replicaSet;
     this.#w = w;
