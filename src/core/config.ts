@@ -155,9 +155,9 @@ export const defaultVnodes = 64;
 export const defaultClusterName = 'mini-dynamo';
 
 /** The number of partitions: the smallest power of two that gives each initial node at least `vnodes` partitions. */
-export function choosePartitionCount(nodes: number, vnodes: number): number {
+export function choosePartitionCount(nodeCount: number, vnodes: number): number {
   let partitions = 1;
-  while (partitions < nodes * vnodes && partitions < limits.partitionsMax) partitions *= 2;
+  while (partitions < nodeCount * vnodes && partitions < limits.partitionsMax) partitions *= 2;
   return partitions;
 }
 

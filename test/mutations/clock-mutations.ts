@@ -74,7 +74,7 @@ export const clockMutations: readonly Mutation[] = [
     name: 'latest-outlasts-step-back',
     guarantee: 'a fresh reading from just before a clock step expires no lease',
     file: 'src/replica/peers/clock/majority-clock.ts',
-    find: 'this.#recentMax(maxMs, local)',
+    find: 'this.#updateRecentMax(maxMs, local)',
     replace: 'maxMs',
     tests: ofLeases,
   },

@@ -251,9 +251,9 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'clock-bound-before-use',
     guarantee: 'no clock reading is used before a bound above it is on the disk',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: '      await this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave());\n      this.#boundMs = Math.max(this.#boundMs, bound);',
+    find: '      await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());\n      this.#boundMs = Math.max(this.#boundMs, boundMs);',
     replace:
-      '      this.#boundMs = Math.max(this.#boundMs, bound);\n      this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave()).catch(() => undefined);',
+      '      this.#boundMs = Math.max(this.#boundMs, boundMs);\n      this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave()).catch(() => undefined);',
     tests: ['src/replica/peers/clock/node-clock.test.ts'],
   },
   {

@@ -35,17 +35,17 @@ export interface ClockReading {
 export function majorityBounds(readings: readonly ClockReading[], clockCount: number): ClockReading {
   const majority = Math.floor(clockCount / 2) + 1;
   if (readings.length < majority) return { minMs: -Infinity, maxMs: Infinity };
-  if (times.length !== readings.length) times = new Float64Array(readings.length);
+  if (scratchTimes.length !== readings.length) scratchTimes = new Float64Array(readings.length);
   let index = 0;
-  for (const { minMs } of readings) times[index++] = minMs;
-  const minMs = times.sort()[readings.length - majority] ?? -Infinity;
+  for (const { minMs } of readings) scratchTimes[index++] = minMs;
+  const minMs = scratchTimes.sort()[readings.length - majority] ?? -Infinity;
   index = 0;
-  for (const { maxMs } of readings) times[index++] = maxMs;
-  return { minMs, maxMs: times.sort()[majority - 1] ?? Infinity };
+  for (const { maxMs } of readings) scratchTimes[index++] = maxMs;
+  return { minMs, maxMs: scratchTimes.sort()[majority - 1] ?? Infinity };
 }
 
 /** Scratch space. A busy node computes the bounds every millisecond, and sorting an ordinary array allocates over a kilobyte. */
-let times = new Float64Array(0);
+let scratchTimes = new Float64Array(0);
 
 /** Bounds with no uncertainty, for operations that use only one clock. */
 export function exactTime(nowMs: number): TimeBounds {

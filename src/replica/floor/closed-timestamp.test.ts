@@ -33,7 +33,7 @@ async function createHarness(
   const nodeClock = new NodeClock({
     clock,
     clockSkewMsMax: 500,
-    members: options.members ?? 1,
+    memberCount: options.members ?? 1,
     boundAtStartMs: boundMs,
     saveBound: (bound) => {
       saved = bound;

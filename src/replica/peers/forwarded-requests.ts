@@ -5,7 +5,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { assert, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
-import { serialModulus, unwrapSerial } from '../../core/clock/serial-number.ts';
+import { serialNumberRange, unwrapSerial } from '../../core/clock/serial-number.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
@@ -217,7 +217,7 @@ class InboundRequests {
     // The sender's count may have wrapped before its first request arrived here, so the low bits can be anything, even 0.
     const number =
       this.#highestNumber === undefined
-        ? serialModulus + lowBits
+        ? serialNumberRange + lowBits
         : unwrapSerial(lowBits, this.#highestNumber);
     this.#highestNumber = Math.max(this.#highestNumber ?? 0, number);
     if (number <= this.#contiguousUpTo || this.#outOfOrder.has(number)) return false;

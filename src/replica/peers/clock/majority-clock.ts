@@ -50,7 +50,7 @@ export class MajorityClock {
    */
   readonly #recentUpperBounds: { readonly offsetMs: number; readonly untilMs: number }[] = [];
   /** The bounds for the current millisecond. */
-  #cached: { readonly local: LocalClocks; readonly bounds: TimeBounds } | undefined;
+  #cachedBounds: { readonly local: LocalClocks; readonly bounds: TimeBounds } | undefined;
 
   constructor(timing: ClockTiming) {
     this.#timing = timing;
@@ -63,7 +63,7 @@ export class MajorityClock {
     if (this.#offsets.size > 0)
       this.#previousVoters.push({ voters: this.#voters, untilMs: monotonicMs + previousVotersGraceMs });
     this.#voters = voters;
-    this.#cached = undefined;
+    this.#cachedBounds = undefined;
   }
 
   /** True if this node owns partitions, or has a clock reading from a node that does. */
@@ -76,12 +76,12 @@ export class MajorityClock {
     // Discard the earlier upper bounds. They were computed without this peer's clock, so they may be far too high.
     if (!this.#offsets.has(peer)) this.#recentUpperBounds.length = 0;
     this.#offsets.set(peer, offset);
-    this.#cached = undefined;
+    this.#cachedBounds = undefined;
   }
 
   /** The current bounds. Must also be called at each heartbeat, to detect clocks that are set back. */
   bounds(local: LocalClocks): TimeBounds {
-    const cached = this.#cached;
+    const cached = this.#cachedBounds;
     if (cached?.local.machineMs === local.machineMs && local.monotonicMs - cached.local.monotonicMs < 1)
       return cached.bounds;
     const nowMs = local.clusterMs;
@@ -92,14 +92,14 @@ export class MajorityClock {
       if (previousMs > -Infinity) earliestMs = Math.min(earliestMs, previousMs);
     }
     const isOnlyClock = this.#voters.peers.length === 0 && this.#offsets.size === 0;
-    const latestMs = isOnlyClock || maxMs === Infinity ? maxMs : this.#recentMax(maxMs, local);
+    const latestMs = isOnlyClock || maxMs === Infinity ? maxMs : this.#updateRecentMax(maxMs, local);
     const bounds = {
       nowMs,
       earliestMs: Math.max(0, Math.floor(earliestMs)),
       latestMs: Math.max(nowMs, Math.floor(latestMs)),
       skewMsMax: this.#timing.clockSkewMsMax,
     };
-    this.#cached = { local, bounds };
+    this.#cachedBounds = { local, bounds };
     return bounds;
   }
 
@@ -134,7 +134,7 @@ export class MajorityClock {
   }
 
   /** Records `maxMs`, and returns the highest upper bound seen within the last `#readingTtlMs` plus one heartbeat. */
-  #recentMax(maxMs: number, { monotonicMs }: LocalClocks): number {
+  #updateRecentMax(maxMs: number, { monotonicMs }: LocalClocks): number {
     const recent = this.#recentUpperBounds;
     const offsetMs = maxMs - monotonicMs;
     while ((recent[0]?.untilMs ?? Infinity) < monotonicMs) recent.shift();

@@ -7,8 +7,8 @@ import { MemberClocks } from './member-clocks.ts';
 const toleranceMs = 250;
 
 /** One member's view of the clocks. Its peers show these times at its monotonic time 0. */
-function createClocks(peers: readonly number[], members = peers.length + 1): MemberClocks {
-  const clocks = new MemberClocks({ members, toleranceMs });
+function createClocks(peers: readonly number[], memberCount = peers.length + 1): MemberClocks {
+  const clocks = new MemberClocks({ memberCount, toleranceMs });
   for (const [index, wallMs] of peers.entries()) {
     clocks.recordReading(`p${index}` as NodeId, wallMs, { sentAtMs: 0, nowMs: 0 });
   }

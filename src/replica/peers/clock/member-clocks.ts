@@ -29,7 +29,7 @@ export interface ClockOffset {
 export const driftMax = 0.002;
 
 export class MemberClocks {
-  #majority = 1;
+  #majoritySize = 1;
   readonly #toleranceMs: number;
   readonly #offsets = new Map<NodeId, ClockOffset>();
   readonly #peakReadings = new Map<NodeId, number>();
@@ -40,13 +40,13 @@ export class MemberClocks {
   #offsetMsMin = Number.NEGATIVE_INFINITY;
   #offsetMsMax = Number.POSITIVE_INFINITY;
   readonly #peakTimestamps = new Map<NodeId, number>();
-  #peakLowMs = 0;
-  #peakHighMs = 0;
+  #peakMsMin = 0;
+  #peakMsMax = 0;
 
   /** `toleranceMs` is how far this node's clock may lie outside the range that the other clocks allow before it is outvoted. */
-  constructor(options: { readonly members: number; readonly toleranceMs: number }) {
+  constructor(options: { readonly memberCount: number; readonly toleranceMs: number }) {
     this.#toleranceMs = options.toleranceMs;
-    this.#setMemberCount(options.members);
+    this.#setMemberCount(options.memberCount);
   }
 
   /** Sets the members other than this node. Timestamps of former members still count, because their versions may be stored here. */
@@ -58,7 +58,7 @@ export class MemberClocks {
   }
 
   #setMemberCount(memberCount: number): void {
-    this.#majority = Math.floor(memberCount / 2) + 1;
+    this.#majoritySize = Math.floor(memberCount / 2) + 1;
     this.#recomputeBounds();
   }
 
@@ -91,21 +91,22 @@ export class MemberClocks {
     const upperBounds = sortDescending(offsets.map((offset) => offset.maxMs));
     const lowerBounds = sortDescending(offsets.map((offset) => offset.minMs));
     this.#offsetMsMax =
-      upperBounds[Math.min(this.#majority - 2, upperBounds.length - 1)] ?? Number.POSITIVE_INFINITY;
-    this.#offsetMsMin = lowerBounds[this.#majority - 1] ?? Number.NEGATIVE_INFINITY;
+      upperBounds[Math.min(this.#majoritySize - 2, upperBounds.length - 1)] ?? Number.POSITIVE_INFINITY;
+    this.#offsetMsMin = lowerBounds[this.#majoritySize - 1] ?? Number.NEGATIVE_INFINITY;
     const peaks = sortDescending([...this.#peakReadings.values()]);
-    this.#peakHighMs = this.#majority === 1 ? Number.POSITIVE_INFINITY : (peaks[this.#majority - 2] ?? 0);
-    this.#peakLowMs = peaks[this.#majority - 1] ?? 0;
+    this.#peakMsMax =
+      this.#majoritySize === 1 ? Number.POSITIVE_INFINITY : (peaks[this.#majoritySize - 2] ?? 0);
+    this.#peakMsMin = peaks[this.#majoritySize - 1] ?? 0;
   }
 
   /** True once a majority of the clocks is known, this node's included. */
   get hasMajority(): boolean {
-    return this.#offsets.size + 1 >= this.#majority;
+    return this.#offsets.size + 1 >= this.#majoritySize;
   }
 
   /** True once a peer has reported its clock, or if this node is the only member. */
   get hasPeerReading(): boolean {
-    return this.#offsets.size > 0 || this.#majority === 1;
+    return this.#offsets.size > 0 || this.#majoritySize === 1;
   }
 
   /** The cluster time in whole milliseconds, given the readings of this node's own clocks. */
@@ -135,7 +136,7 @@ export class MemberClocks {
    * timestamp.
    */
   acceptedFutureMs(localPeakMs: number, lastTimestampMs = 0): number {
-    const clockPeakMs = Math.max(this.#peakLowMs, Math.min(localPeakMs, this.#peakHighMs));
+    const clockPeakMs = Math.max(this.#peakMsMin, Math.min(localPeakMs, this.#peakMsMax));
     if (this.#peakTimestamps.size === 0) return clockPeakMs;
     return Math.max(clockPeakMs, sortDescending([lastTimestampMs, ...this.#peakTimestamps.values()])[1] ?? 0);
   }

@@ -9,13 +9,13 @@ import { NodeClock } from './node-clock.ts';
 function nodeClock(
   clock: ManualClock,
   boundAtStartMs = 0,
-  members = 1,
+  memberCount = 1,
 ): { node: NodeClock; saved: number[] } {
   const saved: number[] = [];
   const node = new NodeClock({
     clock,
     clockSkewMsMax: 500,
-    members,
+    memberCount,
     boundAtStartMs,
     saveBound: (wallMs) => {
       saved.push(wallMs);
@@ -124,7 +124,7 @@ test('a write waits for a slow disk only once, even after a pause', async () => 
   const node = new NodeClock({
     clock,
     clockSkewMsMax: 500,
-    members: 3,
+    memberCount: 3,
     boundAtStartMs: 0,
     saveBound: () => {
       saves++;

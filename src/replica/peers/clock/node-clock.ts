@@ -66,7 +66,7 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
   readonly clock: Clock;
   readonly clockSkewMsMax: number;
   /** The cluster size, including this node, to assume until `applyConfig` is called. */
-  readonly members?: number;
+  readonly memberCount?: number;
   readonly boundAtStartMs: number;
   /** The upper bound on the timestamps of ballots that this node may have promised before the restart. */
   readonly promisedUntilMs?: number;
@@ -98,7 +98,7 @@ export class NodeClock {
   #isConfigured = false;
   #promisedUntilMs: number;
   /** True if a ballot has been promised in memory since the bound was last extended. */
-  #promisedSinceSave = false;
+  #hasPromisedSinceSave = false;
   #hasEverPromised = false;
   #pendingExtension: Promise<void> | undefined;
   #boundError: unknown;
@@ -113,11 +113,11 @@ export class NodeClock {
     this.#promisedUntilMs = options.promisedUntilMs ?? 0;
     this.#confirmedMs = options.confirmedMs ?? 0;
     this.#hybridClock = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });
-    const { members = 1 } = options;
-    this.#isSingleNode = members === 1;
+    const { memberCount = 1 } = options;
+    this.#isSingleNode = memberCount === 1;
     // Half of the allowed skew is for this clock and half for a peer's, so two members never differ by more than the allowed skew.
     const toleranceMs = options.clockSkewMsMax / 2;
-    this.#memberClocks = new MemberClocks({ members, toleranceMs });
+    this.#memberClocks = new MemberClocks({ memberCount, toleranceMs });
     this.#majorityClock = new MajorityClock({ ...defaultTiming, ...options });
   }
 
@@ -231,7 +231,7 @@ export class NodeClock {
    * ballots promised in memory.
    */
   reserve(forPromises = false): Promise<void> | undefined {
-    this.#promisedSinceSave ||= forPromises;
+    this.#hasPromisedSinceSave ||= forPromises;
     this.#hasEverPromised ||= forPromises;
     const untilMs = forPromises ? Math.min(this.#boundMs, this.#promisedUntilMs) : this.#boundMs;
     const remainingMs = untilMs - Math.max(this.#hybridClock.lastMs, this.wallNow);
@@ -270,7 +270,7 @@ export class NodeClock {
     const nowMs = this.monotonicNow;
     const targetMs = this.#anchor.readingMs + Math.floor((nowMs - this.#anchor.sinceMs) * futureRate);
     const wallMs = this.wallNow;
-    if (lastMs > targetMs || !this.#isAhead(lastMs, wallMs) || this.isAheadOfMembers) {
+    if (lastMs > targetMs || !this.#exceedsSkew(lastMs, wallMs) || this.isAheadOfMembers) {
       this.#anchor = { readingMs: lastMs, sinceMs: nowMs };
       return;
     }
@@ -295,7 +295,7 @@ export class NodeClock {
   observe(timestamp: HlcTime, wallMs = this.wallNow): boolean {
     if (!this.#hybridClock.observe(timestamp, this.#timestampMsMax(wallMs))) return false;
     // Persist a future timestamp immediately, because it could not be recovered from any wall clock after a restart.
-    if (timestamp.wallMs > this.#boundMs && this.#isAhead(timestamp.wallMs, wallMs)) {
+    if (timestamp.wallMs > this.#boundMs && this.#exceedsSkew(timestamp.wallMs, wallMs)) {
       this.#extendBound().catch(() => undefined);
     }
     return true;
@@ -304,7 +304,7 @@ export class NodeClock {
   /** Like `observe`, for a peer's highest timestamp. */
   observePeer(peer: NodeId, timestamp: HlcTime): boolean {
     const wallMs = this.wallNow;
-    if (this.#isAhead(timestamp.wallMs, wallMs))
+    if (this.#exceedsSkew(timestamp.wallMs, wallMs))
       this.#memberClocks.recordFutureTimestamp(peer, timestamp.wallMs);
     return this.observe(timestamp, wallMs);
   }
@@ -319,16 +319,18 @@ export class NodeClock {
   /** The latest confirmed timestamp, for a reply to a member. Returns an empty object unless the timestamp is in the future. */
   reportConfirmedTimestamp(): { readonly confirmedMs?: number } {
     const confirmedMs = this.#confirmTimestamp();
-    return this.#sharesConfirmedTimestamp && this.#isAhead(confirmedMs, this.wallNow) ? { confirmedMs } : {};
+    return this.#sharesConfirmedTimestamp && this.#exceedsSkew(confirmedMs, this.wallNow)
+      ? { confirmedMs }
+      : {};
   }
 
   /** Records a peer's machine time, and its confirmed timestamp if it sent one. The request was sent at `sentAtMs`, in monotonic time. */
   recordPeerTime(peer: NodeId, wallMs: number, sentAtMs: number, confirmedMs = 0): void {
-    const isNewer = this.isTooFarAhead({ wallMs: confirmedMs });
+    const isBeyondLimit = this.isTooFarAhead({ wallMs: confirmedMs });
     this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);
     // Use the next millisecond, which exceeds every timestamp in the confirmed millisecond, whatever its counter.
-    if (isNewer) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
-    if (this.#isAhead(wallMs, this.wallNow)) this.#memberClocks.recordFutureReading(peer, wallMs);
+    if (isBeyondLimit) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
+    if (this.#exceedsSkew(wallMs, this.wallNow)) this.#memberClocks.recordFutureReading(peer, wallMs);
     this.#majorityClock.recordReading(
       peer,
       this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs: this.monotonicNow }),
@@ -379,7 +381,7 @@ export class NodeClock {
     return this.#sharesConfirmedTimestamp ? confirmedMs : 0;
   }
 
-  #isAhead(readingMs: number, wallMs: number): boolean {
+  #exceedsSkew(readingMs: number, wallMs: number): boolean {
     return readingMs > wallMs + this.#clockSkewMsMax;
   }
 
@@ -396,7 +398,7 @@ export class NodeClock {
   }
 
   #extendBound(): Promise<void> {
-    this.#pendingExtension ??= this.#extendOnce().then(
+    this.#pendingExtension ??= this.#saveNewBound().then(
       () => this.#onExtended(undefined),
       (error: unknown) => {
         this.#onExtended(error);
@@ -406,15 +408,15 @@ export class NodeClock {
     return this.#pendingExtension;
   }
 
-  async #extendOnce(): Promise<void> {
+  async #saveNewBound(): Promise<void> {
     const nextMs = (): number => Math.max(this.#hybridClock.lastMs, this.wallNow);
     do {
       const startedAtMs = this.monotonicNow;
-      const bound = nextMs() + this.#leadMs;
-      const promisedUntilMs = this.#promisedSinceSave ? bound : this.#promisedUntilMs;
-      this.#promisedSinceSave = false;
-      await this.#saveBound(bound, promisedUntilMs, this.#confirmedMsToSave());
-      this.#boundMs = Math.max(this.#boundMs, bound);
+      const boundMs = nextMs() + this.#leadMs;
+      const promisedUntilMs = this.#hasPromisedSinceSave ? boundMs : this.#promisedUntilMs;
+      this.#hasPromisedSinceSave = false;
+      await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());
+      this.#boundMs = Math.max(this.#boundMs, boundMs);
       this.#promisedUntilMs = promisedUntilMs;
       const targetLeadMs = Math.max(
         leadPerSaveFactor * (this.monotonicNow - startedAtMs),
