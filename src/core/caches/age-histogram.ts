@@ -23,7 +23,7 @@ export class AgeHistogram {
   /** The first and the last non-empty bucket. */
   #firstBucket = bucketsMax;
   #lastBucket = -1;
-  #total = 0;
+  #totalBytes = 0;
   /** The sub-buckets of each overfull bucket. */
   readonly #subBuckets = new Map<number, Float64Array>();
 
@@ -31,7 +31,7 @@ export class AgeHistogram {
   add(ageMs: number, bytes: number): void {
     const bucket = bucketIndex(ageMs);
     this.#bucketBytes[bucket] = (this.#bucketBytes[bucket] ?? 0) + bytes;
-    this.#total += bytes;
+    this.#totalBytes += bytes;
     if (bucket < this.#firstBucket) this.#firstBucket = bucket;
     if (bucket > this.#lastBucket) this.#lastBucket = bucket;
   }
@@ -41,7 +41,7 @@ export class AgeHistogram {
    * `addToSubBucket`.
    */
   splitOverfullBuckets(): boolean {
-    const bytesMax = this.#total * bucketFractionMax;
+    const bytesMax = this.#totalBytes * bucketFractionMax;
     for (let bucket = this.#firstBucket; bucket <= this.#lastBucket; bucket++) {
       if ((this.#bucketBytes[bucket] ?? 0) > bytesMax && bucketWidth(bucket) > 1)
         this.#subBuckets.set(bucket, new Float64Array(bucketsPerDoubling));
@@ -62,9 +62,9 @@ export class AgeHistogram {
 
   /** Returns the histogram in ascending order of age. */
   bins(): AgeBin[] {
-    const bytesMin = this.#total * binFractionMin;
+    const bytesMin = this.#totalBytes * binFractionMin;
     const bins: AgeBin[] = [];
-    const add = (ageMs: number, bytes: number): void => {
+    const addBin = (ageMs: number, bytes: number): void => {
       const last = bins.at(-1);
       if (bytes === 0) return;
       if (last !== undefined && last[1] < bytesMin) bins[bins.length - 1] = [last[0], last[1] + bytes];
@@ -74,10 +74,10 @@ export class AgeHistogram {
       const bytes = this.#bucketBytes[bucket] ?? 0;
       if (bytes === 0) continue;
       const subBuckets = this.#subBuckets.get(bucket);
-      if (subBuckets === undefined) add(bucketStart(bucket), bytes);
+      if (subBuckets === undefined) addBin(bucketStart(bucket), bytes);
       else
         for (let subBucket = 0; subBucket < bucketsPerDoubling; subBucket++)
-          add(subBucketStart(bucket, subBucket), subBuckets[subBucket] ?? 0);
+          addBin(subBucketStart(bucket, subBucket), subBuckets[subBucket] ?? 0);
     }
     return bins;
   }

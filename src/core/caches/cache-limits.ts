@@ -44,20 +44,21 @@ export function validateCaches(
   const { siblings = [], groups = [] } = settings;
   if (caches.length > cachesMax) return `there are ${caches.length} caches; at most ${cachesMax} are allowed`;
   for (const [index, { prefix, bytes }] of caches.entries()) {
-    const name = JSON.stringify(prefix);
+    const quotedPrefix = JSON.stringify(prefix);
     if (prefix.length > prefixLengthMax || !prefix.isWellFormed())
       return `a key prefix must be valid Unicode of at most ${prefixLengthMax} characters`;
-    if (!Number.isSafeInteger(bytes) || bytes < 1) return `${name} must have a size above 0`;
-    const other = caches.find(
+    if (!Number.isSafeInteger(bytes) || bytes < 1) return `${quotedPrefix} must have a size above 0`;
+    const overlapping = caches.find(
       (candidate, otherIndex) => otherIndex !== index && prefix.startsWith(candidate.prefix),
     );
-    if (other !== undefined) return `${name} overlaps ${JSON.stringify(other.prefix)}: remove one of them`;
+    if (overlapping !== undefined)
+      return `${quotedPrefix} overlaps ${JSON.stringify(overlapping.prefix)}: remove one of them`;
     const sibling = siblings.find((candidate) => prefixesOverlap(prefix, candidate.prefix));
     if (sibling !== undefined)
-      return `${name} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings and must not be evicted`;
+      return `${quotedPrefix} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings and must not be evicted`;
     const group = groups.find((candidate) => candidate !== '{}' && prefix.startsWith(candidate));
     if (group !== undefined)
-      return `${name} has keys of the group ${JSON.stringify(group)}; a group is stored as one value, so its keys cannot be evicted separately`;
+      return `${quotedPrefix} has keys of the group ${JSON.stringify(group)}; a group is stored as one value, so its keys cannot be evicted separately`;
   }
   return undefined;
 }

@@ -44,7 +44,7 @@ export interface CacheTrimmerOptions {
 }
 
 /** Cluster-wide statistics of the caches. The arrays have one entry per cache, in the order of the settings; null means unknown. */
-interface Totals {
+interface CacheTotals {
   readonly usedBytes: readonly (number | null)[];
   /** For each cache, the age below which the values add up to half of the size limit; null if the cache is less than half full. */
   readonly halfAgeMs: readonly (number | null)[];
@@ -52,11 +52,11 @@ interface Totals {
   readonly goneBytes: number;
 }
 
-interface Report {
+interface CacheReport {
   readonly node: string;
   /** The member that the sender considers to be the first live member. */
   readonly reportsTo?: string | undefined;
-  readonly totals?: Totals | undefined;
+  readonly totals?: CacheTotals | undefined;
   readonly settings: CacheSettings;
   readonly cuts: readonly CacheCutoff[];
   readonly measured?: Omit<CacheMeasurement, 'atMs' | 'ages'> & {
@@ -68,7 +68,7 @@ interface Report {
   };
 }
 
-interface ReceivedReport extends Report {
+interface ReceivedReport extends CacheReport {
   /** When the report arrived, on the monotonic clock and on the hybrid logical clock. */
   readonly atMs: number;
   readonly atTimestampMs: number;
@@ -88,7 +88,7 @@ const headroomFractionMax = 0.1;
 /**
  * If timestamps are more than this far ahead of the wall clock, the clocks must have been set back. Timestamps then advance at `futureRate`.
  */
-const aheadMsMin = 60_000;
+const clockLeadMsMin = 60_000;
 /** Reports older than this are ignored. */
 const reportAgeMsMax = 15_000;
 
@@ -98,7 +98,7 @@ export class CacheTrimmer implements CachesApi {
   readonly #reports = new Map<string, ReceivedReport>();
   readonly #subscriber = {
     receive: ({ content }: { readonly content: Uint8Array }): void => {
-      this.#onReport(JSON.parse(new TextDecoder().decode(content)) as Report);
+      this.#onReport(JSON.parse(new TextDecoder().decode(content)) as CacheReport);
     },
   };
   /** The size in bytes of each cache after its last check, by prefix. */
@@ -194,7 +194,7 @@ export class CacheTrimmer implements CachesApi {
    * Returns the cluster-wide totals. The node that collects the reports computes the totals. Any other node takes them from the member that
    * it reports to.
    */
-  #computeTotals(record: ClusterRecord): Totals | undefined {
+  #computeTotals(record: ClusterRecord): CacheTotals | undefined {
     const [collectorId = ''] = this.#liveMembers(record);
     const isCollecting = collectorId === this.#options.node.id || record.level < featureLevels.cacheTotals;
     if (!isCollecting) {
@@ -206,13 +206,13 @@ export class CacheTrimmer implements CachesApi {
     const limits = this.#options.caches.settings.caches;
     const histograms = limits.map((_, index) => this.#mergeHistograms(reports, index));
     return {
-      usedBytes: histograms.map((buckets) => (buckets === undefined ? null : totalBytes(buckets))),
+      usedBytes: histograms.map((bins) => (bins === undefined ? null : totalBytes(bins))),
       halfAgeMs: limits.map(({ bytes }, index) => findCutoffAge(histograms[index] ?? [], bytes / 2) ?? null),
       ...this.#sumEvictions(),
     };
   }
 
-  #sumEvictions(): Pick<Totals, 'goneKeys' | 'goneBytes'> {
+  #sumEvictions(): Pick<CacheTotals, 'goneKeys' | 'goneBytes'> {
     const measurements = [...this.#reports.values()].flatMap(
       ({ measured: measurement }) => measurement ?? [],
     );
@@ -232,7 +232,7 @@ export class CacheTrimmer implements CachesApi {
         if (ageMs === undefined) return [];
         return caches.cuts
           .nestedLabels(prefix)
-          .map((name): [string, number] => [name, node.timestampNow() - ageMs]);
+          .map((label): [string, number] => [label, node.timestampNow() - ageMs]);
       }),
     );
   }
@@ -240,8 +240,8 @@ export class CacheTrimmer implements CachesApi {
   async #iterate(): Promise<number> {
     const { node, caches } = this.#options;
     const limits = caches.settings.caches;
-    const isUsed = limits.length > 0 || caches.settings.setAtMs > 0 || caches.cuts.all.length > 0;
-    if (!node.supportsTransactions || !isUsed) return idleMs;
+    const hasCacheState = limits.length > 0 || caches.settings.setAtMs > 0 || caches.cuts.all.length > 0;
+    if (!node.supportsTransactions || !hasCacheState) return idleMs;
     await caches.raiseCutoffs([
       ...this.#groupExemptions(),
       ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 })),
@@ -257,7 +257,7 @@ export class CacheTrimmer implements CachesApi {
       ...rest,
       version: record.version,
       agoMs: Math.max(0, node.timestampNow() - atMs),
-      ages: ages.map((entry) => entry ?? null),
+      ages: ages.map((bins) => bins ?? null),
     };
     await this.#sendReport(record, measurementReport);
     this.#updateMidpoints(record);
@@ -303,35 +303,40 @@ export class CacheTrimmer implements CachesApi {
    * Sends this node's report. The first live member broadcasts its report. Any other node sends its report to the first live member, and to
    * the nodes from which it receives reports.
    */
-  async #sendReport(record: ClusterRecord, measurement: NonNullable<Report['measured']>): Promise<void> {
+  async #sendReport(record: ClusterRecord, measurement: NonNullable<CacheReport['measured']>): Promise<void> {
     const { node, caches, clock } = this.#options;
     const [reportsTo = node.id] = this.#liveMembers(record);
     // Record this node's own measurement first, so that the totals include it.
     this.#onReport({ node: node.id, settings: caches.settings, cuts: [], measured: measurement });
     const sinceMs = clock.monotonicNow() - reportAgeMsMax;
     const reporters = [...this.#reports.values()].filter(
-      (entry) => entry.reportsTo === node.id && entry.atMs > sinceMs,
+      (report) => report.reportsTo === node.id && report.atMs > sinceMs,
     );
     // compat(level 4): each node computes the totals itself, so reports are broadcast.
     const isBroadcast = reportsTo === node.id || record.level < featureLevels.cacheTotals;
     const recipients = isBroadcast
       ? undefined
-      : new Set([reportsTo, ...reporters.map((entry) => entry.node)]);
+      : new Set([reportsTo, ...reporters.map((report) => report.node)]);
     await this.#publish(
       { measured: measurement, reportsTo, totals: this.#computeTotals(record) },
       recipients,
     );
   }
 
-  async #publish(fields: Partial<Report>, recipients?: ReadonlySet<string>): Promise<void> {
+  async #publish(fields: Partial<CacheReport>, recipients?: ReadonlySet<string>): Promise<void> {
     const { node, caches } = this.#options;
-    const report: Report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...fields };
+    const report: CacheReport = {
+      node: node.id,
+      settings: caches.settings,
+      cuts: caches.cuts.all,
+      ...fields,
+    };
     const content = new TextEncoder().encode(JSON.stringify(report));
     // This node receives its own report too.
     await node.messages.publish({ channel, content, isSharded: false, isInternal: true }, recipients);
   }
 
-  #onReport(report: Report): void {
+  #onReport(report: CacheReport): void {
     const { node, caches, clock, observer } = this.#options;
     const atMs = clock.monotonicNow();
     if (report.measured !== undefined)
@@ -360,7 +365,7 @@ export class CacheTrimmer implements CachesApi {
   /** The rate at which timestamps advance, as a fraction of real time. */
   get #timestampRate(): number {
     const { node } = this.#options;
-    return node.timestampNow() - node.wallNow() > aheadMsMin ? futureRate : 1;
+    return node.timestampNow() - node.wallNow() > clockLeadMsMin ? futureRate : 1;
   }
 
   /** Returns one report per live member; undefined unless every such member has sent a report that arrived after `afterMs`. */
@@ -388,11 +393,11 @@ export class CacheTrimmer implements CachesApi {
   #mergeHistograms(reports: readonly ReceivedReport[], index: number): readonly AgeBin[] | undefined {
     const [nowMs, timestampMs] = [this.#options.clock.monotonicNow(), this.#options.node.timestampNow()];
     const histograms = reports.flatMap(({ measured: measurement, atMs, atTimestampMs }) => {
-      const buckets = measurement?.ages[index] ?? undefined;
-      if (measurement === undefined || buckets === undefined) return [];
+      const bins = measurement?.ages[index] ?? undefined;
+      if (measurement === undefined || bins === undefined) return [];
       // While timestamps are ahead of the wall clock, they advance more slowly than real time.
       const elapsedMs = measurement.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
-      return [buckets.map(([ageMs, bytes]): AgeBin => [ageMs + elapsedMs, bytes])];
+      return [bins.map(([ageMs, bytes]): AgeBin => [ageMs + elapsedMs, bytes])];
     });
     return histograms.length === reports.length ? mergeBins(histograms) : undefined;
   }
@@ -421,7 +426,7 @@ export class CacheTrimmer implements CachesApi {
         return [];
       }
       const retentionMs = Math.max(ageMs, this.#evictionAgeMsMin);
-      this.#lastSizes.set(prefix, totalBytes(histogram.filter(([entry]) => entry < retentionMs)));
+      this.#lastSizes.set(prefix, totalBytes(histogram.filter(([binAgeMs]) => binAgeMs < retentionMs)));
       return [{ prefix, cutMs: Math.floor(node.timestampNow() - retentionMs) }];
     });
     const raisedCutoffs = caches.cuts.filterNewer(cutoffs);

@@ -32,8 +32,8 @@ export class CacheCutoffs {
   /** The known prefixes, longest first. */
   #caches: readonly PrefixCutoff[] = [];
   /** The effective cutoff of each prefix, keyed by `PrefixCutoff.label`. */
-  #cutoffsMs: ReadonlyMap<string, number> = new Map();
-  #latestMs = noCutoff;
+  #cutoffMsByLabel: ReadonlyMap<string, number> = new Map();
+  #latestCutoffMs = noCutoff;
 
   get all(): readonly CacheCutoff[] {
     return this.#caches.map(({ prefix, cutMs, isApart }) => ({ prefix, cutMs, ...(isApart && { isApart }) }));
@@ -41,7 +41,7 @@ export class CacheCutoffs {
 
   /** The latest cutoff of any cache: no version with a later timestamp is evicted. */
   get latestMs(): number {
-    return this.#latestMs;
+    return this.#latestCutoffMs;
   }
 
   /** The labels of all known prefixes. */
@@ -66,18 +66,22 @@ export class CacheCutoffs {
    * The labels of a cache's prefix and of all longer prefixes that start with it, except those marked `isApart`. Empty for an unknown cache.
    */
   nestedLabels(prefix: string): readonly string[] {
-    const nested = this.#caches.filter((cache) => cache.prefix.startsWith(prefix) && cache.isApart !== true);
-    return nested.some((cache) => cache.prefix === prefix) ? nested.map(({ label }) => label) : [];
+    const nestedCaches = this.#caches.filter(
+      (cache) => cache.prefix.startsWith(prefix) && cache.isApart !== true,
+    );
+    return nestedCaches.some((cache) => cache.prefix === prefix)
+      ? nestedCaches.map(({ label }) => label)
+      : [];
   }
 
   /** The cutoff for the prefix with this label; negative if there is none. */
   cutoffForLabel(label: string): number {
-    return this.#cutoffsMs.get(label) ?? noCutoff;
+    return this.#cutoffMsByLabel.get(label) ?? noCutoff;
   }
 
   /** The eviction cutoff for a key; 0 if there is none. */
   cutoffFor(key: KeyBytes): number {
-    return this.#latestMs === noCutoff ? 0 : Math.max(0, this.cutoffForLabel(this.cacheLabel(key)));
+    return this.#latestCutoffMs === noCutoff ? 0 : Math.max(0, this.cutoffForLabel(this.cacheLabel(key)));
   }
 
   /**
@@ -86,7 +90,7 @@ export class CacheCutoffs {
    */
   isEvicted(version: TimestampedVersion): boolean {
     const { wallMs } = version;
-    return wallMs <= this.#latestMs && wallMs <= this.cutoffForLabel(this.cacheLabel(version));
+    return wallMs <= this.#latestCutoffMs && wallMs <= this.cutoffForLabel(this.cacheLabel(version));
   }
 
   /** Throws `STALE_VERSION` for an evicted version, so that it cannot be stored again. */
@@ -108,21 +112,21 @@ export class CacheCutoffs {
     const allCutoffs = [...this.#caches, ...cutoffs];
     this.#caches = [...new Set(allCutoffs.map(({ prefix }) => prefix))]
       .map((prefix) => {
-        const samePrefix = allCutoffs.filter((cache) => cache.prefix === prefix);
+        const prefixCutoffs = allCutoffs.filter((cache) => cache.prefix === prefix);
         const bytes = encoder.encode(prefix);
         return {
           prefix,
-          cutMs: Math.max(...samePrefix.map(({ cutMs }) => cutMs)),
-          isApart: samePrefix.some(({ isApart }) => isApart === true),
+          cutMs: Math.max(...prefixCutoffs.map(({ cutMs }) => cutMs)),
+          isApart: prefixCutoffs.some(({ isApart }) => isApart === true),
           bytes,
           label: formatToken(murmurHash(bytes)),
         };
       })
       .toSorted((left, right) => right.bytes.length - left.bytes.length);
-    this.#cutoffsMs = new Map(
+    this.#cutoffMsByLabel = new Map(
       this.#caches.map((cache) => [cache.label, this.#effectiveCutoff(cache) || noCutoff]),
     );
-    this.#latestMs = Math.max(0, ...this.#caches.map(({ cutMs }) => cutMs)) || noCutoff;
+    this.#latestCutoffMs = Math.max(0, ...this.#caches.map(({ cutMs }) => cutMs)) || noCutoff;
   }
 
   #effectiveCutoff({ prefix, cutMs, isApart }: PrefixCutoff): number {

@@ -63,7 +63,7 @@ export interface EvictionListener {
 /** The index after recovery. */
 export interface RecoveredIndex {
   readonly index: LogIndex;
-  readonly entries: Pick<EntryReader, 'readKeySync'>;
+  readonly entryReader: Pick<EntryReader, 'readKeySync'>;
   /** Whether recovery replayed the whole log, and so has read every key. */
   readonly isFullReplay: boolean;
 }
@@ -98,7 +98,7 @@ export class StoreCaches {
   readonly #clock: Clock;
   readonly #observer: Observer;
   readonly #slotIterator: SlotIterator;
-  #stop = new AbortController();
+  #abortController = new AbortController();
   #settings: CacheSettings = { caches: [], setAtMs: 0 };
   #recovered: RecoveredIndex | undefined;
   #store: CacheHostStore | undefined;
@@ -111,7 +111,7 @@ export class StoreCaches {
   /** The tokens of keys that could not be labelled because they were unreadable. */
   #unlabelledTokens: Token[] = [];
   #lastMeasurement: { readonly stateKey: string; readonly measure: CacheMeasurement } | undefined;
-  #evictedKeys = 0;
+  #evictedKeyCount = 0;
   #evictedBytes = 0;
 
   constructor(options: { readonly disk: Disk; readonly clock: Clock; readonly observer: Observer }) {
@@ -156,9 +156,9 @@ export class StoreCaches {
 
   /** Stops the work in flight. Called before the store closes or the node restarts. */
   async stop(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     await Promise.all([this.#saveQueue, this.#labelTask, this.#measureQueue]);
-    this.#stop = new AbortController();
+    this.#abortController = new AbortController();
   }
 
   get settings(): CacheSettings {
@@ -199,7 +199,7 @@ export class StoreCaches {
 
   /** Runs an update of `caches.json` after all previously queued updates have finished. */
   #enqueueUpdate(update: () => Promise<void>): Promise<void> {
-    const result = this.#saveQueue.then(() => (this.#stop.signal.aborted ? undefined : update()));
+    const result = this.#saveQueue.then(() => (this.#abortController.signal.aborted ? undefined : update()));
     this.#saveQueue = result.catch(() => undefined);
     return result;
   }
@@ -210,7 +210,7 @@ export class StoreCaches {
 
   /** Labels the existing keys of new prefixes. Never rejects. */
   #labelKeys(): Promise<void> {
-    this.#labelTask ??= this.#labelMissing()
+    this.#labelTask ??= this.#labelNewPrefixes()
       .catch((error: unknown) => {
         const message = `failed to scan for the existing keys of a new cache; the scan will be retried: ${errorMessageOf(error)}`;
         this.#observer.log('warn', 'caches.not-known', message);
@@ -219,12 +219,12 @@ export class StoreCaches {
     return this.#labelTask;
   }
 
-  async #labelMissing(): Promise<void> {
+  async #labelNewPrefixes(): Promise<void> {
     const missingLabels = (): readonly string[] =>
       this.cuts.labels.filter((label) => !this.#completeLabels.has(label));
     for (
       let labels = missingLabels();
-      labels.length > 0 && !this.#stop.signal.aborted;
+      labels.length > 0 && !this.#abortController.signal.aborted;
       labels = missingLabels()
     ) {
       await this.#labelPrefixes(labels);
@@ -241,7 +241,7 @@ export class StoreCaches {
     });
     // Take a new checkpoint before marking the labelling complete, since a checkpoint that started earlier may lack some labels.
     if (index.replicaSpace.keyCount > 0) await this.#store?.checkpoint();
-    if (this.#stop.signal.aborted) return;
+    if (this.#abortController.signal.aborted) return;
     // If any key was unreadable, omit the completion marker, so that labelling is repeated at the next start-up.
     if (this.#unlabelledTokens.length === 0) for (const label of labels) actors.intern('', label);
     this.#completeLabels = new Set([...this.#completeLabels, ...labels]);
@@ -293,43 +293,43 @@ export class StoreCaches {
   ): Promise<CacheMeasurement> {
     const { cuts: cutoffs } = this;
     this.#retryUnlabelled();
-    const operations = this.#store?.status().operations;
+    const operationCount = this.#store?.status().operations;
     const stateKey = [
-      operations,
+      operationCount,
       this.#completeLabels.size,
       JSON.stringify([cutoffs.all, prefixes]),
       ...partitions,
     ].join();
     if (this.#lastMeasurement?.stateKey === stateKey) return this.#lastMeasurement.measure;
     const startMs = this.#clock.monotonicNow();
-    const byLabel = new Map<string, AgeHistogram>();
+    const histogramByLabel = new Map<string, AgeHistogram>();
     const histograms = prefixes.map((prefix) => {
       const labels = cutoffs.nestedLabels(prefix);
       const histogram = new AgeHistogram();
-      for (const label of labels) byLabel.set(label, histogram);
+      for (const label of labels) histogramByLabel.set(label, histogram);
       return labels.length > 0 && labels.every((label) => this.#completeLabels.has(label))
         ? histogram
         : undefined;
     });
     await this.#removeEvicted(partitions);
-    const visitAll = async (
+    const fillHistograms = async (
       add: (ages: AgeHistogram, ageMs: number, bytes: number) => void,
     ): Promise<void> => {
-      await this.#visitCached(partitions, (cache, wallMs, bytes) => {
-        const ages = byLabel.get(cache);
+      await this.#visitCached(partitions, (label, wallMs, bytes) => {
+        const ages = histogramByLabel.get(label);
         if (ages === undefined) return;
         add(ages, atMs - wallMs, bytes);
       });
     };
-    if (byLabel.size > 0) await visitAll((ages, ageMs, bytes) => ages.add(ageMs, bytes));
+    if (histogramByLabel.size > 0) await fillHistograms((ages, ageMs, bytes) => ages.add(ageMs, bytes));
     if (histograms.filter((ages) => ages?.splitOverfullBuckets()).length > 0) {
-      await visitAll((ages, ageMs, bytes) => ages.addToSubBucket(ageMs, bytes));
+      await fillHistograms((ages, ageMs, bytes) => ages.addToSubBucket(ageMs, bytes));
     }
     const measurement = {
       atMs,
       tookMs: this.#clock.monotonicNow() - startMs,
       ages: histograms.map((ages) => ages?.bins()),
-      goneKeys: this.#evictedKeys,
+      goneKeys: this.#evictedKeyCount,
       goneBytes: this.#evictedBytes,
     };
     this.#lastMeasurement = { stateKey, measure: measurement };
@@ -340,23 +340,24 @@ export class StoreCaches {
   async estimate(prefix: string): Promise<number> {
     const { index } = this.#recoveredIndex;
     const prefixBytes = new TextEncoder().encode(prefix);
-    const values = new SizeEstimator(sampleSize);
-    const trees = new SizeEstimator(sampleSize);
+    const valueSizes = new SizeEstimator(sampleSize);
+    const treeSizes = new SizeEstimator(sampleSize);
     const hasPrefix = (table: PartitionIndex, slot: number) => (): boolean => {
       const key = this.#keyAt(table, slot);
       return key !== undefined && equalBytes(key.subarray(0, prefixBytes.length), prefixBytes);
     };
-    await this.#visitAll((table, slot) => {
-      if (!table.isTombstoneAt(slot)) values.add(this.#contentBytesAt(table, slot), hasPrefix(table, slot));
+    await this.#visitAllSlots((table, slot) => {
+      if (!table.isTombstoneAt(slot))
+        valueSizes.add(this.#contentBytesAt(table, slot), hasPrefix(table, slot));
       return false;
     });
     for (const [tree, { bytes }] of index.trees) {
       const token = parseTreeToken(tree);
       const table = index.replicaSpace.table(token);
       const slot = table.find(token);
-      if (slot >= 0) trees.add(bytes, hasPrefix(table, slot));
+      if (slot >= 0) treeSizes.add(bytes, hasPrefix(table, slot));
     }
-    return values.estimate + trees.estimate;
+    return valueSizes.estimate + treeSizes.estimate;
   }
 
   #contentBytesAt(table: PartitionIndex, slot: number): number {
@@ -368,17 +369,18 @@ export class StoreCaches {
     const { index } = this.#recoveredIndex;
     if (index.cutoffs.latestMs < 0) return;
     /** The timestamps of evicted versions that may be large values, by token. The B+tree pages of those values are removed below. */
-    const trees = new Map<string, number>();
-    await this.#visitAll((table, slot, partition) => {
+    const wallMsByToken = new Map<string, number>();
+    await this.#visitAllSlots((table, slot, partition) => {
       if (!index.isEvictedAt(table, slot)) return false;
-      if (table.isConsensusAt(slot)) trees.set(formatToken(table.tokenAt(slot)), table.wallMsAt(slot));
+      if (table.isConsensusAt(slot))
+        wallMsByToken.set(formatToken(table.tokenAt(slot)), table.wallMsAt(slot));
       if (reportedPartitions.has(partition) && !table.isTombstoneAt(slot)) this.#reportEviction(table, slot);
       index.removeSlot(index.replicaSpace, table, slot);
       return true;
     });
-    if (trees.size === 0) return;
+    if (wallMsByToken.size === 0) return;
     for (const tree of [...index.trees.keys()]) {
-      const wallMs = trees.get(formatToken(parseTreeToken(tree)));
+      const wallMs = wallMsByToken.get(formatToken(parseTreeToken(tree)));
       if (wallMs === undefined) continue;
       await this.#store?.pages.deleteUnreferenced(tree, {
         liveIds: [],
@@ -393,16 +395,16 @@ export class StoreCaches {
    */
   async #visitCached(
     partitions: ReadonlySet<number>,
-    visit: (cache: string, wallMs: number, bytes: number) => void,
+    visit: (label: string, wallMs: number, bytes: number) => void,
   ): Promise<void> {
     const { index } = this.#recoveredIndex;
     const { actors, replicaSpace } = index;
     for (const [partition, table] of replicaSpace.tables.entries()) {
       if (!partitions.has(partition)) continue;
-      await this.#slotIterator.visit(table, this.#stop.signal, (slot) => {
-        const cache = actors.cacheLabelAt(table.actorAt(slot));
-        if (cache !== '' && !table.isTombstoneAt(slot))
-          visit(cache, table.wallMsAt(slot), this.#contentBytesAt(table, slot));
+      await this.#slotIterator.visit(table, this.#abortController.signal, (slot) => {
+        const label = actors.cacheLabelAt(table.actorAt(slot));
+        if (label !== '' && !table.isTombstoneAt(slot))
+          visit(label, table.wallMsAt(slot), this.#contentBytesAt(table, slot));
         return false;
       });
     }
@@ -416,7 +418,7 @@ export class StoreCaches {
   }
 
   #reportEviction(table: PartitionIndex, slot: number): void {
-    this.#evictedKeys++;
+    this.#evictedKeyCount++;
     this.#evictedBytes += table.lengthAt(slot);
     if (this.listener?.isActive !== true) return;
     const key = this.#keyAt(table, slot);
@@ -425,15 +427,19 @@ export class StoreCaches {
 
   /** Reads a key from the log; undefined if its entry is unreadable. */
   #keyAt(table: PartitionIndex, slot: number): Uint8Array | undefined {
-    const { index, entries } = this.#recoveredIndex;
+    const { index, entryReader } = this.#recoveredIndex;
     this.#slotIterator.countRead();
-    return entries.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
+    return entryReader.readKeySync(index.locationAt(table, slot), 0, table.tokenAt(slot));
   }
 
   /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
-  async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
+  async #visitAllSlots(
+    visit: (table: PartitionIndex, slot: number, partition: number) => boolean,
+  ): Promise<void> {
     for (const [partition, table] of this.#recoveredIndex.index.replicaSpace.tables.entries()) {
-      await this.#slotIterator.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
+      await this.#slotIterator.visit(table, this.#abortController.signal, (slot) =>
+        visit(table, slot, partition),
+      );
     }
   }
 
@@ -455,7 +461,7 @@ export class StoreCaches {
         visit(table, slot);
         return false;
       };
-      await this.#slotIterator.visit(table, this.#stop.signal, visitSlot, (from, to) => {
+      await this.#slotIterator.visit(table, this.#abortController.signal, visitSlot, (from, to) => {
         const slot = findMatchingSlot(table.words, { from, to }, filter);
         return slot < 0 ? to : slot;
       });
@@ -472,7 +478,7 @@ export class StoreCaches {
 /** Estimates the total size of the matching keys by sampling. Keys are added in hash order, so the first keys form a random sample. */
 class SizeEstimator {
   readonly #sampleSize: number;
-  #sampled = 0;
+  #sampledCount = 0;
   #sampledBytes = 0;
   #matchedBytes = 0;
   #totalBytes = 0;
@@ -483,7 +489,7 @@ class SizeEstimator {
 
   add(bytes: number, isMatch: () => boolean): void {
     this.#totalBytes += bytes;
-    if (this.#sampled++ >= this.#sampleSize) return;
+    if (this.#sampledCount++ >= this.#sampleSize) return;
     this.#sampledBytes += bytes;
     if (isMatch()) this.#matchedBytes += bytes;
   }

@@ -238,7 +238,7 @@ class Recovery {
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
     if (checkpoint?.hasDataLoss === true) await quarantine.tryRecordLoss('damaged');
-    this.#options.caches?.onRecovered({ index, entries: reader, isFullReplay: checkpoint === undefined });
+    this.#options.caches?.onRecovered({ index, entryReader: reader, isFullReplay: checkpoint === undefined });
     return {
       index,
       reader,
