@@ -75,7 +75,7 @@ export interface NodeServices extends Omit<
   /** Undefined if this member is the only worker of its node. */
   readonly workers: WorkerRequests | undefined;
   readonly groupKeys: GroupKeys;
-  readonly arrivals: ArrivalLog;
+  readonly receiver: ArrivalLog;
   readonly requestAge: RequestAge;
   readonly serving: ServingGate;
   readonly status: () => NodeStatus;
@@ -212,7 +212,7 @@ export class EpochState {
       regionSender: this.regionSender,
       blockingKeys: new BlockingKeys(services.clock),
     });
-    const arrivals = (this.#regionReceiver = createRegionReceiver(nodeContext, services));
+    const receiver = (this.#regionReceiver = createRegionReceiver(nodeContext, services));
     const antiEntropy = (this.antiEntropy = new AntiEntropy({
       nodeContext,
       store,
@@ -243,7 +243,7 @@ export class EpochState {
       epoch: placement.epoch,
       isReturningMember: (peer) => removed.includes(peer) && health.statusOf(peer)?.isAuthoritative === true,
     });
-    const regionOptions = { ...services, nodeContext, authority, treeCompleteness, arrivals };
+    const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
     this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);
     this.handoff = new HintedHandoff({ nodeContext, store });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });

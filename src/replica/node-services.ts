@@ -55,7 +55,7 @@ export function createNodeServices(
   const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
     status: () => ({ ...status(), ...master.report() }),
-    currentComponents: () => ({ membership: membership(), epoch: epochState() }),
+    currentComponents: () => ({ membership: membership(), epochState: epochState() }),
   });
   return {
     incarnation: identity.incarnation,
@@ -85,7 +85,7 @@ export function createNodeServices(
     keyWatch,
     workers: createWorkerRequests(options, config, dependencies),
     groupKeys: new GroupKeys(store.siblingKeys),
-    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
+    receiver: new ArrivalLog(config.members.map(({ id }) => id)),
     requestAge: new RequestAge(),
     serving,
     consensus: RequestPipeline.lazyConsensus(pipeline),

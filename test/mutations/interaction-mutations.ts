@@ -44,7 +44,7 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'former-home-waits-for-reconciliation',
     guarantee: 'a forwarded write does not hide the unreplicated writes of the former home region',
     file: 'src/core/ring/home-regions.ts',
-    find: 'if (entry.isReconciling === true && entry.home !== regions.here) return moving;',
+    find: 'if (entry.isReconciling === true && entry.home !== regions.here) return movingHome;',
     replace: '',
     tests: failover,
   },

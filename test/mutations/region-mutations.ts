@@ -73,7 +73,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-questions-rest-on-one-record',
     guarantee: 'no request is served under other settings than its sender knows',
     file: 'src/replica/regions/region-peers.ts',
-    find: 'if (epoch !== this.#fingerprint)',
+    find: 'if (epoch !== this.#configFingerprint)',
     replace: 'if (epoch === -1)',
     tests: ['src/replica/regions/region-peers.test.ts'],
   },

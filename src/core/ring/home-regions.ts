@@ -27,10 +27,10 @@ export type Home =
    */
   | { readonly kind: 'moving'; readonly isDraining: boolean };
 
-const here: Home = { kind: 'local' };
-const activeActive: Home = { kind: 'active-active' };
-const draining: Home = { kind: 'moving', isDraining: true };
-const moving: Home = { kind: 'moving', isDraining: false };
+const localHome: Home = { kind: 'local' };
+const activeActiveHome: Home = { kind: 'active-active' };
+const drainingHome: Home = { kind: 'moving', isDraining: true };
+const movingHome: Home = { kind: 'moving', isDraining: false };
 
 type PrefixEntry = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs' | 'isReconciling'> & {
   readonly prefix: Uint8Array;
@@ -57,10 +57,10 @@ export class HomeRegions {
   #regions: Regions | undefined;
   /** The ids of all nodes of this region that may have written data, including former members. */
   #localNodeIds: ReadonlySet<string> = new Set();
-  /** The home region of keys that match no entry in `#prefixes`. */
-  #defaultHome: Home = here;
+  /** The home region of keys that match no entry in `#entries`. */
+  #defaultHome: Home = localHome;
   /** The prefixes that have their own home region, longest first. */
-  #prefixes: readonly PrefixEntry[] = [];
+  #entries: readonly PrefixEntry[] = [];
   #mustClearPromises = false;
   /**
    * Whether keys are moving from this region to another. If so, all acknowledged updates must reach this region's replicas, from which the
@@ -73,56 +73,56 @@ export class HomeRegions {
   /** For each region that is handing keys over to this region, an upper bound on the timestamps of its updates to those keys. */
   handoffBoundsMs: ReadonlyMap<string, number> = new Map();
 
-  /** Applies a new multi-region configuration. `members` are the members of this region, including removed members. */
-  configure(regions: Regions | undefined, members: readonly NodeId[] = []): void {
+  /** Applies a new multi-region configuration. `memberIds` are the members of this region, including removed members. */
+  configure(regions: Regions | undefined, memberIds: readonly NodeId[] = []): void {
     this.#regions = regions;
-    this.#localNodeIds = new Set([...members, ...(regions?.formerNodes ?? [])]);
+    this.#localNodeIds = new Set([...memberIds, ...(regions?.formerNodes ?? [])]);
     const homes = regions?.homes ?? [];
     const defaultEntry = homes.find(({ prefix }) => prefix === '');
-    this.#defaultHome = regions === undefined ? here : resolveHome(regions, regions.home);
+    this.#defaultHome = regions === undefined ? localHome : resolveHome(regions, regions.home);
     if (regions !== undefined && defaultEntry !== undefined && defaultEntry.home !== anyRegion) {
       this.#defaultHome = currentHome(regions, defaultEntry);
     }
     const encoder = new TextEncoder();
-    this.#prefixes = homes
+    this.#entries = homes
       .map((entry): PrefixEntry => ({
         ...entry,
         prefix: encoder.encode(entry.prefix),
-        home: regions === undefined ? here : currentHome(regions, entry),
+        home: regions === undefined ? localHome : currentHome(regions, entry),
       }))
       .toSorted((left, right) => right.prefix.length - left.prefix.length);
-    this.#mustClearPromises = this.#prefixes.some(({ home }) => home === draining);
+    this.#mustClearPromises = this.#entries.some(({ home }) => home === drainingHome);
     this.isHandingOff = homes.some(
       ({ state, home, from }) => state === 'ending' && home !== anyRegion && from === regions?.here,
     );
-    const incoming = homes.filter(
+    const incomingEntries = homes.filter(
       ({ state, home, from }) => state === 'filling' && home === regions?.here && from !== home,
     );
     this.handoffBoundsMs = new Map(
-      incoming.map(({ from }) => [from, Math.max(...incoming.map(({ sinceMs }) => sinceMs))]),
+      incomingEntries.map(({ from }) => [from, Math.max(...incomingEntries.map(({ sinceMs }) => sinceMs))]),
     );
     this.isReconciling =
       regions !== undefined && homes.some((entry) => isRegionReconciling(entry, regions.here));
-    this.#needsFetch = incoming.length > 0 || this.isReconciling;
+    this.#needsFetch = incomingEntries.length > 0 || this.isReconciling;
   }
 
   /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */
   getHome(key: KeyBytes): Home {
     const regions = this.#regions;
     // Return early: this is a hot path, and most clusters have a single region.
-    if (regions === undefined) return here;
-    const node = parseLedgerNode(key);
+    if (regions === undefined) return localHome;
+    const ledgerNodeId = parseLedgerNode(key);
     // A ledger is the internal key that stores one node's transaction records. Its home region is that node's region.
-    if (node !== undefined) {
-      const remoteRegion = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
-      return remoteRegion === undefined ? here : { kind: 'remote', region: remoteRegion.name };
+    if (ledgerNodeId !== undefined) {
+      const remoteRegion = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === ledgerNodeId));
+      return remoteRegion === undefined ? localHome : { kind: 'remote', region: remoteRegion.name };
     }
     const home = this.#findEntry(key)?.home ?? this.#defaultHome;
-    return home === activeActive && isInternalKey(key) ? this.#defaultHome : home;
+    return home === activeActiveHome && isInternalKey(key) ? this.#defaultHome : home;
   }
 
   #findEntry(key: KeyBytes): PrefixEntry | undefined {
-    return this.#prefixes.find(({ prefix }) => startsWith(key, prefix));
+    return this.#entries.find(({ prefix }) => startsWith(key, prefix));
   }
 
   /**
@@ -132,7 +132,7 @@ export class HomeRegions {
   detectLateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
-    if (this.#prefixes.length === 0 || this.getHome(version) !== here || isLedgerKey(version))
+    if (this.#entries.length === 0 || this.getHome(version) !== localHome || isLedgerKey(version))
       return undefined;
     const entry = this.#findEntry(version);
     // An internal key keeps its home region when its prefix becomes active-active.
@@ -150,13 +150,13 @@ export class HomeRegions {
 
   /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */
   awaitsReconciliation(key: KeyBytes): boolean {
-    return this.getHome(key) === moving && this.#findEntry(key)?.isReconciling === true;
+    return this.getHome(key) === movingHome && this.#findEntry(key)?.isReconciling === true;
   }
 
   /** Whether the replicas in this region run consensus for the key, and so must retain their Paxos promises for it. */
   runsConsensusFor(key: KeyBytes): boolean {
     const home = this.getHome(key);
-    return home === here || home === draining;
+    return home === localHome || home === drainingHome;
   }
 
   /** Whether this node still has work to do before keys can change their home region. */
@@ -191,12 +191,12 @@ export class HomeRegions {
 }
 
 function currentHome(regions: Regions, entry: PrefixHome): Home {
-  if (entry.isReconciling === true && entry.home !== regions.here) return moving;
+  if (entry.isReconciling === true && entry.home !== regions.here) return movingHome;
   if (entry.state === 'open') return resolveHome(regions, entry.home);
-  return entry.state === 'ending' && entry.from === regions.here ? draining : moving;
+  return entry.state === 'ending' && entry.from === regions.here ? drainingHome : movingHome;
 }
 
 function resolveHome({ here: localRegion }: Regions, home: string): Home {
-  if (home === anyRegion) return activeActive;
-  return home === localRegion ? here : { kind: 'remote', region: home };
+  if (home === anyRegion) return activeActiveHome;
+  return home === localRegion ? localHome : { kind: 'remote', region: home };
 }

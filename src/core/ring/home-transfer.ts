@@ -32,10 +32,10 @@ const failoverTermJump = 1_000;
 /** Maximum number of removed regions to remember. They are remembered because their nodes may not know about the removal yet. */
 const removedRegionsMax = 16;
 
-const states: readonly PrefixHome['state'][] = ['ending', 'stopped', 'filling', 'open'];
+const statesInOrder: readonly PrefixHome['state'][] = ['ending', 'stopped', 'filling', 'open'];
 
 export function isHomeState(text: unknown): text is PrefixHome['state'] {
-  return states.some((state) => state === text);
+  return statesInOrder.some((state) => state === text);
 }
 
 /**
@@ -85,11 +85,11 @@ export function startTransfers(
   targets: ReadonlyMap<string, string>,
   groups: readonly string[],
 ): readonly PrefixHome[] {
-  const names = [regions.here, ...regions.others.map(({ name }) => name)];
+  const regionNames = [regions.here, ...regions.others.map(({ name }) => name)];
   const transfers = [...targets].flatMap(([prefix, home]): PrefixHome | readonly [] => {
     const description = describePrefix(prefix);
-    if (home !== anyRegion && !names.includes(home)) {
-      throw badRequest(`unknown region ${home}: expected one of ${[...names, anyRegion].join(', ')}`);
+    if (home !== anyRegion && !regionNames.includes(home)) {
+      throw badRequest(`unknown region ${home}: expected one of ${[...regionNames, anyRegion].join(', ')}`);
     }
     const current = findCoveringEntry(regions, prefix);
     const term = 1 + currentTerm(regions, prefix);
@@ -213,7 +213,7 @@ export function mergeHomeEntries(
 }
 
 function entryRank({ term, state }: PrefixHome): number {
-  return term * states.length + states.indexOf(state);
+  return term * statesInOrder.length + statesInOrder.indexOf(state);
 }
 
 /**

@@ -47,7 +47,7 @@ export function decodeForwarded<Header extends object>(content: Uint8Array): For
  */
 export function findRemoteHome(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {
   const { home } = node.members.regions;
-  if (!home.isRemote) return undefined;
+  if (!home.hasRemoteHomes) return undefined;
   const homes = new Set(keys.map((key) => home.remoteHomeOf(node.groupOf(key) ?? key)));
   const [region] = homes;
   if (homes.size < 2) return region;

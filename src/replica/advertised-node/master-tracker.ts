@@ -88,7 +88,7 @@ export class MasterTracker implements MasterApi {
   readonly #listeners: MasterListener[] = [];
   #localView: MasterView = { ...noChoice, isEligible: false, isQueried: false };
   #wasQueried = false;
-  #view: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
+  #clusterView: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
     members: [],
     peerChoices: [],
     hasQuorum: false,
@@ -97,7 +97,7 @@ export class MasterTracker implements MasterApi {
   #healthyNodes: readonly NodeId[] = [];
   #unhealthyReason: string | undefined;
   #sentinelPort: number | undefined;
-  #reachesHome = false;
+  #canReachHomeRegions = false;
   /** The monotonic time since which this member lacks a link to a home region that a healthy peer has. */
   #isolatedSinceMs = Infinity;
   /** Whether this node has lost its role by a forced failover, and has not yet disconnected its clients. */
@@ -150,10 +150,10 @@ export class MasterTracker implements MasterApi {
     const { term, isForced } = this.#localView;
     if (
       isForced === true &&
-      this.#view.peerChoices.some((peerView) => peerView.isEligible && peerView.term < term)
+      this.#clusterView.peerChoices.some((peerView) => peerView.isEligible && peerView.term < term)
     )
       return 'in-progress';
-    const choice = chooseSuccessor(this.#localView, this.#view);
+    const choice = chooseSuccessor(this.#localView, this.#clusterView);
     if (choice === undefined) return 'no-successor';
     this.recompute(choice);
     return 'started';
@@ -205,7 +205,7 @@ export class MasterTracker implements MasterApi {
     const isEligible = canServe && this.#stage === 'serving';
     this.#unhealthyReason = isEligible ? undefined : (reason ?? 'this node is stopping');
     const peerChoices = [...liveViews.values()].filter((masterView) => masterView !== undefined);
-    const view = (this.#view = {
+    const view = (this.#clusterView = {
       peerChoices,
       hasQuorum,
       termMin: Math.floor(services.clock.wallNow() / 1_000),
@@ -222,10 +222,10 @@ export class MasterTracker implements MasterApi {
       ...choice,
       isEligible,
       isQueried,
-      ...(this.#reachesHome && { reachesHome: true }),
+      ...(this.#canReachHomeRegions && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
     };
-    if (choice.master !== previousView.master && previousView.master === this.#localNode)
+    if (choice.master !== previousView.master && previousView.master === this.#localNodeId)
       this.#wasDeposed = choice.isForced === true;
     if (previousView.isEligible && !canServe) {
       this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * timing.peerDownAfterMs;
@@ -268,15 +268,15 @@ export class MasterTracker implements MasterApi {
   }
 
   /** The id of this member's node. It differs from the member's id only for a worker. */
-  get #localNode(): NodeId {
+  get #localNodeId(): NodeId {
     const { id: self, members } = this.#dependencies().epoch.config;
     return members.find(({ id }) => id === self)?.node ?? self;
   }
 
   /** Whether this node, or any peer that is up, names this node. */
   #isAdvertised(): boolean {
-    const node = this.#localNode;
-    return this.#master === node || this.#view.peerChoices.some(({ master }) => master === node);
+    const node = this.#localNodeId;
+    return this.#master === node || this.#clusterView.peerChoices.some(({ master }) => master === node);
   }
 
   /** Why this member can't serve although it has a quorum. */
@@ -291,17 +291,17 @@ export class MasterTracker implements MasterApi {
   #checkHomeLinks(nowMs: number): void {
     const { services, record } = this.#dependencies();
     const { regions } = services;
-    const { isRemote } = regions.forwarder;
+    const { hasRemoteHomes } = regions.forwarder;
     const isHome = (name: string): boolean =>
       record.regions?.homes?.some(({ home }) => home === name) === true;
-    this.#reachesHome =
-      isRemote &&
+    this.#canReachHomeRegions =
+      hasRemoteHomes &&
       regions.unreachableHome === undefined &&
       regions.status().every(({ name, up }) => up.length > 0 || !isHome(name));
     const isIsolated =
-      isRemote &&
-      !this.#reachesHome &&
-      this.#view.peerChoices.some(({ isEligible, reachesHome }) => isEligible && reachesHome === true);
+      hasRemoteHomes &&
+      !this.#canReachHomeRegions &&
+      this.#clusterView.peerChoices.some(({ isEligible, reachesHome }) => isEligible && reachesHome === true);
     this.#isolatedSinceMs = isIsolated ? Math.min(this.#isolatedSinceMs, nowMs) : Infinity;
   }
 

@@ -211,7 +211,7 @@ export class FloorAdvancer {
     signal: AbortSignal,
   ): Promise<CallResult> {
     const region = this.#regions.find(({ nodes }) => nodes.includes(id));
-    return callUntilAborted(region?.calls ?? this.#options.nodeContext.calls, id, request, signal);
+    return callUntilAborted(region?.rpc ?? this.#options.nodeContext.calls, id, request, signal);
   }
 
   async #raiseFloors(signal: AbortSignal): Promise<void> {

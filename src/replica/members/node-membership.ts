@@ -25,7 +25,7 @@ export function createMembership(
   const { clock, nodeClock, observer, health, regions } = services;
   const { isUp, statusOf, commonLevel } = liveness;
   const peerQueries = { isUp, statusOf, commonLevel };
-  const homeMoves = new HomeMoves({ ...peerQueries, config, peers: regions, nodeClock });
+  const homeMoves = new HomeMoves({ ...peerQueries, config, regionPeers: regions, nodeClock });
   const membership = new Membership({
     ...peerQueries,
     config,

@@ -118,7 +118,7 @@ export class PageExchange implements PageSources {
       region
         .replicasOf(partition)
         .filter((id) => remoteRegions?.isUp(id) === true)
-        .map((peer) => ({ peer, rpc: region.calls })),
+        .map((peer) => ({ peer, rpc: region.rpc })),
     );
     return [...localPeers.map((peer) => ({ peer, rpc: calls })), ...remoteSources];
   }

@@ -115,12 +115,13 @@ export class PeerLiveness {
     const { regions } = services();
     return transport.start({
       onFrame: (from, frame) =>
-        regions.has(from) ? regions.onFrame(from, frame) : this.#onFrame(from, frame),
-      onConnected: (peer) => (regions.has(peer) ? regions.onConnected(peer) : this.#onConnected(peer)),
+        regions.isRemoteNode(from) ? regions.onFrame(from, frame) : this.#onFrame(from, frame),
+      onConnected: (peer) =>
+        regions.isRemoteNode(peer) ? regions.onConnected(peer) : this.#onConnected(peer),
       onDisconnected: (peer) =>
-        regions.has(peer) ? regions.onDisconnected(peer) : this.#onDisconnected(peer),
+        regions.isRemoteNode(peer) ? regions.onDisconnected(peer) : this.#onDisconnected(peer),
       unansweredMs: (peer) =>
-        regions.has(peer)
+        regions.isRemoteNode(peer)
           ? regions.unansweredMs(peer.id)
           : this.health.unansweredMs(peer.id, clock.monotonicNow()),
       onRefusedAsUnknown: (peer, recordVersion) => {

@@ -39,7 +39,7 @@ export interface HomeRegionRequest extends ForwardedRequest {
 /** The frontends' interface for forwarding requests to the home region. */
 export interface HomeApi {
   /** Whether any key's home region is another region. This flag is checked on every request. */
-  readonly isRemote: boolean;
+  readonly hasRemoteHomes: boolean;
   /**
    * The home region of a key. `recordKey` is the key under which its record is stored: for a key in a key group, the key of the group's
    * record. Undefined if the home region is this region, or if the key is active-active.
@@ -64,7 +64,7 @@ export interface RegionTransport {
 }
 
 export class HomeForwarder implements HomeApi {
-  isRemote = false;
+  hasRemoteHomes = false;
   readonly #transport: RegionTransport;
   readonly #observer: Observer;
   readonly #homes = new HomeRegions();
@@ -80,7 +80,7 @@ export class HomeForwarder implements HomeApi {
   applyRegions(regions: Regions | undefined): void {
     this.#homes.configure(regions);
     const homes = [regions?.home, ...(regions?.homes ?? []).map(({ home }) => home)];
-    this.isRemote = homes.some((home) => home !== regions?.here && home !== anyRegion);
+    this.hasRemoteHomes = homes.some((home) => home !== regions?.here && home !== anyRegion);
   }
 
   remoteHomeOf(recordKey: Uint8Array): string | undefined {

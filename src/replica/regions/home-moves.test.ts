@@ -35,11 +35,11 @@ interface Told {
 /** The home regions after the next stage of a move; undefined if none is due. */
 function nextHomes(
   record: ClusterRecord,
-  { conditions = {}, down = [], records = [], nowMs = 1_000 }: Told = {},
+  { conditions = {}, down = [], records: clusterRecords = [], nowMs = 1_000 }: Told = {},
 ): readonly PrefixHome[] | undefined {
   const moves = new HomeMoves({
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
-    peers: { records, findAutoEdit: () => undefined },
+    regionPeers: { clusterRecords, findAutoEdit: () => undefined },
     isUp: (id) => !down.includes(id),
     statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeStatus,
     nodeClock: { last: { wallMs: nowMs + 300, counter: 0 }, wallNow: nowMs },

@@ -33,7 +33,7 @@ import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeMovesOptions {
   readonly config: Pick<NodeConfig, 'quorum' | 'timing'>;
-  readonly peers: Pick<RegionPeers, 'records' | 'findAutoEdit'>;
+  readonly regionPeers: Pick<RegionPeers, 'clusterRecords' | 'findAutoEdit'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly nodeClock: Pick<NodeClock, 'last' | 'wallNow'>;
@@ -52,19 +52,23 @@ export class HomeMoves {
    */
   findAutoEdit(record: ClusterRecord): RecordEdit | undefined {
     // Moves of keys between regions continue even during a membership change.
-    return this.#findNextMove(record) ?? this.#options.peers.findAutoEdit(record);
+    return this.#findNextMove(record) ?? this.#options.regionPeers.findAutoEdit(record);
   }
 
   #findNextMove(record: ClusterRecord): RecordEdit | undefined {
     const { regions } = record;
     if (regions === undefined) return undefined;
     const { homes = [], here: localRegion } = regions;
-    const { peers, nodeClock, config } = this.#options;
-    const remoteHomes = peers.records.flatMap((other) => other.regions?.homes ?? []);
+    const { regionPeers, nodeClock, config } = this.#options;
+    const remoteEntries = regionPeers.clusterRecords.flatMap(
+      (remoteRecord) => remoteRecord.regions?.homes ?? [],
+    );
     // Adopting another region's entry advances this node's clock to the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
     // than the allowed clock skew.
     const sinceMsMax = nodeClock.wallNow + config.timing.clockSkewMsMax;
-    const adoptableHomes = remoteHomes.filter((entry) => !isHandingOff(entry) && entry.sinceMs <= sinceMsMax);
+    const adoptableHomes = remoteEntries.filter(
+      (entry) => !isHandingOff(entry) && entry.sinceMs <= sinceMsMax,
+    );
     const mergedHomes = mergeHomeEntries(homes, adoptableHomes);
     if (JSON.stringify(mergedHomes) !== JSON.stringify(homes))
       return (current) => withHomes(current, mergedHomes);

@@ -12,10 +12,10 @@ export class HomeSyncProgress {
   readonly #quorumSize: number;
   readonly #syncedReplicas: ReadonlyMap<number, Set<NodeId>>;
 
-  /** `partitions` are the partitions that this node owns. */
-  constructor(partitions: readonly number[], quorum: QuorumSettings) {
+  /** `ownedPartitions` are the partitions that this node owns. */
+  constructor(ownedPartitions: readonly number[], quorum: QuorumSettings) {
     this.#quorumSize = quorumSizes(quorum).prepare;
-    this.#syncedReplicas = new Map(partitions.map((partition) => [partition, new Set()]));
+    this.#syncedReplicas = new Map(ownedPartitions.map((partition) => [partition, new Set()]));
   }
 
   markSynced(partition: number, replicaId: NodeId): void {

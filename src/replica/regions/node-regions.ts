@@ -17,12 +17,12 @@ import { RegionPeers } from './region-peers.ts';
  */
 export interface CurrentComponents {
   readonly membership: Pick<Membership, 'handle' | 'onRegionRemoved'>;
-  readonly epoch: Pick<EpochState, 'handleRegionRequest'>;
+  readonly epochState: Pick<EpochState, 'handleRegionRequest'>;
 }
 
 export function createRegionPeers(
   { config, identity, transport, store, onPeerLog, serialStart }: NodeOptions,
-  node: {
+  dependencies: {
     readonly clock: Clock;
     readonly observer: Observer;
     readonly nodeClock: NodeClock;
@@ -33,20 +33,22 @@ export function createRegionPeers(
   },
 ): RegionPeers {
   return new RegionPeers({
-    ...node,
+    ...dependencies,
     config,
     incarnation: identity.incarnation,
     serialStart,
     transport,
     partitioner: store.partitioner,
-    clockReading: () => node.nodeClock.last,
-    logEntries: () => store.status().logEntries,
+    clockReading: () => dependencies.nodeClock.last,
+    logEntryCount: () => store.status().logEntries,
     onPeerLog,
-    onSuspects: (suspects) => node.heartbeat.announce(suspects),
+    onSuspects: (suspects) => dependencies.heartbeat.announce(suspects),
     handleRecordRequest: (request) =>
-      node.currentComponents().membership.handle(request).catch(toRefusalReply),
-    handle: (request, from) => node.currentComponents().epoch.handleRegionRequest(request, from),
-    onRegionRemoved: (removingRegion) => node.currentComponents().membership.onRegionRemoved(removingRegion),
+      dependencies.currentComponents().membership.handle(request).catch(toRefusalReply),
+    handleRequest: (request, from) =>
+      dependencies.currentComponents().epochState.handleRegionRequest(request, from),
+    onRegionRemoved: (removingRegion) =>
+      dependencies.currentComponents().membership.onRegionRemoved(removingRegion),
   });
 }
 

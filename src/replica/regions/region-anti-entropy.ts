@@ -40,7 +40,7 @@ export interface RegionAntiEntropyOptions {
   readonly health: Pick<PeerHealth, 'statusOf'>;
   /** The status that this node reports in heartbeats. */
   readonly status: () => NodeStatus;
-  readonly arrivals: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
+  readonly receiver: Pick<RegionReceiver, 'storeFetched' | 'unresolvedCount'>;
 }
 
 /** This node's partitions, grouped by the remote replica with which they are compared. */
@@ -149,7 +149,7 @@ export class RegionAntiEntropy {
       replicaId === config.id ? localStatus : health.statusOf(replicaId);
     const isWritable = (replicaId: NodeId): boolean =>
       isUp(replicaId) && statusOf(replicaId)?.isWritable !== false;
-    const reachesRegion = (replicaId: NodeId): boolean => statusOf(replicaId)?.isRegionUnreachable !== true;
+    const canReachRegion = (replicaId: NodeId): boolean => statusOf(replicaId)?.isRegionUnreachable !== true;
     const isAssigned = (partition: number): boolean => {
       const isAuthoritative = (replicaId: NodeId): boolean =>
         replicaId === config.id
@@ -157,8 +157,8 @@ export class RegionAntiEntropy {
           : health.statusOf(replicaId)?.isAuthoritative !== false;
       const writableReplicas = currentReplicas(placement, partition).filter(isWritable);
       // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
-      const eligibleReplicas = writableReplicas.some(reachesRegion)
-        ? writableReplicas.filter(reachesRegion)
+      const eligibleReplicas = writableReplicas.some(canReachRegion)
+        ? writableReplicas.filter(canReachRegion)
         : writableReplicas;
       const rankedReplicas = [
         ...eligibleReplicas.filter(isAuthoritative),
@@ -179,7 +179,7 @@ export class RegionAntiEntropy {
     partitions: readonly number[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { nodeContext, regions, arrivals } = this.#options;
+    const { nodeContext, regions, receiver } = this.#options;
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const startedAtMs = clock.monotonicNow();
@@ -188,17 +188,17 @@ export class RegionAntiEntropy {
     const comparedUpToMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - inFlightGraceMs;
     const countsForMove = comparedUpToMs >= this.#lastWriteBoundMs(region);
     const isExhaustive = this.#homes?.isReconciling === true && this.#homes.needsFetch;
-    const { unresolvedCount } = arrivals;
+    const { unresolvedCount } = receiver;
     const session = new AntiEntropySession({
       dependencies: {
         ...this.#options,
         throttle: this.#throttle,
         isExhaustive,
-        storeRecords: (records) => arrivals.storeFetched(records, peer),
+        storeRecords: (records) => receiver.storeFetched(records, peer),
       },
       client: new AntiEntropyClient({
         peer,
-        rpc: region.calls,
+        rpc: region.rpc,
         timeoutMs: config.timing.requestTimeoutMs,
         signal,
         isSameIncarnation: () => regions.incarnationOf(peer) === incarnation,
@@ -207,7 +207,7 @@ export class RegionAntiEntropy {
       progress: {
         onPartition: ({ partition, kind, peerAuthority }) => {
           if (kind === 'failed') return;
-          if (countsForMove && peerAuthority === 'yes' && arrivals.unresolvedCount === unresolvedCount)
+          if (countsForMove && peerAuthority === 'yes' && receiver.unresolvedCount === unresolvedCount)
             this.#homeSync.markSynced(partition, peer);
           // The comparison excluded versions younger than `inFlightGraceMs`.
           this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);

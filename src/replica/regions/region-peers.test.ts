@@ -40,11 +40,11 @@ function createPeers(
     clock: new ManualClock(0),
     observer: silentObserver,
     clockReading: () => ({ wallMs: 1, counter: 0 }),
-    logEntries: () => 0,
+    logEntryCount: () => 0,
     onPeerLog: () => undefined,
     status: () => assert.fail('no node asks'),
     handleRecordRequest: () => Promise.resolve({ kind: 'refused', code: 'INTERNAL', message: 'the record' }),
-    handle: () => Promise.resolve({ kind: 'range-sums', hashes: [] }),
+    handleRequest: () => Promise.resolve({ kind: 'range-sums', hashes: [] }),
     onRegionRemoved,
     onSuspects: () => undefined,
   });

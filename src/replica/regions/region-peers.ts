@@ -76,12 +76,12 @@ export interface RegionPeersOptions {
   readonly clock: Clock;
   readonly observer: Observer;
   readonly clockReading: () => HlcTime;
-  readonly logEntries: () => number;
+  readonly logEntryCount: () => number;
   readonly onPeerLog: OnPeerLogLength;
   readonly status: () => NodeStatus;
   readonly handleRecordRequest: (request: ClusterRecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */
-  readonly handle: (request: RegionRequest, from: NodeId) => Promise<Reply>;
+  readonly handleRequest: (request: RegionRequest, from: NodeId) => Promise<Reply>;
   /** Called at each heartbeat once this node knows that the region `removingRegion` has removed this node's region from the cluster. */
   readonly onRegionRemoved: (removingRegion: string) => void;
   /** Asks the members of this node's region to probe `peers`, which are unresponsive nodes of another region. */
@@ -94,7 +94,7 @@ export interface ActiveRegion {
   /** All nodes that may write records in that region: its current and removed members. */
   readonly nodes: readonly NodeId[];
   readonly replicasOf: (partition: number) => readonly NodeId[];
-  readonly calls: RemoteCalls;
+  readonly rpc: RemoteCalls;
 }
 
 interface RegionState {
@@ -119,33 +119,33 @@ export class RegionPeers {
   /** Each peer's wall clock minus this node's monotonic clock, as of the peer's last reply to a probe. */
   readonly #clockOffsetsMs = new Map<NodeId, number>();
   /** The RPC client for requests without an epoch: heartbeats, requests for the cluster record, and forwarded client requests. */
-  readonly #controlCalls: RemoteCalls;
+  readonly #controlRpc: RemoteCalls;
   readonly #regionByNode = new Map<NodeId, RegionState>();
   /**
    * The connected nodes of other regions, each with the fingerprint that identifies its region (`founding`). The local cluster record may
    * not list these nodes yet.
    */
   readonly #foundingIdByNode = new Map<NodeId, number>();
-  #regions: readonly RegionState[] = [];
+  #regionStates: readonly RegionState[] = [];
   #localRecord: ClusterRecord | undefined;
   #localLag: RegionLag | undefined;
   /**
    * The fingerprint that requests from other regions must carry as their epoch; undefined while this node switches to a new cluster record.
    */
-  #fingerprint: number | undefined;
+  #configFingerprint: number | undefined;
 
   constructor(options: RegionPeersOptions) {
     this.#options = options;
     this.#startedAtMs = options.clock.monotonicNow();
     this.#health = new PeerHealth({ peers: [], ...options.config.timing });
-    this.#controlCalls = this.#createCalls(anyEpoch);
+    this.#controlRpc = this.#createRpc(anyEpoch);
     this.#heartbeat = new Heartbeat({
       self: options.config.id,
       timing: options.config.timing,
       clock: options.clock,
       health: this.#health,
-      calls: () => this.#controlCalls,
-      createPing: () => ({ kind: 'ping', logEntries: options.logEntries() }),
+      calls: () => this.#controlRpc,
+      createPing: () => ({ kind: 'ping', logEntries: options.logEntryCount() }),
       status: options.status,
       onPong: (peer, pong) => this.#onPong(peer, pong),
       onSuspects: options.onSuspects,
@@ -160,14 +160,14 @@ export class RegionPeers {
         }
       },
       call: (peer: NodeId, request: ForwardRequest | ForwardCancel, timeoutMs: number, onResult: OnResult) =>
-        this.#controlCalls.call([peer], request, timeoutMs, onResult),
+        this.#controlRpc.call([peer], request, timeoutMs, onResult),
     };
     this.forwarder = new HomeForwarder(regionTransport, options.observer, options.serialStart);
   }
 
   /** Whether a peer is a node of another region. Called for every frame. */
-  has({ id, founding: foundingId }: Pick<PeerIdentity, 'id' | 'founding'>): boolean {
-    return foundingId !== undefined || (this.#regions.length > 0 && this.#regionByNode.has(id));
+  isRemoteNode({ id, founding: foundingId }: Pick<PeerIdentity, 'id' | 'founding'>): boolean {
+    return foundingId !== undefined || (this.#regionStates.length > 0 && this.#regionByNode.has(id));
   }
 
   isUp(peer: NodeId): boolean {
@@ -200,12 +200,12 @@ export class RegionPeers {
   /** All other regions, if replication is active with every one of them; otherwise undefined. */
   get regionsIfAllActive(): readonly ActiveRegion[] | undefined {
     const activeRegions = this.activeRegions;
-    return activeRegions.length === this.#regions.length ? activeRegions : undefined;
+    return activeRegions.length === this.#regionStates.length ? activeRegions : undefined;
   }
 
   /** The fields of this node's heartbeat replies that concern other regions. */
   get statusFields(): Pick<NodeStatus, 'isRegionUnreachable' | 'regionLag'> {
-    const isRegionUnreachable = this.#regions.some(
+    const isRegionUnreachable = this.#regionStates.some(
       ({ region }) => !region.nodes.some(({ id }) => this.isUp(id)),
     );
     return {
@@ -215,12 +215,12 @@ export class RegionPeers {
   }
 
   get activeRegions(): readonly ActiveRegion[] {
-    return this.#regions.flatMap(({ activeRegion }) => activeRegion ?? []);
+    return this.#regionStates.flatMap(({ activeRegion }) => activeRegion ?? []);
   }
 
   /** The cluster records of the other regions. A record is omitted if it does not list this node's region. */
-  get records(): readonly ClusterRecord[] {
-    return this.#regions.flatMap(({ record }) =>
+  get clusterRecords(): readonly ClusterRecord[] {
+    return this.#regionStates.flatMap(({ record }) =>
       record !== undefined && this.#isListedIn(record) ? record : [],
     );
   }
@@ -231,7 +231,7 @@ export class RegionPeers {
   }
 
   status(): readonly RegionStatus[] {
-    return this.#regions.map((regionState) => {
+    return this.#regionStates.map((regionState) => {
       const ids = regionState.region.nodes.map(({ id }) => id);
       const silentDurationsMs = ids.flatMap((id) => this.silentMs(id) ?? []);
       return {
@@ -277,20 +277,20 @@ export class RegionPeers {
 
   /** Stops serving other regions, and cancels requests to them, while this node switches to a new cluster record. */
   pause(): void {
-    this.#fingerprint = undefined;
+    this.#configFingerprint = undefined;
     this.#localRecord = undefined;
-    for (const regionState of this.#regions) this.#updateReplication(regionState);
+    for (const regionState of this.#regionStates) this.#updateReplication(regionState);
   }
 
   /** Switches to a new cluster record of this node's own region. */
   applyRecord(record: ClusterRecord): void {
     const { regions } = record;
     this.#localRecord = record;
-    this.#fingerprint = regions && regionConfigChecksum(record);
-    const previous = this.#regions;
-    this.#regions = (regions?.others ?? []).map((region) => {
+    this.#configFingerprint = regions && regionConfigChecksum(record);
+    const previousStates = this.#regionStates;
+    this.#regionStates = (regions?.others ?? []).map((region) => {
       // A re-created region has a different id. Discard the state that was kept for the old region.
-      const regionState = previous.find(({ region: { id = region.id, founding: foundingId } }) => {
+      const regionState = previousStates.find(({ region: { id = region.id, founding: foundingId } }) => {
         return foundingId === region.founding && id === region.id;
       });
       // If a request for the region's cluster record is in flight, its reply clears `isFetchingRecord` only in the old object. So clear it in the
@@ -298,7 +298,7 @@ export class RegionPeers {
       return { ...regionState, region, isFetchingRecord: false };
     });
     this.#regionByNode.clear();
-    for (const regionState of this.#regions) {
+    for (const regionState of this.#regionStates) {
       for (const { id } of regionState.region.nodes) this.#regionByNode.set(id, regionState);
       this.#updateReplication(regionState);
     }
@@ -312,7 +312,7 @@ export class RegionPeers {
    */
   #resolveUnlistedNodes(): void {
     for (const [id, foundingId] of this.#foundingIdByNode) {
-      const regionState = this.#regions.find(({ region }) => region.founding === foundingId);
+      const regionState = this.#regionStates.find(({ region }) => region.founding === foundingId);
       if (regionState !== undefined && !this.#regionByNode.has(id)) this.#regionByNode.set(id, regionState);
     }
     this.#updateProbeTargets();
@@ -321,7 +321,7 @@ export class RegionPeers {
   /** Updates the set of peers to probe. Round-robin probing is used only if the compatibility levels of all regions support it. */
   #updateProbeTargets(): void {
     const peers = [...this.#regionByNode.keys()];
-    const levels = [this.#localRecord, ...this.#regions.map(({ record }) => record)].map(
+    const levels = [this.#localRecord, ...this.#regionStates.map(({ record }) => record)].map(
       (record) => record?.level ?? 0,
     );
     this.#health.setPeers(peers);
@@ -336,7 +336,7 @@ export class RegionPeers {
    * last. The exception is a key with most of its replicas among those nodes: they may still form its quorum.
    */
   #findNodes(name: string, key: Uint8Array): readonly NodeId[] {
-    const regionState = this.#regions.find(({ region }) => region.name === name);
+    const regionState = this.#regionStates.find(({ region }) => region.name === name);
     const { record, activeRegion } = regionState ?? {};
     const liveNodes = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
     const replicaIds =
@@ -372,7 +372,7 @@ export class RegionPeers {
     if (removingRegion !== undefined) return (current) => markRegionRemoved(current, removingRegion);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
-    const changedRegion = this.#regions.find(({ region, record: remoteRecord }) => {
+    const changedRegion = this.#regionStates.find(({ region, record: remoteRecord }) => {
       if (remoteRecord === undefined) return false;
       const hasNewId = region.id === undefined && regionIdField(record, remoteRecord).id !== undefined;
       return hasNewId || JSON.stringify(listRegionNodes(remoteRecord)) !== JSON.stringify(region.nodes);
@@ -390,7 +390,7 @@ export class RegionPeers {
   /** Called at each heartbeat, with this node's replication lag. */
   onHeartbeat(localLag?: RegionLag): void {
     this.#localLag = localLag;
-    if (this.#regions.length === 0) return;
+    if (this.#regionStates.length === 0) return;
     const { clock, onRegionRemoved } = this.#options;
     if (this.#removingRegion !== undefined) onRegionRemoved(this.#removingRegion);
     this.#health.tick(clock.monotonicNow());
@@ -425,7 +425,7 @@ export class RegionPeers {
 
   /** The name of a region that has removed this region since the two were linked; undefined if there is none. */
   get #removingRegion(): string | undefined {
-    const removingRegion = this.#regions.find(
+    const removingRegion = this.#regionStates.find(
       ({ region: { metAt: linkedInVersion = 0 }, record, removedInVersion = 0 }) => {
         const formerRegion = record?.regions?.former?.find(
           ({ founding: foundingId }) => foundingId === this.#localRecord?.founding,
@@ -452,12 +452,12 @@ export class RegionPeers {
     this.#foundingIdByNode.delete(peer.id);
     this.#health.onDisconnected(peer);
     this.#cancelRequests(peer);
-    this.activeRegionOf(peer.id)?.calls.onDisconnected(peer);
+    this.activeRegionOf(peer.id)?.rpc.onDisconnected(peer);
   }
 
   /** Cancels all requests to and from a node that has become unreachable. */
   #cancelRequests(peer: PeerIncarnation): void {
-    this.#controlCalls.onDisconnected(peer);
+    this.#controlRpc.onDisconnected(peer);
     this.forwarder.onPeerLost(peer);
   }
 
@@ -469,8 +469,8 @@ export class RegionPeers {
       const message = decodeMessage(frame, this.#options.partitioner);
       const { header } = message;
       if (message.type === 'request') void this.#respond(from, header, message.request);
-      else if (header.epoch === anyEpoch) this.#controlCalls.onReply(from, header, message.reply);
-      else this.activeRegionOf(from.id)?.calls.onReply(from, header, message.reply);
+      else if (header.epoch === anyEpoch) this.#controlRpc.onReply(from, header, message.reply);
+      else this.activeRegionOf(from.id)?.rpc.onReply(from, header, message.reply);
     } catch (error) {
       observer.count('frames.refused');
       const fields = { peer: from.id, code: errorCodeOf(error) };
@@ -480,7 +480,7 @@ export class RegionPeers {
 
   stop(): void {
     this.pause();
-    this.#controlCalls.stop();
+    this.#controlRpc.stop();
   }
 
   async #respond(from: PeerIdentity, header: MessageHeader, request: Request): Promise<void> {
@@ -503,7 +503,7 @@ export class RegionPeers {
     { epoch }: MessageHeader,
     request: Request,
   ): Promise<Reply | undefined> {
-    const { status, onPeerLog, handleRecordRequest, handle } = this.#options;
+    const { status, onPeerLog, handleRecordRequest, handleRequest } = this.#options;
     if (request.kind === 'ping') {
       onPeerLog(from, request.logEntries);
       if (request.suspects !== undefined) this.onSuspectGossip(from.id, request.suspects);
@@ -516,23 +516,19 @@ export class RegionPeers {
     if (request.kind === 'record' && request.step === 'ask') return await handleRecordRequest(request);
     if (!isRegionRequest(request))
       return createRefusal('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
-    if (epoch !== this.#fingerprint)
+    if (epoch !== this.#configFingerprint)
       return createRefusal(
         'PLACEMENT_MISMATCH',
         "the request's fingerprint does not match this node's cluster record",
       );
-    return await handle(request, from.id);
+    return await handleRequest(request, from.id);
   }
 
   async #fetchRecord(peer: NodeId, regionState: RegionState): Promise<void> {
     if (regionState.isFetchingRecord === true) return;
     regionState.isFetchingRecord = true;
     const { requestTimeoutMs: timeoutMs } = this.#options.config.timing;
-    const reply = await this.#controlCalls.callOne(
-      peer,
-      { kind: 'record', step: 'ask', timeoutMs },
-      timeoutMs,
-    );
+    const reply = await this.#controlRpc.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     regionState.isFetchingRecord = false;
     const remoteRecord = reply.kind === 'record' ? reply.record : undefined;
     if (
@@ -541,10 +537,10 @@ export class RegionPeers {
     )
       return;
     // Look up the region again, since the local cluster record may have changed during the request.
-    const current = this.#regionByNode.get(peer);
-    if (current === undefined) return;
-    current.record = remoteRecord;
-    this.#updateReplication(current);
+    const currentState = this.#regionByNode.get(peer);
+    if (currentState === undefined) return;
+    currentState.record = remoteRecord;
+    this.#updateReplication(currentState);
     this.#updateProbeTargets();
   }
 
@@ -578,7 +574,7 @@ export class RegionPeers {
 
   /** Starts or stops replication with a region, depending on both regions' current cluster records. */
   #updateReplication(regionState: RegionState): void {
-    regionState.activeRegion?.calls.stop();
+    regionState.activeRegion?.rpc.stop();
     delete regionState.activeRegion;
     const { record, region } = regionState;
     if (record === undefined || this.#findBlocker(regionState) !== undefined) return;
@@ -587,14 +583,11 @@ export class RegionPeers {
       name: region.name,
       nodes: listRegionNodes(record).map(({ id }) => id),
       replicasOf: (partition) => placement.replicaIds(partition),
-      calls: this.#createCalls(
-        regionConfigChecksum(record),
-        (peer) => void this.#fetchRecord(peer, regionState),
-      ),
+      rpc: this.#createRpc(regionConfigChecksum(record), (peer) => void this.#fetchRecord(peer, regionState)),
     };
   }
 
-  #createCalls(epoch: number, onStaleEpoch?: (peer: NodeId) => void): RemoteCalls {
+  #createRpc(epoch: number, onStaleEpoch?: (peer: NodeId) => void): RemoteCalls {
     const { transport, clock, incarnation, clockReading } = this.#options;
     return new RemoteCalls({
       transport,

@@ -50,15 +50,15 @@ export class RegionReceiver {
    */
   async storeFetched(
     fetchedRecords: readonly StoredRecord[],
-    from: NodeId,
+    senderId: NodeId,
   ): Promise<readonly RefusedRecord[]> {
-    return (await this.#store(fetchedRecords, from)).refusals;
+    return (await this.#store(fetchedRecords, senderId)).refusals;
   }
 
   /** Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it. */
-  async handlePut({ run: { records, pages } }: Pick<PutRequest, 'run'>, from: NodeId): Promise<PutReply> {
+  async handlePut({ run: { records, pages } }: Pick<PutRequest, 'run'>, senderId: NodeId): Promise<PutReply> {
     const { w } = this.#nodeContext.config.quorum;
-    const { replicaCounts } = await this.#store(records, from, pages);
+    const { replicaCounts } = await this.#store(records, senderId, pages);
     const refusals = replicaCounts.flatMap((count, index): RefusedRecord | readonly [] =>
       count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `stored on ${count} of ${w} replicas` },
     );
@@ -72,7 +72,7 @@ export class RegionReceiver {
    */
   async #store(
     incomingRecords: readonly StoredRecord[],
-    from: NodeId,
+    senderId: NodeId,
     pages?: readonly RunPage[],
   ): Promise<StoreResult> {
     const { homes, siblingKeys, consensus } = this.#nodeContext;
@@ -84,7 +84,7 @@ export class RegionReceiver {
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
     const mergeableRecords = mergeableIndexes.flatMap((index) => incomingRecords[index] ?? []);
-    const { replicaCounts, refusals } = await this.#storeOnReplicas(mergeableRecords, from, pages);
+    const { replicaCounts, refusals } = await this.#storeOnReplicas(mergeableRecords, senderId, pages);
     await Promise.all(
       incomingRecords.map(async (record, index) => {
         const lateVersion = lateVersions[index];
@@ -103,7 +103,7 @@ export class RegionReceiver {
 
   async #storeOnReplicas(
     incomingRecords: readonly StoredRecord[],
-    from: NodeId,
+    senderId: NodeId,
     pages?: readonly RunPage[],
   ): Promise<StoreResult> {
     const { config, placement, isUp } = this.#nodeContext;
@@ -124,26 +124,26 @@ export class RegionReceiver {
     };
     // Store locally first, because the other replicas fetch any missing pages of large values from this node.
     const localBatch = batches.get(config.id) ?? [];
-    const refusals = localBatch.length === 0 ? [] : await this.#storeLocally(localBatch, from, pages);
+    const refusals = localBatch.length === 0 ? [] : await this.#storeLocally(localBatch, senderId, pages);
     tally(localBatch, refusals);
     batches.delete(config.id);
     await Promise.all(
       [...batches].map(async ([replicaId, batch]) => tally(batch, await this.#sendTo(replicaId, batch))),
     );
     this.#onStored(incomingRecords);
-    const toBatchIndex = (refusal: RefusedRecord): RefusedRecord => {
+    const toIncomingIndex = (refusal: RefusedRecord): RefusedRecord => {
       return { ...refusal, index: localBatch[refusal.index]?.index ?? refusal.index };
     };
-    return { replicaCounts, refusals: refusals.map(toBatchIndex) };
+    return { replicaCounts, refusals: refusals.map(toIncomingIndex) };
   }
 
   async #storeLocally(
     batch: readonly IndexedRecord[],
-    from: NodeId,
+    senderId: NodeId,
     pages: readonly RunPage[] | undefined,
   ): Promise<readonly RefusedRecord[]> {
     const { replica, checksum } = this.#nodeContext;
-    const origin = replica.arrivals.encodeOrigin('anti-entropy', from);
+    const origin = replica.arrivals.encodeOrigin('anti-entropy', senderId);
     return await replica.put(buildRun(toRecords(batch), checksum, pages), { origin });
   }
 

@@ -28,13 +28,13 @@ function sendingToOne(): {
 } {
   const clock = new ManualClock(0);
   const asked: Asked[] = [];
-  const calls = {
+  const rpc = {
     call: ([peer = u1], request, _timeoutMs, onResult) => {
       assert.ok(request.kind === 'put');
       asked.push({ records: request.run.records.length, end: (result) => onResult(peer, result) });
     },
-  } as Pick<ActiveRegion['calls'], 'call'> as ActiveRegion['calls'];
-  const region = { name: 'us', nodes: [u1], replicasOf: () => [u1], calls };
+  } as Pick<ActiveRegion['rpc'], 'call'> as ActiveRegion['rpc'];
+  const region = { name: 'us', nodes: [u1], replicasOf: () => [u1], rpc };
   const config = { timing: defaultTiming, valueBytesMax: 200_000 } as NodeConfig;
   const placement = { partitions: 1 } as NodeContext['placement'];
   const sending = new RegionSender({

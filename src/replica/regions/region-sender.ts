@@ -30,7 +30,7 @@ interface SendQueue {
   queuedRecords: QueuedRecord[];
   /** The bytes of all records that are queued or in flight. */
   bytes: number;
-  inFlightMessages: number;
+  inFlightCount: number;
 }
 
 export interface RegionSenderOptions {
@@ -55,7 +55,7 @@ export class RegionSender {
     const { regions, nodeContext } = this.#options;
     const bytes = pages.reduce((sum, page) => sum + page.record.length, record.length);
     for (const { name } of regions.activeRegions) {
-      const queue = this.#queues.get(name) ?? { queuedRecords: [], bytes: 0, inFlightMessages: 0 };
+      const queue = this.#queues.get(name) ?? { queuedRecords: [], bytes: 0, inFlightCount: 0 };
       this.#queues.set(name, queue);
       // An empty queue accepts a record of any size.
       if (queue.bytes > 0 && queue.bytes + bytes > regionLimits.inFlightBytesMax) {
@@ -78,15 +78,16 @@ export class RegionSender {
    * a refusal if no region confirms before the timeout.
    */
   async waitForReplication(
-    reads: Pick<ClientRequests, 'get'>,
+    reader: Pick<ClientRequests, 'get'>,
     { key, timeoutMs }: { readonly key: Uint8Array; readonly timeoutMs?: number | undefined },
   ): Promise<Refusal | undefined> {
     const { clock, config, partitioner } = this.#options.nodeContext;
     const deadlineMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
-    const read = await readOnce(partitioner, reads, { key, isRawRecord: true });
-    if (read.kind === 'unavailable') return read;
+    const readOutcome = await readOnce(partitioner, reader, { key, isRawRecord: true });
+    if (readOutcome.kind === 'unavailable') return readOutcome;
     // A tombstone is purged only once all regions have it, so an absent key needs no confirmation.
-    if (read.record === undefined || (await this.#confirm(read.record, deadlineMs))) return undefined;
+    if (readOutcome.record === undefined || (await this.#sendAndConfirm(readOutcome.record, deadlineMs)))
+      return undefined;
     return { code: 'QUORUM_NOT_MET', message: 'no other region has confirmed the write' };
   }
 
@@ -94,7 +95,7 @@ export class RegionSender {
    * Sends the record to each other region, trying one replica at a time. Resolves to true if a replica confirms before `deadlineMs` that W
    * replicas in its region hold the record.
    */
-  async #confirm(record: StoredRecord, deadlineMs: number): Promise<boolean> {
+  async #sendAndConfirm(record: StoredRecord, deadlineMs: number): Promise<boolean> {
     const { nodeContext, regions } = this.#options;
     const { clock, checksum } = nodeContext;
     const run = buildRun([record], checksum);
@@ -102,7 +103,7 @@ export class RegionSender {
       for (const replicaId of this.#liveReplicas(region, record)) {
         const remainingMs = deadlineMs - clock.monotonicNow();
         if (remainingMs <= 0) return false;
-        const reply = await region.calls.callOne(replicaId, createPutRequest(run), Math.ceil(remainingMs));
+        const reply = await region.rpc.callOne(replicaId, createPutRequest(run), Math.ceil(remainingMs));
         if (reply.kind === 'stored' && reply.refusals.length === 0) return true;
       }
       return false;
@@ -116,7 +117,7 @@ export class RegionSender {
     while (
       queue !== undefined &&
       queue.queuedRecords.length > 0 &&
-      queue.inFlightMessages < regionLimits.inFlightMessagesMax
+      queue.inFlightCount < regionLimits.inFlightMessagesMax
     ) {
       const batches = new Map<NodeId | undefined, QueuedRecord[]>();
       for (const queuedRecord of queue.queuedRecords.splice(0, this.#nextBatchSize(queue.queuedRecords))) {
@@ -147,14 +148,14 @@ export class RegionSender {
       if (storedCount < batch.length) observer.count('regions.left-out', batch.length - storedCount);
     };
     if (replicaId === undefined) return onDone(0);
-    queue.inFlightMessages++;
+    queue.inFlightCount++;
     const run = buildRun(
       batch.map(({ record }) => record),
       checksum,
       batch.flatMap(({ pages }) => pages),
     );
-    region.calls.call([replicaId], createPutRequest(run), config.timing.requestTimeoutMs, (_, result) => {
-      queue.inFlightMessages--;
+    region.rpc.call([replicaId], createPutRequest(run), config.timing.requestTimeoutMs, (_, result) => {
+      queue.inFlightCount--;
       onDone(result.kind === 'stored' ? batch.length - result.refusals.length : 0);
       this.#flush(region);
     });
@@ -170,6 +171,6 @@ export class RegionSender {
 
 function createPutRequest(
   run: EntryRun,
-): Extract<Parameters<ActiveRegion['calls']['call']>[1], { readonly kind: 'put' }> {
+): Extract<Parameters<ActiveRegion['rpc']['call']>[1], { readonly kind: 'put' }> {
   return { kind: 'put', hintFor: undefined, path: 'handoff', ageMsMax: undefined, run };
 }

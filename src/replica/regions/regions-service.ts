@@ -113,8 +113,8 @@ export class RegionsService implements RegionsApi {
     const problem = findLinkProblem(this.offer(), remoteRegion);
     if (problem !== undefined)
       throw badRequest(`${localName} and ${name} can't be connected as regions: ${problem}`);
-    this.#checkMembersInSync();
-    if (isEmpty) await this.#checkEmpty(localName);
+    this.#assertMembersInSync();
+    if (isEmpty) await this.#assertEmpty(localName);
     const {
       siblings,
       groups,
@@ -131,15 +131,15 @@ export class RegionsService implements RegionsApi {
     }
     return await membership.change((record) => {
       if (isConnected(record)) return record;
-      const existing = record.regions?.others ?? [];
-      if (existing.length + 1 >= regionsMax) {
-        const names = existing.map((region) => region.name).join(', ');
+      const connectedRegions = record.regions?.others ?? [];
+      if (connectedRegions.length + 1 >= regionsMax) {
+        const names = connectedRegions.map((region) => region.name).join(', ');
         throw badRequest(
           `this region is already connected to ${names}, and the limit is ${regionsMax} regions`,
         );
       }
       const others = [
-        ...existing,
+        ...connectedRegions,
         { name, ...regionIdField(record, remoteRegion), founding: foundingId, nodes, metAt: linkedInVersion },
       ];
       const { homes, former: formerRegions } = knownRegions(record) ?? {};
@@ -168,7 +168,7 @@ export class RegionsService implements RegionsApi {
         ? this.#planForcedFailover(regions, targetHomes)
         : startTransfers(regions, targetHomes, members.settings.groups);
       if (moves.some(({ home, state }) => state === 'ending' && home !== anyRegion))
-        this.#checkNewHomes(moves);
+        this.#assertHomesReady(moves);
       return moves.length === 0 ? record : withHomes(record, mergeHomeEntries(regions.homes, moves));
     });
   }
@@ -214,8 +214,8 @@ export class RegionsService implements RegionsApi {
   }
 
   /** Throws unless each destination region can take over its keys promptly, because keys can't be written while they move. */
-  #checkNewHomes(moves: readonly PrefixHome[]): void {
-    this.#checkMembersInSync();
+  #assertHomesReady(moves: readonly PrefixHome[]): void {
+    this.#assertMembersInSync();
     for (const region of this.#options.peers.status()) {
       if (!moves.some(({ home }) => home === region.name)) continue;
       const reason = findMoveBlocker(region);
@@ -251,7 +251,7 @@ export class RegionsService implements RegionsApi {
    * recovering lost writes could cause a deadlock: after the regions have changed, it would wait for the other region, which may itself be
    * waiting for this region.
    */
-  #checkMembersInSync(): void {
+  #assertMembersInSync(): void {
     const { membership, isUp, statusOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
     const unsyncedIds = ids.filter((id) => !isUp(id) || statusOf(id)?.isAuthoritative !== true);
@@ -260,7 +260,7 @@ export class RegionsService implements RegionsApi {
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
 
-  async #checkEmpty(localName: string): Promise<void> {
+  async #assertEmpty(localName: string): Promise<void> {
     let position: ScanPosition | undefined = { high: 0, low: 0 };
     while (position !== undefined) {
       const page = await this.#options.scan(position);

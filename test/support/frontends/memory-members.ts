@@ -45,7 +45,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
         return record.regions;
       },
       home: {
-        isRemote: false,
+        hasRemoteHomes: false,
         defaultRemoteHome: undefined,
         remoteHomeOf: () => undefined,
         send: noHome,

@@ -32,7 +32,7 @@ export class RemoteHome {
       serve: (service, run) => this.#services.set(service, run),
     };
     const remoteApi: HomeApi = {
-      isRemote: true,
+      hasRemoteHomes: true,
       defaultRemoteHome: 'eu',
       remoteHomeOf: () => 'eu',
       serve: () => {},

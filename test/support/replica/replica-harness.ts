@@ -96,7 +96,7 @@ export function createReplica(
     observer,
     isAuthoritative,
     closedTimestamp,
-    arrivals: new ArrivalLog(config.members.map(({ id }) => id)),
+    receiver: new ArrivalLog(config.members.map(({ id }) => id)),
     keyWatch: { onVersion: () => undefined },
     groupKeys: new GroupKeys(store.siblingKeys, groups),
     trees,

@@ -101,7 +101,7 @@ test('a failed forwarded write reports whether it may have been applied', async 
 test('a request from another region is not forwarded again', async (t) => {
   const { us, eu, way } = await startRegions(t);
   // The home region has moved, and each region believes that the other region is the home region.
-  Object.assign(eu.node.members.regions.home, { isRemote: true, remoteHomeOf: () => 'us' });
+  Object.assign(eu.node.members.regions.home, { hasRemoteHomes: true, remoteHomeOf: () => 'us' });
   assert.equal((await us.request('PUT', '/kv/a', { body: 'x' })).status, 204);
   assert.equal(way.sent.length, 1);
 });

@@ -57,7 +57,7 @@ export function findForwardRegion(
   { method }: Pick<KeyRequestContext, 'method'>,
   { path, query }: RequestTarget,
 ): string | undefined {
-  if (!node.members.regions.home.isRemote) return undefined;
+  if (!node.members.regions.home.hasRemoteHomes) return undefined;
   const isRead = method === 'GET' || method === 'HEAD';
   const needsHomeRegion = isRead ? /(?:^|&)read=home(?:&|$)/.test(query) : method !== 'OPTIONS';
   const key = needsHomeRegion ? tryParseKeyPath(path) : undefined;

@@ -19,8 +19,12 @@ interface Situation {
 }
 
 /** A session whose keys are placed as specified. */
-function clientAt({ areGrouped = false, areTogether = true, isAway: isRemote = false }: Situation): Session {
-  const home = { isRemote, defaultRemoteHome: 'far', remoteHomeOf: () => 'far' };
+function clientAt({
+  areGrouped = false,
+  areTogether = true,
+  isAway: hasRemoteHomes = false,
+}: Situation): Session {
+  const home = { hasRemoteHomes, defaultRemoteHome: 'far', remoteHomeOf: () => 'far' };
   const node = {
     members: { regions: { home } },
     isUnderConsensus: () => false,

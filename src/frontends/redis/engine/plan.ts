@@ -188,7 +188,7 @@ export function findForwardingRegion(
   watched: readonly WatchedKey[] = [],
 ): string | undefined {
   const { home } = session.node.members.regions;
-  if (!home.isRemote || session.isForwarded) return undefined;
+  if (!home.hasRemoteHomes || session.isForwarded) return undefined;
   const keys = [
     ...watched.map(({ key }) => key),
     ...calls.flatMap(({ command, args }) => extractKeys(command, args)),

@@ -256,7 +256,7 @@ test('keys with different home regions cannot be updated in one request', async 
 test('a call from another region is not forwarded again', async (t) => {
   const { us, eu, mode } = await startRegions(t);
   // The home region has moved: the former home region believes that its follower is now the home.
-  Object.assign(eu.node.members.regions.home, { isRemote: true, remoteHomeOf: () => 'us' });
+  Object.assign(eu.node.members.regions.home, { hasRemoteHomes: true, remoteHomeOf: () => 'us' });
   assert.deepEqual(await sendAll(us, 'INCR a', 'MULTI', 'INCR a', 'EXEC'), [1, 'OK', 'QUEUED', [2]]);
   assert.equal(mode.sent.length, 1);
 });
