@@ -136,6 +136,6 @@ function createServingGate({
     liveMemberCount: () => epochState().config.members.filter((member) => liveness.isUp(member.id)).length,
     hasVoterReading: () => nodeClock.hasVoterReading,
     isEpochStale: () => listPeers(epochState().config).some((peer) => liveness.hasNewerEpoch(peer)),
-    isAwaitingGroups: () => pipeline().groups.arePending,
+    isAwaitingGroups: () => pipeline().groups.isAwaitingGroups,
   });
 }

@@ -62,7 +62,7 @@ export class RequestPipeline {
       config: () => epochState().config,
       node,
       isUp: services.isUp,
-      isNew: isClusterNew,
+      isNewCluster: isClusterNew,
       clock: services.clock,
       observer: services.observer,
     });

@@ -12,7 +12,7 @@ import type { Partitioner } from '../ring/partitioner.ts';
 
 /** A node's view of the key groups. It changes only between configuration epochs, while no request is in flight. */
 export class GroupKeys {
-  readonly #siblings: Pick<SiblingKeys, 'has'>;
+  readonly #siblingKeys: Pick<SiblingKeys, 'has'>;
   #groups = new NamedGroups([]);
   /**
    * Whether all keys have been migrated into their groups. A key that was written before its group was configured has its own record until
@@ -23,14 +23,14 @@ export class GroupKeys {
   isAwaitingGroups = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {
-    this.#siblings = siblings;
+    this.#siblingKeys = siblings;
     this.configure(names);
   }
 
-  /** Applies a new list of group names. `migrated` lists the groups whose migration is complete. */
-  configure(names: readonly string[], migrated = names, isAwaitingGroups = false): void {
+  /** Applies a new list of group names. `migratedNames` lists the groups whose migration is complete. */
+  configure(names: readonly string[], migratedNames = names, isAwaitingGroups = false): void {
     this.isAwaitingGroups = isAwaitingGroups;
-    this.isMigrated = names.every((name) => migrated.includes(name));
+    this.isMigrated = names.every((name) => migratedNames.includes(name));
     this.#groups = new NamedGroups(names);
   }
 
@@ -44,7 +44,7 @@ export class GroupKeys {
 
   /** See `NamedGroups.prefixGroupKeys`. */
   get prefixGroupKeys(): readonly Uint8Array[] {
-    return this.#groups.prefixGroupKeys.filter((record) => this.has(keyBytes(record)));
+    return this.#groups.prefixGroupKeys.filter((recordKey) => this.has(keyBytes(recordKey)));
   }
 
   /** See `NamedGroups.prefixFilter`. */
@@ -63,15 +63,15 @@ export class GroupKeys {
 
   /** Whether this is the key of the record that stores a group. */
   isGroupRecordKey(key: KeyBytes): boolean {
-    const group = this.hasGroups ? this.groupOf(key) : undefined;
-    return group !== undefined && equalBytes(group, keyView(key));
+    const recordKey = this.hasGroups ? this.groupOf(key) : undefined;
+    return recordKey !== undefined && equalBytes(recordKey, keyView(key));
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */
   groupOf(key: KeyBytes): Uint8Array | undefined {
-    const group = this.#groups.recordKeyOf(key);
-    if (group === undefined || this.#siblings.has(key) || this.#siblings.has(keyBytes(group)))
+    const recordKey = this.#groups.recordKeyOf(key);
+    if (recordKey === undefined || this.#siblingKeys.has(key) || this.#siblingKeys.has(keyBytes(recordKey)))
       return undefined;
-    return group;
+    return recordKey;
   }
 }

@@ -20,7 +20,7 @@ export const hashTagGroupName = '{}';
 
 const [openBrace, closeBrace, atSign] = [0x7b, 0x7d, 0x40];
 /** Length of the longest database prefix, such as `@db15/`. */
-const databaseBytesMax = 6;
+const dbPrefixBytesMax = 6;
 
 /** The prefixes of all Redis databases. */
 const databasePrefixes = Array.from({ length: 16 }, (_, index) => (index === 0 ? '' : `@db${index}/`));
@@ -73,8 +73,8 @@ export class NamedGroups {
   /** Builds an index filter for the records that may contain keys with this prefix. The prefix must not be empty. */
   prefixFilter(prefix: Uint8Array, { tokenOf }: Partitioner): KeyFilter {
     const tag = this.#hasTagGroups ? findHashTag(keyBytes(prefix)) : undefined;
-    const groups = tag === undefined ? this.prefixGroupKeys : [tag];
-    const tokens = groups.map((key) => tokenOf(key));
+    const recordKeys = tag === undefined ? this.prefixGroupKeys : [tag];
+    const tokens = recordKeys.map((key) => tokenOf(key));
     return { prefixes: [prefix], hasTags: this.#hasTagGroups && tag === undefined, tokens };
   }
 
@@ -103,16 +103,16 @@ function findHashTag({ source, keyStart, keyLength }: KeyBytes): Uint8Array | un
   const end = keyStart + keyLength;
   let start = keyStart;
   while (start < end && source[start] !== openBrace) start++;
-  let last = start + 1;
-  while (last < end && source[last] !== closeBrace) last++;
-  return last < end && last > start + 1 ? source.subarray(start, last + 1) : undefined;
+  let closeIndex = start + 1;
+  while (closeIndex < end && source[closeIndex] !== closeBrace) closeIndex++;
+  return closeIndex < end && closeIndex > start + 1 ? source.subarray(start, closeIndex + 1) : undefined;
 }
 
 /** Length of a database prefix such as `@db1/`; 0 for a key of database 0. */
 function databasePrefixLength({ source, keyStart, keyLength }: KeyBytes): number {
   if (source[keyStart] !== atSign) return 0;
   const text = String.fromCharCode(
-    ...source.subarray(keyStart, keyStart + Math.min(keyLength, databaseBytesMax)),
+    ...source.subarray(keyStart, keyStart + Math.min(keyLength, dbPrefixBytesMax)),
   );
   const [prefix = ''] = /^@db(?:[1-9]|1[0-5])\//.exec(text) ?? [];
   return prefix.length;

@@ -69,9 +69,9 @@ function matchOne(pattern: Uint8Array, patternIndex: number, byte: number): numb
 /** Matches one byte against a character class. An unclosed class extends to the end of the pattern, as in Redis. */
 function matchClass(pattern: Uint8Array, start: number, byte: number): number {
   let patternIndex = start;
-  const negated = pattern[patternIndex] === caret;
-  if (negated) patternIndex++;
-  let found = false;
+  const isNegated = pattern[patternIndex] === caret;
+  if (isNegated) patternIndex++;
+  let isInClass = false;
   for (; patternIndex < pattern.length && pattern[patternIndex] !== closingBracket; patternIndex++) {
     if (pattern[patternIndex] === backslash && patternIndex + 1 < pattern.length) patternIndex++;
     const low = pattern[patternIndex] ?? 0;
@@ -84,7 +84,7 @@ function matchClass(pattern: Uint8Array, start: number, byte: number): number {
       high = pattern[patternIndex + 2] ?? 0;
       patternIndex += 2;
     }
-    if (byte >= Math.min(low, high) && byte <= Math.max(low, high)) found = true;
+    if (byte >= Math.min(low, high) && byte <= Math.max(low, high)) isInClass = true;
   }
-  return found === negated ? -1 : Math.min(patternIndex + 1, pattern.length);
+  return isInClass === isNegated ? -1 : Math.min(patternIndex + 1, pattern.length);
 }

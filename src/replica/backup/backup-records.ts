@@ -30,9 +30,9 @@ import { outOfRange, StoreError } from '../../core/errors.ts';
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import { mergeRecords } from '../../core/record/merge.ts';
 import {
-  adoptsLateWrite,
+  wouldApplyLateWrite,
   listGroupKeys,
-  supersedesUngrouped,
+  groupHasNewerVersion,
   type KeyContent,
 } from '../groups/group-contents.ts';
 import { OfflinePages } from '../pages/offline-pages.ts';
@@ -234,7 +234,7 @@ export class BackupRecords implements AsyncDisposable {
     return (
       record !== undefined &&
       pages !== undefined &&
-      (await supersedesUngrouped(record, pages, ungroupedRecord))
+      (await groupHasNewerVersion(record, pages, ungroupedRecord))
     );
   }
 
@@ -247,7 +247,9 @@ export class BackupRecords implements AsyncDisposable {
       keyToString(keyBytes(key)),
     );
     const pages = this.#pages.pagesOf(record);
-    return write?.tombstone === true && pages !== undefined && (await adoptsLateWrite(record, pages, write));
+    return (
+      write?.tombstone === true && pages !== undefined && (await wouldApplyLateWrite(record, pages, write))
+    );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

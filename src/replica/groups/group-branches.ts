@@ -21,26 +21,26 @@ const lookupsMax = 5_000;
 
 /** Lists the branches in all key groups. If a group can't be read, the list is marked incomplete; the promise never rejects. */
 export async function listGroupBranches(
-  { records, keys, read }: GroupScanOptions,
+  { records, keys, readGroup }: GroupScanOptions,
   nowMs: number,
 ): Promise<BranchList> {
   const lists: BranchList[] = [];
-  const groups = [...keys.prefixGroupKeys];
+  const groupKeys = [...keys.prefixGroupKeys];
   if (keys.hasTags) {
     const filter = { prefixes: [], hasTags: true, tokens: [] };
     const page = await records.scan({ from: allTokens.first, limit: hashTagGroupsMax + 1, filter });
-    const isNew = (key: Uint8Array): boolean =>
-      !keys.prefixGroupKeys.some((record) => equalBytes(record, key));
+    const isUnlisted = (key: Uint8Array): boolean =>
+      !keys.prefixGroupKeys.some((groupKey) => equalBytes(groupKey, key));
     for (const { key } of page.kind === 'page' ? page.entries : []) {
       const group = keys.groupOf(keyBytes(key));
-      if (group !== undefined && equalBytes(group, key) && isNew(key)) groups.push(key);
+      if (group !== undefined && equalBytes(group, key) && isUnlisted(key)) groupKeys.push(key);
     }
     lists.push({ branches: [], isComplete: page.kind === 'page' && page.next === undefined });
   }
   const budget = { lookups: lookupsMax };
-  for (let index = 0; index < groups.length; index += replicaLimits.groupsPerBatch) {
-    const batch = groups.slice(index, index + replicaLimits.groupsPerBatch);
-    for (const group of await Promise.all(batch.map((key) => read(key, {})))) {
+  for (let index = 0; index < groupKeys.length; index += replicaLimits.groupsPerBatch) {
+    const batch = groupKeys.slice(index, index + replicaLimits.groupsPerBatch);
+    for (const group of await Promise.all(batch.map((key) => readGroup(key, {})))) {
       lists.push(await listBranches(group, nowMs, budget));
     }
   }
@@ -48,17 +48,17 @@ export async function listGroupBranches(
 }
 
 async function listBranches(
-  group: GroupRead,
+  groupRead: GroupRead,
   nowMs: number,
   budget: { lookups: number },
 ): Promise<BranchList> {
   const branches: BranchCount[] = [];
-  if (group.kind !== 'read') return { branches, isComplete: false };
-  for (let rank = 0; rank < group.tree.length;) {
+  if (groupRead.kind !== 'read') return { branches, isComplete: false };
+  for (let rank = 0; rank < groupRead.tree.length;) {
     const startRank = rank;
     const lookup =
       budget.lookups-- > 0
-        ? await withPages(group.pages, () => findBranchAt(group.tree, startRank, nowMs))
+        ? await withPages(groupRead.pages, () => findBranchAt(groupRead.tree, startRank, nowMs))
         : undefined;
     if (lookup === undefined) return { branches, isComplete: false };
     if (lookup.result !== undefined) branches.push(lookup.result);
@@ -72,11 +72,11 @@ async function listBranches(
  * expired or belongs to no branch.
  */
 function findBranchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | undefined {
-  const [first] = tree.keysAfter(rank, 1);
-  if (first === undefined || (first.expiresAtMs !== 0 && first.expiresAtMs <= nowMs)) return undefined;
-  const end = segmentEnd(keyBytes(first.key), 0);
-  if (end === 0 || end === first.key.length) return undefined;
-  const name = copyKey(first.key.subarray(0, end));
-  const upperBound = name.map((byte, index) => (index === end - 1 ? byte + 1 : byte));
+  const [entry] = tree.keysAfter(rank, 1);
+  if (entry === undefined || (entry.expiresAtMs !== 0 && entry.expiresAtMs <= nowMs)) return undefined;
+  const prefixEnd = segmentEnd(keyBytes(entry.key), 0);
+  if (prefixEnd === 0 || prefixEnd === entry.key.length) return undefined;
+  const name = copyKey(entry.key.subarray(0, prefixEnd));
+  const upperBound = name.map((byte, index) => (index === prefixEnd - 1 ? byte + 1 : byte));
   return { name, keys: tree.rankOf(upperBound) - rank };
 }

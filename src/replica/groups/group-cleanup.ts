@@ -22,7 +22,7 @@ export interface GroupCleanupOptions {
   readonly partitioner: Partitioner;
   readonly isFirstLiveMember: () => boolean;
   /** Whether all updates that started under the previous group settings have finished. */
-  readonly hasSettled: () => boolean;
+  readonly haveOldUpdatesEnded: () => boolean;
 }
 
 export class GroupCleanup {
@@ -39,9 +39,9 @@ export class GroupCleanup {
 
   /** Must be called regularly. Does nothing unless a migration has completed. */
   async iterate(): Promise<void> {
-    const { keys, isFirstLiveMember, hasSettled } = this.#options;
+    const { keys, isFirstLiveMember, haveOldUpdatesEnded } = this.#options;
     if (!keys.isMigrated) this.#needsCleanup ||= !keys.isAwaitingGroups;
-    else if (this.#needsCleanup && isFirstLiveMember() && hasSettled())
+    else if (this.#needsCleanup && isFirstLiveMember() && haveOldUpdatesEnded())
       this.#needsCleanup = !(await cleanUpAll(this.#options));
   }
 }
@@ -51,11 +51,11 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const { records, keys, partitioner } = options;
   // A group that was updated during the migration has no expiry. So only groups without an expiry need cleanup.
   const needsCleanup = ({ key, fingerprint }: KeyEntry): boolean => {
-    const group =
+    const groupKey =
       fingerprint.tombstone || fingerprint.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
-    return group !== undefined && equalBytes(group, key);
+    return groupKey !== undefined && equalBytes(groupKey, key);
   };
-  const tokens = keys.prefixGroupKeys.map((record) => partitioner.tokenOf(record));
+  const tokens = keys.prefixGroupKeys.map((groupKey) => partitioner.tokenOf(groupKey));
   const filter = { prefixes: [], hasTags: keys.hasTags, tokens };
   let isDone = true;
   for (let position: ScanPosition | undefined = { high: 0, low: 0 }; position !== undefined;) {
@@ -70,16 +70,16 @@ async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   return isDone;
 }
 
-async function cleanUpGroup({ records, keys }: GroupCleanupOptions, group: Uint8Array): Promise<boolean> {
+async function cleanUpGroup({ records, keys }: GroupCleanupOptions, groupKey: Uint8Array): Promise<boolean> {
   for (;;) {
     const outcome = await records.updateRecords(
       toMultiKeyRequest({
-        key: group,
+        key: groupKey,
         decide: (current, { earliestMs }) => {
           // Skip the group if another migration has started. That migration will trigger its own cleanup.
           const mutation: Mutation =
             keys.isMigrated && current?.contentType === groupContentType
-              ? GroupTree.open(current, group, pageLimits).removeExpired(current, earliestMs)
+              ? GroupTree.open(current, groupKey, pageLimits).removeExpired(current, earliestMs)
               : { kind: 'keep' };
           return { mutation, result: mutation.kind === 'put-trees' };
         },

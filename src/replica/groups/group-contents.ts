@@ -18,7 +18,7 @@ export interface KeyContent {
 }
 
 /** Whether the group in `record` has a newer value or tombstone for a key than `ungroupedRecord`, the key's standalone record. */
-export async function supersedesUngrouped(
+export async function groupHasNewerVersion(
   record: StoredRecord,
   pages: TreePages,
   ungroupedRecord: StoredRecord,
@@ -36,7 +36,7 @@ export async function supersedesUngrouped(
  * Whether `lateWrite` would take effect if it were replayed on the group in `record`. `lateWrite` is a non-consensus write that was made before its
  * key joined the group.
  */
-export async function adoptsLateWrite(
+export async function wouldApplyLateWrite(
   record: StoredRecord,
   pages: TreePages,
   lateWrite: StoredRecord,
@@ -65,12 +65,12 @@ export async function* listGroupKeys(record: StoredRecord, pages: TreePages): As
         const version = { dot, contentType, expiresAtMs, value, tombstone: false };
         return [{ key, version, pages: trees && pages.within(trees) }];
       });
-      return { contents, last: listedKeys.at(-1)?.key };
+      return { contents, lastKey: listedKeys.at(-1)?.key };
     });
     if (lookup === undefined) throw new StoreError('RECORD_CORRUPT', 'a page of this key group is missing');
-    const { contents, last } = lookup.result;
+    const { contents, lastKey } = lookup.result;
     yield* contents;
-    if (last === undefined) return;
-    afterKey = last;
+    if (lastKey === undefined) return;
+    afterKey = lastKey;
   }
 }

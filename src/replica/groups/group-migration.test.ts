@@ -58,7 +58,7 @@ async function pagesReadWith(failure: Failure): Promise<number> {
       },
     },
     isFirstLiveMember: () => true,
-    isSettled: () => Promise.resolve(true),
+    haveOldWritesArrived: () => Promise.resolve(true),
     hasCorruptRecords: () => Promise.resolve(fails('unreadable')),
   });
   for (let count = 0; count < 20; count++) await intake.iterate();

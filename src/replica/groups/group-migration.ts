@@ -38,7 +38,7 @@ export interface GroupMigrationOptions {
   readonly keyMigration: Pick<KeyMigration, 'migrate'>;
   readonly isFirstLiveMember: () => boolean;
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
-  readonly isSettled: () => Promise<boolean>;
+  readonly haveOldWritesArrived: () => Promise<boolean>;
   /** Whether this node's disk has corrupt records. Scans miss the keys of such records. */
   readonly hasCorruptRecords: () => Promise<boolean>;
   readonly observer: Observer;
@@ -46,18 +46,18 @@ export interface GroupMigrationOptions {
 
 /** A key that has its own record and must be migrated into its group. */
 interface UnmigratedKey {
-  readonly group: Uint8Array;
+  readonly groupKey: Uint8Array;
   readonly key: Uint8Array;
 }
 
 /** One complete search for keys to migrate. It may span several calls of `iterate`. */
 interface MigrationPass {
   /** The version of the cluster record when the pass started. */
-  readonly version: number;
+  readonly clusterVersion: number;
   /** True if, when the pass started, all writes from before the groups were enabled had reached their replicas. */
   readonly isSettled: boolean;
   /** The filter of each remaining scan; undefined for a full scan. `position` is the position in the current scan. */
-  readonly scans: (KeyFilter | undefined)[];
+  readonly scanFilters: (KeyFilter | undefined)[];
   position: ScanPosition;
   foundCount: number;
   /** Keys that failed to migrate and will be retried. */
@@ -70,7 +70,7 @@ export class GroupMigration {
   /**
    * The cluster settings, as JSON, at the time of the last successful pass. A pass is successful if it migrates every key that it finds.
    */
-  #lastCleanSettings: string | undefined;
+  #lastCleanSettingsJson: string | undefined;
   #pass: MigrationPass | undefined;
 
   constructor(options: GroupMigrationOptions) {
@@ -79,7 +79,7 @@ export class GroupMigration {
 
   /** Runs one iteration. Resolves to the delay before the next. */
   async iterate(): Promise<number> {
-    const { members, keys, configuredGroups, isFirstLiveMember, isSettled, hasCorruptRecords } =
+    const { members, keys, configuredGroups, isFirstLiveMember, haveOldWritesArrived, hasCorruptRecords } =
       this.#options;
     const { record } = members;
     const { groups } = record.settings ?? {};
@@ -96,20 +96,22 @@ export class GroupMigration {
     }
     // More keys to migrate can appear while writes from before the groups were enabled are in flight. They can also appear if a removed
     // member returns to hand over its data.
-    const wasSettled = (record.removed ?? []).length === 0 && (await isSettled());
-    const settings = JSON.stringify(record.settings);
+    const wasSettled = (record.removed ?? []).length === 0 && (await haveOldWritesArrived());
+    const settingsJson = JSON.stringify(record.settings);
     // While old writes may still arrive or a record is corrupt, no pass can be the final one. Scans are slow, so do not repeat a successful
     // pass in that state.
-    const hadCleanPass = this.#lastCleanSettings === settings;
+    const hadCleanPass = this.#lastCleanSettingsJson === settingsJson;
     if (hadCleanPass && ((await hasCorruptRecords()) || !wasSettled)) return replicaLimits.migrationIdleMs;
     const pass =
-      this.#pass?.version === record.version ? this.#pass : createPass(record, { isSettled: wasSettled });
+      this.#pass?.clusterVersion === record.version
+        ? this.#pass
+        : createPass(record, { isSettled: wasSettled });
     this.#pass = pass;
     const isFinished = await this.#advance(pass, { isSettled: pass.isSettled && wasSettled });
     const sawCorruptRecords = pass.sawCorruptRecords || (await hasCorruptRecords());
     pass.sawCorruptRecords = sawCorruptRecords;
     if (!isFinished) return replicaLimits.migrationIdleMs;
-    this.#lastCleanSettings = settings;
+    this.#lastCleanSettingsJson = settingsJson;
     const isFinal = pass.foundCount === 0 && pass.isSettled && wasSettled && !sawCorruptRecords;
     // Mark the groups as complete only if the settings are unchanged, since new settings may require more keys to be migrated. Keep the
     // final pass, so that a failed update of the cluster record can be retried without another scan.
@@ -118,10 +120,10 @@ export class GroupMigration {
     return replicaLimits.migrationPauseMs;
   }
 
-  async #saveSettings(settings: SharedSettings, expected?: ClusterRecord): Promise<void> {
+  async #saveSettings(settings: SharedSettings, expectedRecord?: ClusterRecord): Promise<void> {
     const { members, observer } = this.#options;
     try {
-      await members.set(settings, expected);
+      await members.set(settings, expectedRecord);
     } catch (error) {
       observer.log('info', 'groups.waiting', `key groups can't be enabled yet: ${errorMessageOf(error)}`);
     }
@@ -133,20 +135,20 @@ export class GroupMigration {
     const limit = replicaLimits.groupsPerBatch;
     const migrate = async (keys: readonly UnmigratedKey[]): Promise<readonly UnmigratedKey[]> => {
       const problems = await Promise.all(
-        keys.map(({ group, key }) => keyMigration.migrate(group, key, isSettled)),
+        keys.map(({ groupKey, key }) => keyMigration.migrate(groupKey, key, isSettled)),
       );
       return keys.filter((_, index) => problems[index] !== undefined);
     };
     const previousMigratedCount = pass.foundCount - pass.failedKeys.length;
     pass.failedKeys = await migrate(pass.failedKeys);
-    while (pass.scans.length > 0 && pass.failedKeys.length < limit) {
-      const page = await records.scan({ from: pass.position, limit, filter: pass.scans[0] });
+    while (pass.scanFilters.length > 0 && pass.failedKeys.length < limit) {
+      const page = await records.scan({ from: pass.position, limit, filter: pass.scanFilters[0] });
       if (page.kind !== 'page') break;
       const unmigratedKeys = page.entries.flatMap((entry) => this.#toUnmigratedKeys(entry));
       pass.failedKeys = [...pass.failedKeys, ...(await migrate(unmigratedKeys))];
       pass.foundCount += unmigratedKeys.length;
       pass.position = page.next ?? allTokens.first;
-      if (page.next === undefined) pass.scans.shift();
+      if (page.next === undefined) pass.scanFilters.shift();
     }
     const [migratedCount, failedCount] = [
       pass.foundCount - pass.failedKeys.length - previousMigratedCount,
@@ -157,30 +159,30 @@ export class GroupMigration {
       const message = `migrated ${migratedCount} existing keys into their key groups${failedCount > 0 ? `; ${failedCount} failed and will be retried` : ''}`;
       observer.log('info', 'groups.taken-in', message);
     }
-    return pass.scans.length === 0 && failedCount === 0;
+    return pass.scanFilters.length === 0 && failedCount === 0;
   }
 
   /** Returns the key and its group if the key needs to be migrated; otherwise an empty list. */
   #toUnmigratedKeys({ key, fingerprint }: KeyEntry): readonly UnmigratedKey[] {
     const { keys, records } = this.#options;
-    const group = readsAsDeleted(fingerprint, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
-    if (group === undefined || equalBytes(group, key)) return [];
+    const groupKey = readsAsDeleted(fingerprint, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
+    if (groupKey === undefined || equalBytes(groupKey, key)) return [];
     // Copy the bytes, so that a key that is kept for a retry does not hold a whole page of records in memory.
-    return [{ group: copyKey(group), key: copyKey(key) }];
+    return [{ groupKey: copyKey(groupKey), key: copyKey(key) }];
   }
 }
 
 function createPass(
-  { version, settings }: ClusterRecord,
+  { version: clusterVersion, settings }: ClusterRecord,
   { isSettled }: { readonly isSettled: boolean },
 ): MigrationPass {
   const { groups = [], wholeGroups: migratedGroups = [] } = settings ?? {};
   const filters = groups.filter((name) => !migratedGroups.includes(name)).map(unmigratedKeysFilter);
-  const scans = filters.includes(undefined) ? [undefined] : filters;
+  const scanFilters = filters.includes(undefined) ? [undefined] : filters;
   return {
-    version,
+    clusterVersion,
     isSettled,
-    scans,
+    scanFilters,
     position: allTokens.first,
     foundCount: 0,
     failedKeys: [],

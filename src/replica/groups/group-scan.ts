@@ -41,11 +41,11 @@ export interface GroupScanOptions {
   readonly records: Pick<KeyValueApi, 'scan'>;
   readonly keys: GroupKeys;
   readonly partitioner: Partitioner;
-  readonly read: (group: Uint8Array, options: RequestOptions) => Promise<GroupRead>;
+  readonly readGroup: (group: Uint8Array, options: RequestOptions) => Promise<GroupRead>;
 }
 
 /** One record of a scan page, and its keys if the record holds a key group. */
-interface ReadEntry {
+interface EntryWithGroup {
   readonly entry: KeyEntry;
   readonly group: GroupRead | undefined;
 }
@@ -57,7 +57,7 @@ export class GroupScan {
     this.#options = options;
   }
 
-  async page(request: ScanRequest): Promise<ScanOutcome> {
+  async scanPage(request: ScanRequest): Promise<ScanOutcome> {
     const { from, limit, splitsGroups = false, summarizesGroupsAbove = Infinity, startInGroup } = request;
     const { expiringFromMs } = request;
     const { records, keys, partitioner } = this.#options;
@@ -70,7 +70,7 @@ export class GroupScan {
     const page = await records.scan({ ...request, filter });
     // Groups may have been enabled during the scan above. If that changed the filter, scan again.
     if (page.kind !== 'page' || !keys.hasGroups) return page;
-    if (!hasSameGroups(filter, currentFilter())) return await this.page(request);
+    if (!hasSameGroups(filter, currentFilter())) return await this.scanPage(request);
     const entries: KeyEntry[] = [];
     for (let index = 0; index < page.entries.length; index += replicaLimits.groupsPerBatch) {
       const batch = page.entries.slice(index, index + replicaLimits.groupsPerBatch);
@@ -114,12 +114,13 @@ export class GroupScan {
   async #readGroups(
     entries: readonly KeyEntry[],
     { client, timeoutMs }: ScanRequest,
-  ): Promise<readonly ReadEntry[]> {
+  ): Promise<readonly EntryWithGroup[]> {
     const options = { client, timeoutMs };
-    const reads = entries.map(async (entry): Promise<ReadEntry[]> => {
-      const group = this.#options.keys.groupOf(keyBytes(entry.key));
-      if (group === undefined) return [{ entry, group: undefined }];
-      if (equalBytes(group, entry.key)) return [{ entry, group: await this.#options.read(group, options) }];
+    const reads = entries.map(async (entry): Promise<EntryWithGroup[]> => {
+      const groupKey = this.#options.keys.groupOf(keyBytes(entry.key));
+      if (groupKey === undefined) return [{ entry, group: undefined }];
+      if (equalBytes(groupKey, entry.key))
+        return [{ entry, group: await this.#options.readGroup(groupKey, options) }];
       // This key belongs to a group but still has its own record. List it only while the migration into groups is in progress.
       return this.#options.keys.isMigrated ? [] : [{ entry, group: undefined }];
     });
@@ -147,11 +148,11 @@ async function listKeys(
   const keys: ListedKey[] = [];
   for (;;) {
     const count = Math.min(limit - keys.length, replicaLimits.keysPerListBatch);
-    const last = keys.at(-1)?.key ?? start;
+    const resumeAfter = keys.at(-1)?.key ?? start;
     const lookup = await withPages(pages, () => {
-      if (prefix === undefined) return tree.keysAfter(last, count + 1);
-      const isWithinPrefix = last instanceof Uint8Array && compareBytes(last, prefix) >= 0;
-      const nextKeys = tree.keysAfter(isWithinPrefix ? last : tree.rankOf(prefix), count + 1);
+      if (prefix === undefined) return tree.keysAfter(resumeAfter, count + 1);
+      const isWithinPrefix = resumeAfter instanceof Uint8Array && compareBytes(resumeAfter, prefix) >= 0;
+      const nextKeys = tree.keysAfter(isWithinPrefix ? resumeAfter : tree.rankOf(prefix), count + 1);
       return nextKeys.filter(({ key }) => startsWith(keyBytes(key), prefix));
     });
     if (lookup === undefined) return undefined;
@@ -161,8 +162,8 @@ async function listKeys(
   }
 }
 
-function toKeyEntry({ key, expiresAtMs }: ListedKey, { fingerprint }: KeyEntry, position: Token): KeyEntry {
-  return { key, fingerprint: { ...fingerprint, tombstone: false, expiresAtMs }, groupToken: position };
+function toKeyEntry({ key, expiresAtMs }: ListedKey, { fingerprint }: KeyEntry, groupToken: Token): KeyEntry {
+  return { key, fingerprint: { ...fingerprint, tombstone: false, expiresAtMs }, groupToken };
 }
 
 /** The position of a key in a scan: the token of its group if it has one, otherwise its own token. */

@@ -86,7 +86,7 @@ export interface MigrationState {
 export interface CopyBatch {
   readonly migrationId: Dot;
   /** Index of the tree within the collection. */
-  readonly index: number;
+  readonly treeIndex: number;
   /** Position of the first entry within that tree. */
   readonly start: number;
   readonly entries: readonly Entry[];
@@ -212,11 +212,11 @@ export class GroupTree {
     const { migrationId, copiedTrees = [] } = this.getMigrationState(key);
     if (migrationId === undefined || compareDots(migrationId, batch.migrationId) !== 0)
       return { kind: 'keep' };
-    const tree = copiedTrees[batch.index] ?? BTree.of([], noPages, limits);
+    const tree = copiedTrees[batch.treeIndex] ?? BTree.of([], noPages, limits);
     // Skip entries that are already present, since another node may be copying the same batch.
     const newEntries = batch.entries.slice(tree.length - batch.start);
     const trees = copiedTrees.slice();
-    trees[batch.index] = tree.insertAt(tree.length, newEntries);
+    trees[batch.treeIndex] = tree.insertAt(tree.length, newEntries);
     const content = { value: emptyValue, trees, expiresAtMs: migratingExpiryMs };
     return this.#toMutation(this.#tree.put(encodeEntry(key, content, migrationId, ungroupedCopyFlag)));
   }

@@ -54,8 +54,8 @@ export class GroupWrites {
   }
 
   /** Queues writes to a group. Never throws: errors are reported through each write's `onOutcome`. */
-  add(group: Uint8Array, writes: readonly WriteRequest[]): void {
-    const groupId = keyToString(keyBytes(group));
+  add(groupKey: Uint8Array, writes: readonly WriteRequest[]): void {
+    const groupId = keyToString(keyBytes(groupKey));
     const queues = this.#queues.get(groupId) ?? new Map<object, QueuedWrite[]>();
     const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
@@ -64,34 +64,34 @@ export class GroupWrites {
         write.onOutcome({ kind: 'refused', ...problem });
         continue;
       }
-      const writer = this.#options.isMigrated() ? (write.client ?? write) : this;
-      const queue = queues.get(writer);
+      const queueKey = this.#options.isMigrated() ? (write.client ?? write) : this;
+      const queue = queues.get(queueKey);
       if (queue !== undefined) queue.push(toQueuedWrite(write, queuedAtMs));
       else {
-        queues.set(writer, [toQueuedWrite(write, queuedAtMs)]);
+        queues.set(queueKey, [toQueuedWrite(write, queuedAtMs)]);
         this.#queues.set(groupId, queues);
         // Defer the start until this loop has finished, so that all of `writes` can share an update.
-        void Promise.resolve().then(() => this.#drain(groupId, writer));
+        void Promise.resolve().then(() => this.#drain(groupId, queueKey));
       }
     }
   }
 
-  async #drain(groupId: string, writer: object): Promise<void> {
+  async #drain(groupId: string, queueKey: object): Promise<void> {
     const queues = this.#queues.get(groupId);
-    const queue = queues?.get(writer) ?? [];
+    const queue = queues?.get(queueKey) ?? [];
     while (queue.length > 0) {
       await this.#write(queue.splice(0, countFitting(queue, this.#options.valueBytesMax(), estimateBytes)));
       this.#refuseTimedOut(queue);
     }
-    queues?.delete(writer);
+    queues?.delete(queueKey);
     if (queues?.size === 0) this.#queues.delete(groupId);
   }
 
   #refuseTimedOut(queue: QueuedWrite[]): void {
     if (queue.length === 0) return;
     const { clock } = this.#options;
-    const cutoffMs = clock.nowMs() - limits.queueWaitMsMax;
-    const firstLiveIndex = queue.findIndex(({ queuedAtMs }) => queuedAtMs > cutoffMs);
+    const timedOutBeforeMs = clock.nowMs() - limits.queueWaitMsMax;
+    const firstLiveIndex = queue.findIndex(({ queuedAtMs }) => queuedAtMs > timedOutBeforeMs);
     const message = `timed out after ${limits.queueWaitMsMax} ms while queued behind other writes to the same key group; nothing was changed`;
     for (const write of queue.splice(0, firstLiveIndex < 0 ? queue.length : firstLiveIndex)) {
       clock.onTimeout();
@@ -138,19 +138,19 @@ function decideWrites(
   dot: Dot,
 ): MultiKeyDecision<Dots> {
   const lastWriteByKey = new Map<string, KeyMutation & { readonly write: WriteRequest }>();
-  const dots = new Map<WriteRequest, Dot>();
+  const supersedingDots = new Map<WriteRequest, Dot>();
   for (const write of writes) {
     const key = keyView(write);
     const supersedingDot = findSupersedingDot(write, getValue);
     if (supersedingDot === undefined)
       lastWriteByKey.set(keyToString(write), { key, mutation: writeToMutation(write), write });
-    else dots.set(write, supersedingDot);
+    else supersedingDots.set(write, supersedingDot);
   }
   const result = writes.map((write) => {
     // Clients use the dot to identify a value. So if a later write in this update overwrites the same key, the earlier write gets a
     // different dot, which matches no stored value.
     const isLast = lastWriteByKey.get(keyToString(write))?.write === write;
-    return dots.get(write) ?? (isLast ? dot : previousDot(dot));
+    return supersedingDots.get(write) ?? (isLast ? dot : previousDot(dot));
   });
   return { mutations: [...lastWriteByKey.values()], result };
 }

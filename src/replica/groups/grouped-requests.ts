@@ -21,7 +21,7 @@ import type { KeySnapshot, readSnapshot } from './snapshot-read.ts';
 
 export interface GroupedRequestsOptions {
   /** The next layer. */
-  readonly ungrouped: () => ClientRequests;
+  readonly nextLayer: () => ClientRequests;
   readonly keys: Pick<GroupKeys, 'hasGroups'>;
   readonly writes: GroupWrites;
   readonly groupOf: (key: KeyBytes) => Uint8Array | undefined;
@@ -30,7 +30,7 @@ export interface GroupedRequestsOptions {
 
 interface GroupBatch<Request> {
   /** The key of the group's record. */
-  readonly group: Uint8Array;
+  readonly groupKey: Uint8Array;
   readonly requests: Request[];
 }
 
@@ -45,19 +45,19 @@ export class GroupedRequests implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
-    const { ungrouped, groupBatches } = this.#split(reads, ({ options }) => hasCustomQuorum(options));
-    if (ungrouped.length > 0) this.#options.ungrouped().get(ungrouped);
+    const { ungrouped, groupBatches } = this.#split(reads, ({ options }) => hasCustomOptions(options));
+    if (ungrouped.length > 0) this.#options.nextLayer().get(ungrouped);
     for (const { requests } of groupBatches) void this.#serveReads(requests);
   }
 
   put(writes: readonly WriteRequest[]): void {
     const { ungrouped, groupBatches } = this.#split(writes, () => false);
-    if (ungrouped.length > 0) this.#options.ungrouped().put(ungrouped);
-    for (const { group, requests } of groupBatches) this.#options.writes.add(group, requests);
+    if (ungrouped.length > 0) this.#options.nextLayer().put(ungrouped);
+    for (const { groupKey, requests } of groupBatches) this.#options.writes.add(groupKey, requests);
   }
 
   flushAfter(work: () => void): void {
-    this.#options.ungrouped().flushAfter(work);
+    this.#options.nextLayer().flushAfter(work);
   }
 
   /** Splits requests into one batch per key group, and `ungrouped` for ungrouped keys. A request that matches `needsOwnBatch` gets its own batch. */
@@ -68,11 +68,12 @@ export class GroupedRequests implements ClientRequests {
     if (!this.#options.keys.hasGroups) return { ungrouped: requests, groupBatches: [] };
     const groupBatches = new Map<string, GroupBatch<Request>>();
     const ungrouped = requests.filter((request, index) => {
-      const group = this.#options.groupOf(request);
-      if (group === undefined) return true;
-      const batchKey = keyToString(keyBytes(group)) + (needsOwnBatch(request) ? `\0${index}` : '');
+      const groupKey = this.#options.groupOf(request);
+      if (groupKey === undefined) return true;
+      const batchKey = keyToString(keyBytes(groupKey)) + (needsOwnBatch(request) ? `\0${index}` : '');
       const batch = groupBatches.get(batchKey);
-      if (batch === undefined) groupBatches.set(batchKey, { group: copyKey(group), requests: [request] });
+      if (batch === undefined)
+        groupBatches.set(batchKey, { groupKey: copyKey(groupKey), requests: [request] });
       else batch.requests.push(request);
       return false;
     });
@@ -85,8 +86,8 @@ export class GroupedRequests implements ClientRequests {
     try {
       outcomes = await this.#readAll(reads);
     } catch (error) {
-      const problem = { kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 } as const;
-      outcomes = reads.map(() => problem);
+      const failure = { kind: 'unavailable', ...toRefusal(error), answered: 0, required: 0 } as const;
+      outcomes = reads.map(() => failure);
     }
     for (const [index, request] of reads.entries()) {
       const outcome = outcomes[index];
@@ -98,26 +99,26 @@ export class GroupedRequests implements ClientRequests {
     const [first] = reads;
     if (first === undefined) return [];
     const isSingleClient = first.client !== undefined && reads.every(({ client }) => client === first.client);
-    const view = await this.#options.readKeys({
+    const snapshot = await this.#options.readKeys({
       ...first.options,
       key: keyView(first),
       memory: reads.length === 1 ? first.memory : undefined,
       ...(isSingleClient ? { client: first.client } : {}),
     });
-    if (view.kind === 'unavailable') return reads.map(() => view);
-    const { pages, answered, required } = view;
+    if (snapshot.kind === 'unavailable') return reads.map(() => snapshot);
+    const { pages, answered, required } = snapshot;
     let refusal: ReturnType<ReadMemoryBudget['admit']>;
     let isLarge = false;
-    const load = async (): Promise<boolean> => {
+    const loadPages = async (): Promise<boolean> => {
       const bytes = pages?.bytes ?? 0;
       isLarge = bytes > sharedPageBytesPerRead * reads.length;
       if (isLarge && reads.length === 1) refusal = first.memory?.admit(first.token, bytes);
       return (!isLarge || (reads.length === 1 && refusal === undefined)) && (await pages?.load()) === true;
     };
-    const found = await withPages(pages && new DelegatingPageLoader(() => pages.hasMissing, load), () =>
-      reads.map((request) => readKeyFromSnapshot(view, keyView(request))),
+    const lookup = await withPages(pages && new DelegatingPageLoader(() => pages.hasMissing, loadPages), () =>
+      reads.map((request) => readKeyFromSnapshot(snapshot, keyView(request))),
     );
-    if (found !== undefined) return found.result;
+    if (lookup !== undefined) return lookup.result;
     // Large values are read one by one, so that each client reserves the memory for its own.
     if (isLarge && reads.length > 1)
       return (await Promise.all(reads.map((read) => this.#readAll([read])))).flat();
@@ -131,7 +132,7 @@ export class GroupedRequests implements ClientRequests {
 }
 
 /** Whether a read overrides the default quorum or timeout. */
-function hasCustomQuorum({ r, timeoutMs }: RequestOptions = {}): boolean {
+function hasCustomOptions({ r, timeoutMs }: RequestOptions = {}): boolean {
   return r !== undefined || timeoutMs !== undefined;
 }
 

@@ -58,7 +58,7 @@ test('a scan for keys outside of their groups counts only under the settings wit
       observer: silentObserver,
       keyMigration: { migrate: () => assert.fail('there is no such key') },
       isFirstLiveMember: () => true,
-      isSettled: () => Promise.resolve(true),
+      haveOldWritesArrived: () => Promise.resolve(true),
       hasCorruptRecords: () => Promise.resolve(false),
       records: {
         wallNow: () => node(1).wallNow(),
@@ -95,7 +95,7 @@ test('the migration is not complete while keys are unreadable, or a removed memb
       observer: silentObserver,
       keyMigration: { migrate: () => assert.fail('there is no such key') },
       isFirstLiveMember: () => true,
-      isSettled: () => Promise.resolve(true),
+      haveOldWritesArrived: () => Promise.resolve(true),
       hasCorruptRecords: () => Promise.resolve(!isReadable),
       records: {
         wallNow: () => node(1).wallNow(),

@@ -46,7 +46,7 @@ export interface KeyResult<Result> {
 
 /** A request's state for one group. It is kept across all runs of the request's change function. */
 interface GroupAccess {
-  readonly record: Uint8Array;
+  readonly recordKey: Uint8Array;
   readonly unmigratedKeys: UnmigratedKeys;
   /**
    * Keys that had no value when last read. They are remembered because a slow change function may pause, and does not reread its keys when
@@ -57,11 +57,11 @@ interface GroupAccess {
 
 /** Tracks the records that one request accesses. */
 export class RequestRecords {
-  readonly groups: GroupContext;
-  /** The first key of the request. `group` and `record` refer to this key. */
+  readonly groupContext: GroupContext;
+  /** The first key of the request. `groupKey` and `recordKey` refer to this key. */
   readonly key: Uint8Array;
-  readonly group: Uint8Array | undefined;
-  readonly record: Uint8Array;
+  readonly groupKey: Uint8Array | undefined;
+  readonly recordKey: Uint8Array;
   /** Whether the request has accessed any record other than `record`. */
   isMultiRecord = false;
   /**
@@ -73,17 +73,17 @@ export class RequestRecords {
   #accessByGroup: Map<string, GroupAccess> | undefined;
   #firstAccess: GroupAccess | undefined;
 
-  constructor(groups: GroupContext, key: Uint8Array, recordLimit: 'one' | 'any') {
-    this.groups = groups;
+  constructor(groupContext: GroupContext, key: Uint8Array, recordLimit: 'one' | 'any') {
+    this.groupContext = groupContext;
     this.key = key;
-    this.group = groups.groupOf(key);
-    this.record = this.group ?? key;
+    this.groupKey = groupContext.groupOf(key);
+    this.recordKey = this.groupKey ?? key;
     this.allowsMultiRecord = recordLimit === 'any';
   }
 
   /** Whether the first key has joined a group since the request started. The request must then restart. */
   get isOutdated(): boolean {
-    return this.group === undefined && this.groups.groupOf(this.key) !== undefined;
+    return this.groupKey === undefined && this.groupContext.groupOf(this.key) !== undefined;
   }
 
   /** Whether some accessed keys may still be stored outside their groups. If so, the request must call `migrate` and run again. */
@@ -98,7 +98,7 @@ export class RequestRecords {
   async migrate(): Promise<Refusal | undefined> {
     const accesses = [...(this.#accessByGroup?.values() ?? [])];
     const problems = await Promise.all(
-      accesses.map(({ unmigratedKeys }) => unmigratedKeys.migrateAll(this.groups.keyMigration)),
+      accesses.map(({ unmigratedKeys }) => unmigratedKeys.migrateAll(this.groupContext.keyMigration)),
     );
     return problems.find((problem) => problem !== undefined);
   }
@@ -107,48 +107,52 @@ export class RequestRecords {
    * Returns the state of the key's group, if any. Throws `BAD_REQUEST` if the request is limited to one record and the key is in a
    * different record.
    */
-  groupOf(key: Uint8Array): GroupAccess | undefined {
-    const group = key === this.key ? this.group : this.groups.groupOf(key);
-    if (equalBytes(group ?? key, this.record))
-      return group && (this.#firstAccess ??= this.#accessGroup(group));
+  accessOf(key: Uint8Array): GroupAccess | undefined {
+    const groupKey = key === this.key ? this.groupKey : this.groupContext.groupOf(key);
+    if (equalBytes(groupKey ?? key, this.recordKey))
+      return groupKey && (this.#firstAccess ??= this.#accessGroup(groupKey));
     if (!this.allowsMultiRecord) throw createCrossGroupError(key);
     this.isMultiRecord = true;
-    return group && this.#accessGroup(group);
+    return groupKey && this.#accessGroup(groupKey);
   }
 
-  #accessGroup(record: Uint8Array): GroupAccess {
-    const { keys } = this.groups;
+  #accessGroup(recordKey: Uint8Array): GroupAccess {
+    const { keys } = this.groupContext;
     if (keys.isAwaitingGroups) {
       this.accessedDisabledGroup = true;
       throw new StoreError(groupsNotEnabledRefusal.code, groupsNotEnabledRefusal.message);
     }
-    const name = keyToString(keyBytes(record));
+    const name = keyToString(keyBytes(recordKey));
     this.#accessByGroup ??= new Map();
-    let group = this.#accessByGroup.get(name);
-    if (group === undefined) {
-      group = { record, unmigratedKeys: new UnmigratedKeys(record, keys.isMigrated), absentKeys: new Set() };
-      this.#accessByGroup.set(name, group);
+    let groupKey = this.#accessByGroup.get(name);
+    if (groupKey === undefined) {
+      groupKey = {
+        recordKey,
+        unmigratedKeys: new UnmigratedKeys(recordKey, keys.isMigrated),
+        absentKeys: new Set(),
+      };
+      this.#accessByGroup.set(name, groupKey);
     }
-    return group;
+    return groupKey;
   }
 }
 
 /** A snapshot of the keys in the records of a request. */
 export class KeyView {
   readonly values: UpdateInput;
-  readonly #request: RequestRecords;
+  readonly #requestRecords: RequestRecords;
   readonly #getRecordValue: UpdateInput;
   readonly #time: TimeBounds;
   #trees: Map<GroupAccess, GroupTree> | undefined;
 
   /** `getRecordValue` returns the value of a whole record, given the record's key. */
   constructor(request: RequestRecords, getRecordValue: UpdateInput, time: TimeBounds) {
-    this.#request = request;
+    this.#requestRecords = request;
     this.#getRecordValue = getRecordValue;
     this.#time = time;
     const keysAfter: UpdateInput['keysAfter'] = (after, limit) => {
-      const group = request.groupOf(request.key);
-      const entries = group === undefined ? [] : this.#getTree(group).keysAfter(after, limit);
+      const access = request.accessOf(request.key);
+      const entries = access === undefined ? [] : this.#getTree(access).keysAfter(after, limit);
       return entries.map(({ key }) => key);
     };
     this.values = Object.assign((key: Uint8Array) => this.#getValue(key), {
@@ -158,18 +162,18 @@ export class KeyView {
   }
 
   #getValue(key: Uint8Array): CurrentValue | undefined {
-    const group = this.#request.groupOf(key);
-    if (group === undefined) return this.#filterExpired(this.#getRecordValue(key));
-    const tree = this.#getTree(group);
-    group.unmigratedKeys.onRead(tree, key);
-    const value = this.#filterExpired(tree.get(key, this.#time.earliestMs));
-    if (value === undefined) group.absentKeys.add(key);
-    else group.absentKeys.delete(key);
+    const access = this.#requestRecords.accessOf(key);
+    if (access === undefined) return this.#unlessExpired(this.#getRecordValue(key));
+    const tree = this.#getTree(access);
+    access.unmigratedKeys.onRead(tree, key);
+    const value = this.#unlessExpired(tree.get(key, this.#time.earliestMs));
+    if (value === undefined) access.absentKeys.add(key);
+    else access.absentKeys.delete(key);
     return value;
   }
 
   /** Returns the value unless it has expired. Throws `NOT_READY` if clock uncertainty makes that impossible to decide. */
-  #filterExpired(value: CurrentValue | undefined): CurrentValue | undefined {
+  #unlessExpired(value: CurrentValue | undefined): CurrentValue | undefined {
     if (value === undefined || value.isUnreadable === true || value.expiresAtMs === 0) return value;
     return hasPassed(value.expiresAtMs, this.#time) ? undefined : value;
   }
@@ -179,65 +183,65 @@ export class KeyView {
     { mutations, result }: MultiKeyDecision<Result>,
     dot: Dot,
   ): MultiKeyDecision<KeyResult<Result>> {
-    const { key, group } = this.#request;
-    const groupResult = group && { result, dot: hasMutation(mutations) ? dot : this.#getValue(key)?.dot };
+    const { key, groupKey } = this.#requestRecords;
+    const groupResult = groupKey && { result, dot: hasMutation(mutations) ? dot : this.#getValue(key)?.dot };
     return { mutations: this.#toRecordMutations(mutations, dot), result: groupResult ?? { result } };
   }
 
   #toRecordMutations(mutations: readonly KeyMutation[], dot: Dot): readonly KeyMutation[] {
-    const request = this.#request;
+    const request = this.#requestRecords;
     // Looking up a key's group also sets `isMultiRecord`.
-    for (const { key } of mutations) request.groupOf(key);
-    return request.group === undefined && !request.isMultiRecord
+    for (const { key } of mutations) request.accessOf(key);
+    return request.groupKey === undefined && !request.isMultiRecord
       ? mutations
       : this.#combineByRecord(mutations, dot);
   }
 
   #combineByRecord(mutations: readonly KeyMutation[], dot: Dot): readonly KeyMutation[] {
-    const request = this.#request;
+    const request = this.#requestRecords;
     const recordMutations: KeyMutation[] = [];
     const mutationsByGroup = new Map<GroupAccess, KeyMutation[]>();
     for (const original of mutations) {
-      const group = request.groupOf(original.key);
+      const access = request.accessOf(original.key);
       const keyMutation = request.isMultiRecord
-        ? this.#relocatePages(original, group?.record ?? original.key)
+        ? this.#relocatePages(original, access?.recordKey ?? original.key)
         : original;
-      if (group === undefined) recordMutations.push(keyMutation);
-      else if (mutationsByGroup.get(group)?.push(keyMutation) === undefined)
-        mutationsByGroup.set(group, [keyMutation]);
-      const problem = validateMutation(request.groups.config(), keyMutation.mutation);
+      if (access === undefined) recordMutations.push(keyMutation);
+      else if (mutationsByGroup.get(access)?.push(keyMutation) === undefined)
+        mutationsByGroup.set(access, [keyMutation]);
+      const problem = validateMutation(request.groupContext.config(), keyMutation.mutation);
       if (problem !== undefined) throw new StoreError(problem.code, problem.message);
     }
-    for (const [group, groupMutations] of mutationsByGroup) {
-      const tree = this.#getTree(group);
-      const mayHaveUngroupedCopy = group.unmigratedKeys.onWrite(tree, groupMutations);
+    for (const [access, groupMutations] of mutationsByGroup) {
+      const tree = this.#getTree(access);
+      const mayHaveUngroupedCopy = access.unmigratedKeys.onWrite(tree, groupMutations);
       const mutation = tree.applyMutations(groupMutations, {
         dot,
         nowMs: this.#time.earliestMs,
         mayHaveUngroupedCopy,
-        absentKeys: group.absentKeys,
+        absentKeys: access.absentKeys,
       });
-      recordMutations.push({ key: group.record, mutation });
+      recordMutations.push({ key: access.recordKey, mutation });
     }
     return recordMutations;
   }
 
   /**
-   * Prepares a change to be stored in `record`. The B+tree pages of a large collection belong to one record, so a collection that moves to
+   * Prepares a change to be stored in `recordKey`. The B+tree pages of a large collection belong to one record, so a collection that moves to
    * another record has all its pages copied.
    */
-  #relocatePages({ key, mutation }: KeyMutation, record: Uint8Array): KeyMutation {
+  #relocatePages({ key, mutation }: KeyMutation, recordKey: Uint8Array): KeyMutation {
     if (mutation.kind !== 'put-trees') return { key, mutation };
-    const [targetTree] = this.#getRecordValue(record)?.trees ?? [];
+    const [targetTree] = this.#getRecordValue(recordKey)?.trees ?? [];
     return { key, mutation: { ...mutation, trees: mutation.trees.map((tree) => tree.within(targetTree)) } };
   }
 
-  #getTree(group: GroupAccess): GroupTree {
+  #getTree(access: GroupAccess): GroupTree {
     this.#trees ??= new Map();
-    let tree = this.#trees.get(group);
+    let tree = this.#trees.get(access);
     if (tree === undefined) {
-      tree = this.#request.groups.openTree(this.#getRecordValue, group.record);
-      this.#trees.set(group, tree);
+      tree = this.#requestRecords.groupContext.openTree(this.#getRecordValue, access.recordKey);
+      this.#trees.set(access, tree);
     }
     return tree;
   }

@@ -64,7 +64,7 @@ export interface KeyMigrationOptions {
   readonly valueBytesMax: () => number;
   /** Reads from a majority of the replicas. */
   readonly read: (request: KeyRequest) => Promise<ReadOutcome>;
-  readonly openTree: (records: UpdateInput, group: Uint8Array) => GroupTree;
+  readonly openTree: (records: UpdateInput, groupKey: Uint8Array) => GroupTree;
 }
 
 /** The write times of a key's entry after its migration, or why the migration failed. */
@@ -82,26 +82,26 @@ export class KeyMigration {
 
   /**
    * Migrates a key. Resolves to undefined on success, or to a refusal. If the outside record holds a late write that has not reached the
-   * group, the outside record is kept until `replay` applies the write. If `forcesDelete` is true, the outside record is always deleted.
+   * group, the outside record is kept until `replay` applies the write. If `forceDelete` is true, the outside record is always deleted.
    */
-  async migrate(group: Uint8Array, key: Uint8Array, forcesDelete = false): Promise<Refusal | undefined> {
+  async migrate(groupKey: Uint8Array, key: Uint8Array, forceDelete = false): Promise<Refusal | undefined> {
     const readOutcome = await this.#options.read({ key });
-    if (readOutcome.kind === 'unavailable' || (readOutcome.kind === 'missing' && !forcesDelete))
+    if (readOutcome.kind === 'unavailable' || (readOutcome.kind === 'missing' && !forceDelete))
       return findFailure(readOutcome);
-    const migration = readOutcome.kind === 'found' ? await this.#copyIntoGroup(group, key) : {};
-    if ('code' in migration) return migration;
-    return await this.#deleteUngrouped(key, forcesDelete ? 'now' : migration.times?.written);
+    const copyResult = readOutcome.kind === 'found' ? await this.#copyIntoGroup(groupKey, key) : {};
+    if ('code' in copyResult) return copyResult;
+    return await this.#deleteUngrouped(key, forceDelete ? 'now' : copyResult.times?.written);
   }
 
   /** Migrates a key that a request accesses. `deletesOrExpires` is true if the request deletes the key or gives it an expiry. */
   migrateForRequest(
-    group: Uint8Array,
+    groupKey: Uint8Array,
     key: Uint8Array,
     deletesOrExpires: boolean,
   ): Promise<Refusal | undefined> {
     // From compatibility level 5 on, do not force the deletion of the outside record. The request may still fail, and the tombstone would
     // then wrongly supersede a late write.
-    return this.migrate(group, key, deletesOrExpires && !this.#options.records.storesWriteTimes());
+    return this.migrate(groupKey, key, deletesOrExpires && !this.#options.records.storesWriteTimes());
   }
 
   /**
@@ -110,11 +110,11 @@ export class KeyMigration {
    * The caller must first replay the write on the key's outside record, in a Paxos round. If the group has no entry for the key, the
    * migration later copies the value from the outside record.
    */
-  async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
+  async replay(groupKey: Uint8Array, write: StoredRecord): Promise<boolean> {
     const key = keyView(write);
     const storesTimes = this.#options.records.storesWriteTimes();
     for (;;) {
-      const replayOutcome = await this.#updateGroup(group, (tree, dot) => ({
+      const replayOutcome = await this.#updateGroup(groupKey, (tree, dot) => ({
         mutation: tree.replayLateWrite(key, write.version, dot, { storesTimes }),
         result: tree.getMigrationState(key),
       }));
@@ -122,13 +122,13 @@ export class KeyMigration {
       const { migrationId, isInGroup } = replayOutcome.result;
       if (migrationId === undefined) {
         // The group's entry now contains or supersedes the write. Delete the outside copy, so that scans do not list it.
-        const isCopied = isInGroup && !write.tombstone && !equalBytes(key, group);
+        const isCopied = isInGroup && !write.tombstone && !equalBytes(key, groupKey);
         return (
           !isCopied || (await this.#deleteUngrouped(key, originalWriteTime(write.version.dot))) === undefined
         );
       }
       // A migration of the key is in progress, and may have read the value before the late write arrived. Finish the migration, then retry.
-      if ('code' in (await this.#replaceMarker(group, key, migrationId))) return false;
+      if ('code' in (await this.#replaceMarker(groupKey, key, migrationId))) return false;
     }
   }
 
@@ -152,8 +152,8 @@ export class KeyMigration {
   }
 
   /** Copies a key from outside into its group. */
-  async #copyIntoGroup(group: Uint8Array, key: Uint8Array): Promise<MigrationResult> {
-    const markOutcome = await this.#updateGroup(group, (tree, dot) => {
+  async #copyIntoGroup(groupKey: Uint8Array, key: Uint8Array): Promise<MigrationResult> {
+    const markOutcome = await this.#updateGroup(groupKey, (tree, dot) => {
       const state = tree.getMigrationState(key);
       if (state.isInGroup || state.migrationId !== undefined)
         return { mutation: { kind: 'keep' }, result: state };
@@ -163,11 +163,11 @@ export class KeyMigration {
     const { migrationId } = markOutcome.result;
     return migrationId === undefined
       ? markOutcome.result
-      : await this.#replaceMarker(group, key, migrationId);
+      : await this.#replaceMarker(groupKey, key, migrationId);
   }
 
   /** Replaces the migration marker with the value that is stored outside. */
-  async #replaceMarker(group: Uint8Array, key: Uint8Array, migrationId: Dot): Promise<MigrationResult> {
+  async #replaceMarker(groupKey: Uint8Array, key: Uint8Array, migrationId: Dot): Promise<MigrationResult> {
     const { read, records } = this.#options;
     const rewriteOutcome = await this.#updateRecord({
       key,
@@ -182,14 +182,16 @@ export class KeyMigration {
     const exists = readOutcome.kind === 'found' || rewriteOutcome.result !== undefined;
     const content = exists ? extractValue(readOutcome, 0, records.pagesOf(readOutcome.record)) : undefined;
     const problem =
-      content !== undefined ? await this.#copyTrees(group, key, migrationId, readOutcome.record) : undefined;
+      content !== undefined
+        ? await this.#copyTrees(groupKey, key, migrationId, readOutcome.record)
+        : undefined;
     if (problem !== undefined) return problem;
     // Keep the value's version id, since clients use it to identify the value.
     const value = content && { ...content, dot: rewriteOutcome.result ?? content.dot };
     const times = records.storesWriteTimes()
       ? readOutcome.record && getWriteTimes(readOutcome.record)
       : undefined;
-    const replaceOutcome = await this.#updateGroup<Pick<MigrationState, 'times'>>(group, (tree, dot) => {
+    const replaceOutcome = await this.#updateGroup<Pick<MigrationState, 'times'>>(groupKey, (tree, dot) => {
       const state = tree.getMigrationState(key);
       const isSameMigration =
         state.migrationId !== undefined && compareDots(state.migrationId, migrationId) === 0;
@@ -206,23 +208,23 @@ export class KeyMigration {
    * Copies a large collection into its key's migration marker. The copy is split over several updates, so the collection can have any size.
    */
   async #copyTrees(
-    group: Uint8Array,
+    groupKey: Uint8Array,
     key: Uint8Array,
     migrationId: Dot,
     record: StoredRecord | undefined,
   ): Promise<Refusal | undefined> {
     const { records, limits, valueBytesMax } = this.#options;
-    const lengths = records.pagesOf(record)?.trees.map(({ length }) => length) ?? [];
-    for (const [index, length] of lengths.entries()) {
+    const treeLengths = records.pagesOf(record)?.trees.map(({ length }) => length) ?? [];
+    for (const [treeIndex, length] of treeLengths.entries()) {
       let start = 0;
       do {
         // Use a fresh page loader for each part, so that the pages of earlier parts can be freed.
         const pages = records.pagesOf(record);
-        const tree = pages?.trees[index];
-        const read = await withPages(pages, () => tree && readEntryBatch(tree, start, valueBytesMax()));
-        if (read?.result === undefined) return pagesUnavailableRefusal;
-        const batch = { migrationId, index, start, entries: read.result };
-        const copyOutcome = await this.#updateGroup(group, (groupTree) => ({
+        const tree = pages?.trees[treeIndex];
+        const lookup = await withPages(pages, () => tree && readEntryBatch(tree, start, valueBytesMax()));
+        if (lookup?.result === undefined) return pagesUnavailableRefusal;
+        const batch = { migrationId, treeIndex, start, entries: lookup.result };
+        const copyOutcome = await this.#updateGroup(groupKey, (groupTree) => ({
           mutation: groupTree.appendCopiedEntries(key, batch, limits()),
           result: undefined,
         }));
@@ -235,17 +237,17 @@ export class KeyMigration {
   }
 
   #updateGroup<Result>(
-    group: Uint8Array,
+    groupKey: Uint8Array,
     decide: (tree: GroupTree, dot: Dot) => { readonly mutation: Mutation; readonly result: Result },
   ): Promise<UpdateOutcome<Result>> {
     const { openTree, records } = this.#options;
     // `needsLatestTimestamp` ensures that later updates of the group get higher version ids than the migrated key's version id.
     return records.updateRecords({
-      key: group,
+      key: groupKey,
       needsLatestTimestamp: true,
       decide: (current, _, dot) => {
-        const { mutation, result } = decide(openTree(current, group), dot);
-        return { mutations: [{ key: group, mutation }], result };
+        const { mutation, result } = decide(openTree(current, groupKey), dot);
+        return { mutations: [{ key: groupKey, mutation }], result };
       },
     });
   }
@@ -257,20 +259,20 @@ export class KeyMigration {
 
 /** Tracks the keys of one request that may still be outside their group. The request restarts once they are migrated. */
 export class UnmigratedKeys {
-  readonly #group: Uint8Array;
+  readonly #groupKey: Uint8Array;
   readonly #isMigrationComplete: boolean;
   /** The keys that have been migrated. The map's value is true if the migration also prepared the key for a delete or an expiry. */
-  readonly #migrated = new Map<string, boolean>();
-  readonly #pending = new Map<string, { readonly key: Uint8Array; readonly deletesOrExpires: boolean }>();
+  readonly #migratedKeys = new Map<string, boolean>();
+  readonly #pendingKeys = new Map<string, { readonly key: Uint8Array; readonly deletesOrExpires: boolean }>();
 
   /** `isMigrationComplete` is true if the migration is complete, so that no key is outside. */
-  constructor(group: Uint8Array, isMigrationComplete: boolean) {
-    this.#group = group;
+  constructor(groupKey: Uint8Array, isMigrationComplete: boolean) {
+    this.#groupKey = groupKey;
     this.#isMigrationComplete = isMigrationComplete;
   }
 
   get hasPending(): boolean {
-    return this.#pending.size > 0;
+    return this.#pendingKeys.size > 0;
   }
 
   /** Registers a key for migration if the request reads it and it may be outside. */
@@ -294,29 +296,29 @@ export class UnmigratedKeys {
   }
 
   #needsMigration(key: Uint8Array, deletesOrExpires: boolean): boolean {
-    const migratedForDelete = this.#migrated.get(keyToString(keyBytes(key)));
+    const migratedForDelete = this.#migratedKeys.get(keyToString(keyBytes(key)));
     // A key with the same name as its group has no outside record, because that name belongs to the group's record.
     return (
-      !equalBytes(key, this.#group) &&
+      !equalBytes(key, this.#groupKey) &&
       (migratedForDelete === undefined || (deletesOrExpires && !migratedForDelete))
     );
   }
 
   #enqueue(key: Uint8Array, deletesOrExpires: boolean): void {
     if (this.#needsMigration(key, deletesOrExpires))
-      this.#pending.set(keyToString(keyBytes(key)), { key: copyKey(key), deletesOrExpires });
+      this.#pendingKeys.set(keyToString(keyBytes(key)), { key: copyKey(key), deletesOrExpires });
   }
 
   /** Migrates all registered keys. Resolves to a refusal if that fails. */
   async migrateAll(keyMigration: Pick<KeyMigration, 'migrateForRequest'>): Promise<Refusal | undefined> {
-    const pending = [...this.#pending];
+    const pending = [...this.#pendingKeys];
     const problems = await Promise.all(
       pending.map(([, { key, deletesOrExpires }]) =>
-        keyMigration.migrateForRequest(this.#group, key, deletesOrExpires),
+        keyMigration.migrateForRequest(this.#groupKey, key, deletesOrExpires),
       ),
     );
-    for (const [name, { deletesOrExpires }] of pending) this.#migrated.set(name, deletesOrExpires);
-    this.#pending.clear();
+    for (const [name, { deletesOrExpires }] of pending) this.#migratedKeys.set(name, deletesOrExpires);
+    this.#pendingKeys.clear();
     return problems.find((problem) => problem !== undefined);
   }
 }

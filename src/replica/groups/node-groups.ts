@@ -35,14 +35,14 @@ export interface NodeGroupsOptions {
   readonly node: Pick<NodeApi, 'members' | 'messages' | 'operator' | 'peers'>;
   readonly isUp: (node: NodeId) => boolean;
   /** Whether the cluster is newly created, as far as this node knows. */
-  readonly isNew: () => boolean;
+  readonly isNewCluster: () => boolean;
   readonly clock: Clock;
   readonly observer: Observer;
 }
 
 export class NodeGroups extends GroupedKeys {
   readonly #options: NodeGroupsOptions;
-  readonly #keys: GroupKeys;
+  readonly #groupKeys: GroupKeys;
   readonly #migrationTask: BackgroundTask;
   /** When the group settings were last applied, in monotonic time. */
   #appliedAtMs = 0;
@@ -63,7 +63,7 @@ export class NodeGroups extends GroupedKeys {
       yieldToEventLoop: () => yieldToEventLoop(clock),
     });
     this.#options = options;
-    this.#keys = keys;
+    this.#groupKeys = keys;
     const isFirstLiveMember = (): boolean =>
       config().members.find(({ id }) => options.isUp(id))?.id === fileConfig.id;
     const cleanup = new GroupCleanup({
@@ -71,7 +71,7 @@ export class NodeGroups extends GroupedKeys {
       keys,
       partitioner,
       isFirstLiveMember,
-      hasSettled: () => this.#hasGraceElapsed(),
+      haveOldUpdatesEnded: () => this.#hasGraceElapsed(),
     });
     const migration = new GroupMigration({
       records,
@@ -80,7 +80,7 @@ export class NodeGroups extends GroupedKeys {
       configuredGroups: fileConfig.groups ?? [],
       keyMigration: this.keyMigration,
       isFirstLiveMember,
-      isSettled: () => this.#areOldWritesDelivered(),
+      haveOldWritesArrived: () => this.#areOldWritesDelivered(),
       hasCorruptRecords: async () => (await store.listCorrupt(allTokens, 1)).length > 0,
       observer,
     });
@@ -116,8 +116,8 @@ export class NodeGroups extends GroupedKeys {
    * deleted in the group. Resolves to false if the write must be retried. For an ungrouped key, does nothing and resolves to true.
    */
   replay(write: StoredRecord): Promise<boolean> {
-    const group = this.groupOf(write);
-    return group === undefined ? Promise.resolve(true) : this.keyMigration.replay(group, write);
+    const groupKey = this.groupOf(write);
+    return groupKey === undefined ? Promise.resolve(true) : this.keyMigration.replay(groupKey, write);
   }
 
   /** See `NodeApi.branches`. */
@@ -126,20 +126,20 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /** Whether the cluster is new and has not yet enabled the groups that its nodes file defines. */
-  get arePending(): boolean {
-    return this.#keys.isAwaitingGroups;
+  get isAwaitingGroups(): boolean {
+    return this.#groupKeys.isAwaitingGroups;
   }
 
   /** Applies the group settings of the current cluster configuration. */
   applyConfig(config: NodeConfig, { level }: Pick<PlacementTable, 'level'>): void {
     const { groups = [], wholeGroups: migratedGroups = [] } = level >= featureLevels.groups ? config : {};
-    const { fileConfig, isNew } = this.#options;
+    const { fileConfig, isNewCluster } = this.#options;
     const { groups: configuredGroups = [] } = fileConfig;
     // Only a new cluster waits for the groups in its nodes file. An existing cluster treats the keys of those groups as ungrouped until the
     // groups are enabled.
-    if (groups.length === 0 && configuredGroups.length > 0 && isNew())
-      this.#keys.configure(configuredGroups, [], true);
-    else this.#keys.configure(groups, migratedGroups);
+    if (groups.length === 0 && configuredGroups.length > 0 && isNewCluster())
+      this.#groupKeys.configure(configuredGroups, [], true);
+    else this.#groupKeys.configure(groups, migratedGroups);
     this.#appliedAtMs = this.#options.clock.monotonicNow();
   }
 

@@ -25,7 +25,7 @@ export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & 
 export interface SnapshotReadOptions {
   readonly records: Pick<RecordRequests, 'wallNow' | 'pagesOf'>;
   /** The keys of the records that the request is known to need. The record that holds the request's first key comes first. */
-  readonly knownRecords: readonly Uint8Array[];
+  readonly knownRecordKeys: readonly Uint8Array[];
   /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
@@ -45,19 +45,19 @@ const tooManyKeysOutcome: UnavailableOutcome = {
 
 export async function readSnapshot(
   request: RequestRecords,
-  { records, knownRecords, read, yieldToEventLoop, timeoutMs = defaultTimeoutMs }: SnapshotReadOptions,
+  { records, knownRecordKeys, read, yieldToEventLoop, timeoutMs = defaultTimeoutMs }: SnapshotReadOptions,
 ): Promise<KeySnapshot | UnavailableOutcome> {
   const deadlineMs = records.wallNow() + timeoutMs;
   const recordKeys = new Map<string, Uint8Array>();
-  const addRecord = (record: Uint8Array): undefined =>
-    void recordKeys.set(keyToString(keyBytes(record)), copyKey(record));
+  const addRecord = (recordKey: Uint8Array): undefined =>
+    void recordKeys.set(keyToString(keyBytes(recordKey)), copyKey(recordKey));
   const readAll = (): Promise<readonly SuccessfulRead[] | UnavailableOutcome> =>
     readUntilStable(
       [...recordKeys.values()],
       { read, yieldToEventLoop },
       () => records.wallNow() < deadlineMs,
     );
-  for (const record of knownRecords) {
+  for (const record of knownRecordKeys) {
     addRecord(record);
     if (recordKeys.size > replicaLimits.snapshotRecordsMax) return tooManyKeysOutcome;
   }
@@ -70,9 +70,9 @@ export async function readSnapshot(
     const valuesByName = new Map(
       reads.map((item, index) => [names[index], extractValue(item, nowMs, trees[index])]),
     );
-    const getRecordValue = (record: Uint8Array): CurrentValue | undefined => {
-      const name = keyToString(keyBytes(record));
-      return valuesByName.has(name) ? valuesByName.get(name) : addRecord(record);
+    const getRecordValue = (recordKey: Uint8Array): CurrentValue | undefined => {
+      const name = keyToString(keyBytes(recordKey));
+      return valuesByName.has(name) ? valuesByName.get(name) : addRecord(recordKey);
     };
     const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));
     return { values, trees, pages: DelegatingPageLoader.all(trees.flatMap((item) => item ?? [])) };
@@ -80,7 +80,7 @@ export async function readSnapshot(
   let view = createView(firstReads);
   let hasRetried = false;
   const isOutdated = (): boolean => recordKeys.size > view.trees.length || request.needsMigration;
-  const load = async (): Promise<boolean> => {
+  const loadPages = async (): Promise<boolean> => {
     if (!isOutdated()) {
       if (await view.pages.load()) return true;
       // Loading pages can fail during a membership change, or because the pages belong to an outdated version and have been deleted. So
@@ -90,9 +90,9 @@ export async function readSnapshot(
     }
     if ((await request.migrate()) !== undefined) return false;
     // Read the records again: the request may now need more records, and `migrate` may have migrated keys into their key groups.
-    const next = await readAll();
-    if ('kind' in next) return false;
-    view = createView(next);
+    const newReads = await readAll();
+    if ('kind' in newReads) return false;
+    view = createView(newReads);
     return true;
   };
   const keysAfter: KeyValues['keysAfter'] = (after, limit) => view.values.keysAfter?.(after, limit) ?? [];
@@ -103,7 +103,7 @@ export async function readSnapshot(
     stored: values,
     pages: new DelegatingPageLoader(
       () => isOutdated() || view.pages.hasMissing,
-      load,
+      loadPages,
       () => view.pages.bytes,
     ),
     pagesOf: ({ trees }) => trees && view.trees[0]?.within(trees),
@@ -126,8 +126,8 @@ async function readUntilStable(
     const outcomes: ReadOutcome[] = [];
     while (outcomes.length < keys.length) {
       if (outcomes.length > 0) await yieldToEventLoop?.();
-      const next = keys.slice(outcomes.length, outcomes.length + replicaLimits.snapshotBatchRecords);
-      const batch = await Promise.all(next.map(read));
+      const batchKeys = keys.slice(outcomes.length, outcomes.length + replicaLimits.snapshotBatchRecords);
+      const batch = await Promise.all(batchKeys.map(read));
       outcomes.push(...batch);
       if (batch.some(({ kind }) => kind === 'unavailable')) break;
     }

@@ -80,7 +80,7 @@ export class StatusReporter implements StatusApi {
   /** Why this node refuses some or all requests; undefined if it accepts them. */
   get refusal(): string | undefined {
     if (this.#dependencies.isStopping()) return 'this node is stopping';
-    return this.#dependencies.pipeline().groups.arePending
+    return this.#dependencies.pipeline().groups.isAwaitingGroups
       ? 'this cluster is new, and its key groups are not enabled yet'
       : undefined;
   }
