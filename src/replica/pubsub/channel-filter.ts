@@ -12,13 +12,13 @@ export function channelBit(channel: Uint8Array): number {
   return murmurHash(channel).low % filterBits;
 }
 
-/** Whether `bit` is set. A filter with a non-standard length, such as `allChannels`, matches every channel. */
+/** Whether `bit` is set. A filter with a non-standard length, such as `allChannelsFilter`, matches every channel. */
 export function hasFilterBit(filter: Uint8Array, bit: number): boolean {
   return filter.length !== filterBits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
 }
 
 /** The filter of a node that has a pattern subscription. */
-export const allChannels = new Uint8Array(0);
+export const allChannelsFilter = new Uint8Array(0);
 
 /** Counts the subscribed channels that hash to each bit. */
 export class ChannelCounts {

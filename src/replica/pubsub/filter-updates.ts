@@ -9,7 +9,7 @@
 import { hasFilterBit } from './channel-filter.ts';
 
 export interface FilterUpdatesOptions {
-  readonly filter: () => Uint8Array;
+  readonly getFilter: () => Uint8Array;
   /**
    * Sends the filter, and resolves to whether the peer acknowledged it. Must not fail immediately, because a failed send is retried without
    * a delay.
@@ -20,7 +20,7 @@ export interface FilterUpdatesOptions {
 export class FilterUpdates {
   readonly #options: FilterUpdatesOptions;
   /** The filter that was sent last; undefined while the peer has none. */
-  #lastSent: Uint8Array | undefined;
+  #lastSentFilter: Uint8Array | undefined;
   /** The callbacks of subscriptions that are waiting for the peer to acknowledge a filter; undefined while no filter is being sent. */
   #waiters: (() => void)[] | undefined;
   #isClosed = false;
@@ -31,13 +31,16 @@ export class FilterUpdates {
 
   /** Called when the peer has sent a message that this node's filter excludes. */
   onUnmatchedMessage(bit: number): void {
-    if (this.#waiters === undefined && (this.#lastSent === undefined || hasFilterBit(this.#lastSent, bit)))
+    if (
+      this.#waiters === undefined &&
+      (this.#lastSentFilter === undefined || hasFilterBit(this.#lastSentFilter, bit))
+    )
       void this.#sendAll([]);
   }
 
   /** Resolves once the peer's copy of the filter includes `bit` (every bit, for `'all'`). Returns undefined if no wait is needed. */
   whenIncluded(bit: number | 'all'): Promise<void> | undefined {
-    const lastSent = this.#lastSent;
+    const lastSent = this.#lastSentFilter;
     if (lastSent === undefined || this.#isClosed) return undefined;
     const isIncluded = bit === 'all' ? lastSent.length === 0 : hasFilterBit(lastSent, bit);
     if (isIncluded && this.#waiters === undefined) return undefined;
@@ -60,8 +63,8 @@ export class FilterUpdates {
     let isAcknowledged: boolean;
     do {
       const coveredCount = waiters.length;
-      this.#lastSent = this.#options.filter();
-      isAcknowledged = await this.#options.send(this.#lastSent);
+      this.#lastSentFilter = this.#options.getFilter();
+      isAcknowledged = await this.#options.send(this.#lastSentFilter);
       if (isAcknowledged) for (const resolve of waiters.splice(0, coveredCount)) resolve();
     } while (!this.#isClosed && (!isAcknowledged || waiters.length > 0));
     this.#waiters = undefined;

@@ -33,7 +33,7 @@ import type { EvictionListener } from '../../storage/caches/store-caches.ts';
 import type { Subscriber } from './subscriptions.ts';
 
 /** The pub/sub transport between nodes. */
-interface Messages {
+interface MessageBus {
   publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number>;
   subscribe(kind: 'nodes', name: Uint8Array, subscriber: Subscriber): void;
 }
@@ -84,16 +84,16 @@ const interestTtlMs = 5_000;
 export class KeyNotifications {
   accessListener: KeyAccessListener | undefined;
   goneKeys: EvictionListener | undefined;
-  readonly #id: NodeId;
+  readonly #selfId: NodeId;
   readonly #incarnation: number;
   readonly #clock: Clock;
-  readonly #messages: Messages;
+  readonly #messages: MessageBus;
   readonly #listeners = new Set<KeyChangeListener>();
   readonly #progressByPeer = new Map<string, PeerProgress>();
   /** The monotonic time until which at least one peer wants notifications. */
   #interestUntilMs = -Infinity;
   /** For each interested peer, the monotonic time at which its interest expires. */
-  readonly #interestedPeers = new Map<string, number>();
+  readonly #interestUntilMsByPeer = new Map<string, number>();
   readonly #readFloorMs: () => number;
   /** The floor as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
   #tombstoneFloorMs = 0;
@@ -112,11 +112,11 @@ export class KeyNotifications {
     readonly id: NodeId;
     readonly incarnation: number;
     readonly clock: Clock;
-    readonly messages: Messages;
+    readonly messages: MessageBus;
     /** Returns the lowest floor of all partitions. */
     readonly floorMs: () => number;
   }) {
-    this.#id = options.id;
+    this.#selfId = options.id;
     this.#incarnation = options.incarnation;
     this.#clock = options.clock;
     this.#messages = options.messages;
@@ -151,10 +151,10 @@ export class KeyNotifications {
   /** A listener that forwards cache evictions to the interested nodes and to `goneKeys`. */
   get evictionForwarder(): EvictionListener {
     const hasEvictionListener = (): boolean => this.goneKeys?.isActive === true;
-    const hasSubscribers = (): boolean => this.hasInterest;
+    const hasInterest = (): boolean => this.hasInterest;
     return {
       get isActive() {
-        return hasSubscribers() || hasEvictionListener();
+        return hasInterest() || hasEvictionListener();
       },
       onGone: (key) => {
         this.#notify([[keyToString(keyBytes(key)), null]]);
@@ -190,11 +190,11 @@ export class KeyNotifications {
     let changes: readonly ChangeEntry[] = [];
     // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
     const accesses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
-    const recordAccess = (name: Uint8Array, dot: Dot): void => {
-      const key = keyBytes(name);
+    const recordAccess = (rawKey: Uint8Array, dot: Dot): void => {
+      const key = keyBytes(rawKey);
       // Copy the key: its bytes may belong to a request buffer that is reused.
       if (accessListener?.isTracked(key) === true)
-        accesses.set(keyToString(key), { key: keyBytes(copyKey(name)), dot });
+        accesses.set(keyToString(key), { key: keyBytes(copyKey(rawKey)), dot });
     };
     const outcome = await run({
       ...request,
@@ -229,7 +229,7 @@ export class KeyNotifications {
     if (records.some(isGroupRecord)) {
       // A key group's record does not show which keys changed. So report a gap instead. Local
       // listeners are told directly, and other nodes see a skipped sequence number.
-      this.#reportGap(this.#id);
+      this.#reportGap(this.#selfId);
       this.#sequence++;
       this.#clock.setImmediate(() => void this.#send());
     }
@@ -264,7 +264,7 @@ export class KeyNotifications {
     this.#pendingChanges = [];
     if (changes.length > 0) this.#sequence++;
     const notification: Notification = {
-      node: this.#id,
+      node: this.#selfId,
       incarnation: this.#incarnation,
       number: this.#sequence,
       wants: this.#listeners.size > 0,
@@ -272,9 +272,10 @@ export class KeyNotifications {
     };
     const content = new TextEncoder().encode(JSON.stringify(notification));
     const nowMs = this.#clock.monotonicNow();
-    for (const [node, untilMs] of this.#interestedPeers)
-      if (untilMs <= nowMs) this.#interestedPeers.delete(node);
-    const recipients = isHeartbeat && notification.wants ? undefined : new Set(this.#interestedPeers.keys());
+    for (const [node, untilMs] of this.#interestUntilMsByPeer)
+      if (untilMs <= nowMs) this.#interestUntilMsByPeer.delete(node);
+    const recipients =
+      isHeartbeat && notification.wants ? undefined : new Set(this.#interestUntilMsByPeer.keys());
     return this.#messages.publish({ channel, content, isSharded: false, isInternal: true }, recipients);
   }
 
@@ -302,7 +303,7 @@ export class KeyNotifications {
   /** Reports to the listeners that notifications from a node may have been missed. */
   #reportGap(node: string): void {
     const lastContactFloorMs =
-      node === this.#id ? Infinity : (this.#floorMsByPeer.get(node) ?? this.#floorAtListenMs);
+      node === this.#selfId ? Infinity : (this.#floorMsByPeer.get(node) ?? this.#floorAtListenMs);
     // Use the lower of the two floors, because floors are reset to zero when a cluster becomes a new region.
     for (const listener of this.#listeners)
       listener.onGap(Math.min(lastContactFloorMs, this.#tombstoneFloorMs));
@@ -315,7 +316,7 @@ export class KeyNotifications {
     wants: isInterested,
     changed: changes,
   }: Notification): void {
-    if (node === this.#id) return;
+    if (node === this.#selfId) return;
     const nowMs = this.#clock.monotonicNow();
     if (isInterested) {
       const hadInterest = this.hasInterest;
@@ -323,14 +324,15 @@ export class KeyNotifications {
       // before the pause detects the gap.
       if (nowMs >= this.#interestUntilMs) this.#sequence++;
       this.#interestUntilMs = nowMs + interestTtlMs;
-      this.#interestedPeers.set(node, this.#interestUntilMs);
+      this.#interestUntilMsByPeer.set(node, this.#interestUntilMs);
       if (!hadInterest) void this.#sendHeartbeat();
     }
-    const last = this.#progressByPeer.get(node);
+    const lastProgress = this.#progressByPeer.get(node);
     const isInSequence =
-      last === undefined
+      lastProgress === undefined
         ? nowMs - this.#listeningSinceMs < silenceTimeoutMs
-        : last.incarnation === incarnation && sequence === last.number + Number(changes.length > 0);
+        : lastProgress.incarnation === incarnation &&
+          sequence === lastProgress.number + Number(changes.length > 0);
     this.#progressByPeer.set(node, { incarnation, number: sequence, atMs: nowMs });
     if (!isInSequence) this.#reportGap(node);
     this.#floorMsByPeer.set(node, this.#tombstoneFloorMs);
@@ -341,29 +343,29 @@ export class KeyNotifications {
 /** Reports written keys to the interested nodes, and keys that are read to `KeyNotifications.accessListener`. */
 export class NotifyingRequests implements ClientRequests {
   readonly #notifications: KeyNotifications;
-  readonly #next: ClientRequests;
+  readonly #nextLayer: ClientRequests;
 
   constructor(notifications: KeyNotifications, next: ClientRequests) {
     this.#notifications = notifications;
-    this.#next = next;
+    this.#nextLayer = next;
   }
 
   get(reads: readonly ReadRequest[]): void {
     const { accessListener } = this.#notifications;
-    this.#next.get(
+    this.#nextLayer.get(
       accessListener === undefined ? reads : reads.map((read) => trackRead(read, accessListener)),
     );
   }
 
   put(writes: readonly WriteRequest[]): void {
     const notifications = this.#notifications;
-    this.#next.put(
+    this.#nextLayer.put(
       notifications.hasInterest ? writes.map((write) => notifications.withNotification(write)) : writes,
     );
   }
 
   flushAfter(work: () => void): void {
-    this.#next.flushAfter(work);
+    this.#nextLayer.flushAfter(work);
   }
 }
 

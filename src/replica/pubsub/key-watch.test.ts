@@ -140,7 +140,7 @@ test('clients poll the key while a replica does not support watches, like nodes 
     peerIncarnation: () => 1,
     replicasOf: () => [id(2), id(3)],
     supportsWatch: (peer) => takes.get(peer),
-    fingerprints: () => assert.fail('this node owns nothing'),
+    readFingerprints: () => assert.fail('this node owns nothing'),
   });
   takes.set(id(2), false);
   let looks = 0;

@@ -37,7 +37,7 @@ export interface KeyWatchOptions {
    */
   readonly supportsWatch: (peer: NodeId) => boolean | undefined;
   /** Returns the fingerprints of the versions that the local store holds for these tokens. */
-  readonly fingerprints: (tokens: readonly number[]) => MaybePromise<Fingerprints>;
+  readonly readFingerprints: (tokens: readonly number[]) => MaybePromise<Fingerprints>;
 }
 
 /** A key that clients of this node watch. */
@@ -55,7 +55,7 @@ interface IncomingPoll extends Pick<WatchRequest, 'token' | 'known'> {
 
 export class KeyWatch {
   readonly #options: KeyWatchOptions;
-  readonly #calls: RemoteCalls;
+  readonly #rpc: RemoteCalls;
   /** The watched keys, indexed by the text form of their tokens. */
   readonly #watchedKeys = new Map<string, WatchedKey>();
   /** For each replica, the watched keys whose polls could not be delivered, each with its last known version. */
@@ -65,7 +65,7 @@ export class KeyWatch {
 
   constructor(options: KeyWatchOptions) {
     this.#options = options;
-    this.#calls = new RemoteCalls({ ...options, epoch: anyEpoch });
+    this.#rpc = new RemoteCalls({ ...options, epoch: anyEpoch });
   }
 
   /**
@@ -83,12 +83,12 @@ export class KeyWatch {
     this.#watchedKeys.set(tokenId, watchedKey);
     watchedKey.listeners.add(onChange);
     const fingerprint = toFingerprints(knownVersion);
-    const isStale = [...watchedKey.pendingPolls.values()].some(
+    const hasMissedChange = [...watchedKey.pendingPolls.values()].some(
       (reported) => !reported.equalsAt(0, fingerprint),
     );
     this.#pollReplicas(watchedKey, fingerprint);
     // A replica has already reported a version other than `knownVersion`, so notify the new listener now.
-    if (isStale) void Promise.resolve().then(() => watchedKey.listeners.has(onChange) && onChange());
+    if (hasMissedChange) void Promise.resolve().then(() => watchedKey.listeners.has(onChange) && onChange());
     return () => {
       watchedKey.listeners.delete(onChange);
       this.#dropIfUnused(watchedKey);
@@ -118,11 +118,11 @@ export class KeyWatch {
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    this.#calls.onDisconnected(peer);
+    this.#rpc.onDisconnected(peer);
   }
 
   onReply(from: PeerIdentity, header: MessageHeader, reply: Reply): void {
-    this.#calls.onReply(from, header, reply);
+    this.#rpc.onReply(from, header, reply);
   }
 
   /** Called when this node stores a new version of a key. */
@@ -161,7 +161,7 @@ export class KeyWatch {
     const compare = (current: Fingerprints): void => {
       if (!current.equalsAt(0, knownVersion)) respond(current);
     };
-    const current = this.#options.fingerprints(tokens);
+    const current = this.#options.readFingerprints(tokens);
     if (current instanceof Promise) void current.catch(createUnknownFingerprint).then(compare);
     else compare(current);
   }
@@ -223,7 +223,7 @@ export class KeyWatch {
       });
     } else {
       const waitMs = timeoutMs + replicaLimits.watchReplyTimeoutMs;
-      this.#calls.call([replicaId], request, waitMs, (_, result) => onResult(result));
+      this.#rpc.call([replicaId], request, waitMs, (_, result) => onResult(result));
     }
   }
 

@@ -74,7 +74,7 @@ export interface MessagePeer {
 interface OutboundStream {
   readonly incarnation: number;
   /** The stream id, which increases with each connection, and the sequence number of the latest message sent on that stream. Only their low 32 bits are sent. */
-  stream: number;
+  streamId: number;
   sequence: number;
   /** True if the latest request to the peer timed out. Publishers then do not wait for the peer. */
   isSilent: boolean;
@@ -106,10 +106,10 @@ export class MessageExchange implements MessagesApi {
   readonly #confirmMsMax: number;
   /** The filter updates in flight. New subscriptions are confirmed only after these finish. */
   readonly #pendingFilterUpdates = new Set<Promise<void>>();
-  readonly #calls: RemoteCalls;
+  readonly #rpc: RemoteCalls;
   readonly #subscriptions = new Subscriptions();
-  readonly #outbound = new Map<NodeId, OutboundStream>();
-  readonly #inbound = new Map<NodeId, InboundStream>();
+  readonly #outboundStreams = new Map<NodeId, OutboundStream>();
+  readonly #inboundStreams = new Map<NodeId, InboundStream>();
 
   constructor(options: {
     readonly id: NodeId;
@@ -140,10 +140,10 @@ export class MessageExchange implements MessagesApi {
     this.#clock = options.clock;
     this.#observer = options.observer;
     this.#peers = options.peers;
-    this.#calls = new RemoteCalls({ ...options, epoch: anyEpoch });
+    this.#rpc = new RemoteCalls({ ...options, epoch: anyEpoch });
     this.subscriberCounter = new SubscriberCounter({
       ...options,
-      calls: this.#calls,
+      rpc: this.#rpc,
       subscriptions: this.#subscriptions,
     });
     this.keyNotifications = new KeyNotifications({ ...options, messages: this });
@@ -153,14 +153,14 @@ export class MessageExchange implements MessagesApi {
     this.#validate(message);
     if (message.isInternal !== true) this.#observer.count('messages.published');
     return new Promise((resolve) => {
-      let deliveries = this.#deliver(message);
+      let deliveryCount = this.#deliver(message);
       let pendingCount = 1;
       const onReply = (): void => {
-        if (--pendingCount === 0) resolve(deliveries);
+        if (--pendingCount === 0) resolve(deliveryCount);
       };
       const bit = message.isInternal === true || this.#wasStalled() ? undefined : channelBit(message.channel);
       for (const { id, isResponsive, isUp } of this.#peers()) {
-        const outbound = this.#outbound.get(id);
+        const outbound = this.#outboundStreams.get(id);
         if (outbound === undefined || recipients?.has(id) === false) continue;
         // Ignore the filter of a peer that is down, since it may be out of date.
         if (
@@ -173,7 +173,7 @@ export class MessageExchange implements MessagesApi {
         const isAwaited = isResponsive && !outbound.isSilent;
         if (isAwaited) pendingCount++;
         this.#send(id, outbound, message, (count = 0) => {
-          deliveries += count;
+          deliveryCount += count;
           if (isAwaited) onReply();
         });
       }
@@ -189,8 +189,8 @@ export class MessageExchange implements MessagesApi {
   #validate({ channel, content }: ChannelMessage): void {
     checkChannelName(channel);
     if (content.length <= this.#valueBytesMax) return;
-    const text = `the message has ${content.length} bytes; at most ${this.#valueBytesMax} are allowed`;
-    throw new StoreError('VALUE_TOO_LARGE', text);
+    const errorText = `the message has ${content.length} bytes; at most ${this.#valueBytesMax} are allowed`;
+    throw new StoreError('VALUE_TOO_LARGE', errorText);
   }
 
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
@@ -199,7 +199,7 @@ export class MessageExchange implements MessagesApi {
     if (kind === 'nodes') return;
     const bit = kind === 'patterns' ? 'all' : channelBit(name);
     const livePeers = new Set(this.#peers().flatMap(({ id, isUp }) => (isUp ? [id] : [])));
-    const acknowledgements = [...this.#outbound].flatMap(([id, { filterUpdates }]) => {
+    const acknowledgements = [...this.#outboundStreams].flatMap(([id, { filterUpdates }]) => {
       const acknowledgement = filterUpdates.whenIncluded(bit);
       return acknowledgement !== undefined && livePeers.has(id) ? [acknowledgement] : [];
     });
@@ -232,11 +232,11 @@ export class MessageExchange implements MessagesApi {
   }
 
   onReply(from: PeerIdentity, header: MessageHeader, reply: Reply): void {
-    this.#calls.onReply(from, header, reply);
+    this.#rpc.onReply(from, header, reply);
   }
 
   onConnected(peer: PeerIdentity): void {
-    const previous = this.#outbound.get(peer.id);
+    const previous = this.#outboundStreams.get(peer.id);
     previous?.filterUpdates.close();
     const send = async (content: Uint8Array): Promise<boolean> => {
       const message = { channel: filterChannel, content, isSharded: false, isInternal: true };
@@ -244,23 +244,23 @@ export class MessageExchange implements MessagesApi {
       if (deliveries === undefined) await sleep(this.#clock, replicaLimits.publishTimeoutMs);
       return deliveries !== undefined;
     };
-    const filterUpdates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
-    const stream = (previous?.stream ?? this.#serialStart) + 1;
+    const filterUpdates = new FilterUpdates({ getFilter: () => this.#subscriptions.toFilter(), send });
+    const streamId = (previous?.streamId ?? this.#serialStart) + 1;
     const outbound: OutboundStream = {
       incarnation: peer.incarnation,
-      stream,
+      streamId,
       sequence: this.#serialStart,
       isSilent: false,
       filter: undefined,
       filterUpdates,
     };
-    this.#outbound.set(peer.id, outbound);
+    this.#outboundStreams.set(peer.id, outbound);
   }
 
   onDisconnected(peer: PeerIdentity): void {
-    const outbound = this.#outbound.get(peer.id);
+    const outbound = this.#outboundStreams.get(peer.id);
     if (outbound?.incarnation === peer.incarnation) outbound.filterUpdates.close();
-    this.#calls.onDisconnected(peer);
+    this.#rpc.onDisconnected(peer);
   }
 
   /** Sends a message to one peer. Calls `onDone` once, with the peer's number of deliveries, or with undefined if the request failed. */
@@ -272,12 +272,12 @@ export class MessageExchange implements MessagesApi {
   ): void {
     const request = {
       kind: 'publish',
-      stream: outbound.stream,
+      stream: outbound.streamId,
       number: outbound.sequence + 1,
       message,
     } as const;
     let wasSent = true;
-    this.#calls.call([peer], request, replicaLimits.publishTimeoutMs, (_, result) => {
+    this.#rpc.call([peer], request, replicaLimits.publishTimeoutMs, (_, result) => {
       if (result.kind === 'unreachable') wasSent = false;
       else outbound.isSilent = result.kind === 'timeout';
       onDone(result.kind === 'published' ? result.deliveries : undefined);
@@ -299,7 +299,7 @@ export class MessageExchange implements MessagesApi {
     for (const deliverNext of inbound.reorderBuffer.accept(position, isFilter ? () => undefined : deliver))
       deliverNext();
     if (inbound.reorderBuffer.bufferedCount > replicaLimits.messagesBufferedMax) this.#skipGap(inbound);
-    else if (inbound.reorderBuffer.bufferedCount === 0) this.#stopTimer(inbound);
+    else if (inbound.reorderBuffer.bufferedCount === 0) this.#stopGapTimer(inbound);
     else {
       inbound.cancelTimer ??= this.#clock.startTimer(replicaLimits.messageGapMsMax, () =>
         this.#skipGap(inbound),
@@ -309,7 +309,7 @@ export class MessageExchange implements MessagesApi {
 
   /** If the message is a peer's filter, stores it and returns true. Otherwise sends this node's filter if the peer needs it. */
   #handleFilter(peer: NodeId, { channel, content, isInternal }: ChannelMessage, sequence: number): boolean {
-    const outbound = this.#outbound.get(peer);
+    const outbound = this.#outboundStreams.get(peer);
     if (outbound === undefined) return false;
     if (isInternal !== true) {
       const bit = channelBit(channel);
@@ -323,7 +323,7 @@ export class MessageExchange implements MessagesApi {
   }
 
   #getInbound({ id, incarnation }: PeerIdentity): InboundStream {
-    const existing = this.#inbound.get(id);
+    const existing = this.#inboundStreams.get(id);
     if (existing?.incarnation === incarnation) return existing;
     if (existing !== undefined) this.#skipGap(existing);
     const inbound: InboundStream = {
@@ -331,27 +331,27 @@ export class MessageExchange implements MessagesApi {
       reorderBuffer: new ReorderBuffer(this.#serialStart),
       cancelTimer: undefined,
     };
-    this.#inbound.set(id, inbound);
+    this.#inboundStreams.set(id, inbound);
     return inbound;
   }
 
   /** Stops waiting for a missing message, and delivers the messages queued behind it. */
   #skipGap(inbound: InboundStream): void {
-    this.#stopTimer(inbound);
+    this.#stopGapTimer(inbound);
     for (const deliverNext of inbound.reorderBuffer.skipGaps()) deliverNext();
   }
 
-  #stopTimer(inbound: InboundStream): void {
+  #stopGapTimer(inbound: InboundStream): void {
     inbound.cancelTimer?.();
     inbound.cancelTimer = undefined;
   }
 
   #deliver(message: ChannelMessage): number {
-    const deliveries = this.#subscriptions.deliver(message);
-    if (deliveries > 0 && message.isInternal !== true) {
-      this.#observer.count('messages.delivered', deliveries);
+    const deliveryCount = this.#subscriptions.deliver(message);
+    if (deliveryCount > 0 && message.isInternal !== true) {
+      this.#observer.count('messages.delivered', deliveryCount);
     }
-    return deliveries;
+    return deliveryCount;
   }
 }
 

@@ -58,7 +58,7 @@ export function createMessaging(
     partitioner: store.partitioner,
     replicasOf,
     supportsWatch: supportsPubSub,
-    fingerprints: (tokens) => store.fingerprints(tokens),
+    readFingerprints: (tokens) => store.fingerprints(tokens),
   });
   return { messages, keyWatch };
 }

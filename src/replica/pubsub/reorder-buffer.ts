@@ -18,22 +18,22 @@ export interface MessagePosition {
 
 export class ReorderBuffer<Item> {
   readonly #firstSequence: number;
-  #stream: number;
+  #streamId: number;
   #nextSequence: number;
   /** The buffered out-of-order items, by sequence number. */
   readonly #buffered = new Map<number, Item>();
 
-  /** Streams, and the messages of each stream, are numbered from `start + 1`. */
-  constructor(start = 0) {
-    this.#stream = start;
-    this.#nextSequence = this.#firstSequence = start + 1;
+  /** Streams, and the messages of each stream, are numbered from `serialStart + 1`. */
+  constructor(serialStart = 0) {
+    this.#streamId = serialStart;
+    this.#nextSequence = this.#firstSequence = serialStart + 1;
   }
 
   /** The full sequence number of a message within its stream. */
   unwrapSequence({ stream, number }: MessagePosition): number {
     return unwrapSerial(
       number,
-      unwrapSerial(stream, this.#stream) === this.#stream ? this.#nextSequence : this.#firstSequence,
+      unwrapSerial(stream, this.#streamId) === this.#streamId ? this.#nextSequence : this.#firstSequence,
     );
   }
 
@@ -47,11 +47,14 @@ export class ReorderBuffer<Item> {
    * item if it is a duplicate or has already been skipped.
    */
   accept(position: MessagePosition, item: Item): Item[] {
-    const [stream, sequence] = [unwrapSerial(position.stream, this.#stream), this.unwrapSequence(position)];
-    if (stream < this.#stream) return [];
-    const flushed = stream > this.#stream ? this.skipGaps() : [];
-    if (stream > this.#stream) {
-      this.#stream = stream;
+    const [streamId, sequence] = [
+      unwrapSerial(position.stream, this.#streamId),
+      this.unwrapSequence(position),
+    ];
+    if (streamId < this.#streamId) return [];
+    const flushed = streamId > this.#streamId ? this.skipGaps() : [];
+    if (streamId > this.#streamId) {
+      this.#streamId = streamId;
       this.#nextSequence = this.#firstSequence;
     }
     if (sequence < this.#nextSequence) return flushed;

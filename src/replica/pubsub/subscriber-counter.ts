@@ -15,18 +15,18 @@ export interface SubscriberQuery extends Pick<SubscriptionsRequest, 'of' | 'name
 
 export class SubscriberCounter {
   readonly #id: NodeId;
-  readonly #calls: Pick<RemoteCalls, 'callOne'>;
+  readonly #rpc: Pick<RemoteCalls, 'callOne'>;
   readonly #peers: () => readonly { readonly id: NodeId }[];
   readonly #subscriptions: Subscriptions;
 
   constructor(options: {
     readonly id: NodeId;
-    readonly calls: Pick<RemoteCalls, 'callOne'>;
+    readonly rpc: Pick<RemoteCalls, 'callOne'>;
     readonly peers: () => readonly { readonly id: NodeId }[];
     readonly subscriptions: Subscriptions;
   }) {
     this.#id = options.id;
-    this.#calls = options.calls;
+    this.#rpc = options.rpc;
     this.#peers = options.peers;
     this.#subscriptions = options.subscriptions;
   }
@@ -38,7 +38,7 @@ export class SubscriberCounter {
     const isQueried = (id: string): boolean => nodeIds === undefined || nodeIds.includes(id);
     const peerReplies = await Promise.all(
       this.#peers().map(async ({ id }) => {
-        const reply = isQueried(id) ? await this.#calls.callOne(id, request, timeoutMs) : undefined;
+        const reply = isQueried(id) ? await this.#rpc.callOne(id, request, timeoutMs) : undefined;
         return reply?.kind === 'subscriptions' ? [reply] : [];
       }),
     );

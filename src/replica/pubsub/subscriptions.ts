@@ -5,7 +5,7 @@
 import { matchesGlob } from '../../core/keys/glob.ts';
 import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../protocol/pubsub-messages.ts';
-import { allChannels, ChannelCounts } from './channel-filter.ts';
+import { allChannelsFilter, ChannelCounts } from './channel-filter.ts';
 
 export interface Subscriber {
   /**
@@ -35,16 +35,16 @@ export class Subscriptions {
     nodes: new Map(),
   };
 
-  readonly #channels = new ChannelCounts();
+  readonly #channelCounts = new ChannelCounts();
 
   /** A Bloom filter of the channels to which this node's clients have subscribed. */
   toFilter(): Uint8Array {
-    return this.#byKind.patterns.size > 0 ? allChannels : this.#channels.toFilter();
+    return this.#byKind.patterns.size > 0 ? allChannelsFilter : this.#channelCounts.toFilter();
   }
 
   /** Whether this bit is set in the result of `toFilter`. */
   hasFilterBit(bit: number): boolean {
-    return this.#byKind.patterns.size > 0 || this.#channels.has(bit);
+    return this.#byKind.patterns.size > 0 || this.#channelCounts.has(bit);
   }
 
   /** How many channels or patterns have subscribers. */
@@ -65,20 +65,20 @@ export class Subscriptions {
   }
 
   add(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
-    const text = keyToString(keyBytes(name));
-    const existing = this.#byKind[kind].get(text);
+    const nameText = keyToString(keyBytes(name));
+    const existing = this.#byKind[kind].get(nameText);
     if (existing === undefined) {
-      this.#byKind[kind].set(text, { name: Uint8Array.from(name), subscribers: new Set([subscriber]) });
-      if (kind === 'channels' || kind === 'shards') this.#channels.add(name, 1);
+      this.#byKind[kind].set(nameText, { name: Uint8Array.from(name), subscribers: new Set([subscriber]) });
+      if (kind === 'channels' || kind === 'shards') this.#channelCounts.add(name, 1);
     } else existing.subscribers.add(subscriber);
   }
 
   remove(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
-    const text = keyToString(keyBytes(name));
-    const subscribers = this.#byKind[kind].get(text)?.subscribers;
+    const nameText = keyToString(keyBytes(name));
+    const subscribers = this.#byKind[kind].get(nameText)?.subscribers;
     if (subscribers?.delete(subscriber) !== true || subscribers.size > 0) return;
-    this.#byKind[kind].delete(text);
-    if (kind === 'channels' || kind === 'shards') this.#channels.add(name, -1);
+    this.#byKind[kind].delete(nameText);
+    if (kind === 'channels' || kind === 'shards') this.#channelCounts.add(name, -1);
   }
 
   /** Delivers a message once for each subscription that it matches; returns the number of deliveries. */

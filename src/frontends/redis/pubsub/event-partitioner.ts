@@ -25,7 +25,7 @@ interface Subscription {
    * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number,
    * or to undefined if the client has since unsubscribed there.
    */
-  readonly otherNodes: Map<string, number | undefined>;
+  readonly peerIncarnations: Map<string, number | undefined>;
 }
 
 interface Announcement extends Pick<Subscription, 'client' | 'name'> {
@@ -81,7 +81,7 @@ export class EventPartitioner {
         client,
         name: subscriptionName,
         subscribedAtMs: this.#server.wallNow(),
-        otherNodes: new Map(),
+        peerIncarnations: new Map(),
       }),
     );
     this.#announce({ client, name: subscriptionName });
@@ -105,13 +105,13 @@ export class EventPartitioner {
     const subscription = this.#subscriptions
       .get(session)
       ?.get(toSubscriptionName(pattern === undefined ? 'channels' : 'patterns', pattern ?? message.channel));
-    if (subscription === undefined || subscription.otherNodes.size === 0) return true;
+    if (subscription === undefined || subscription.peerIncarnations.size === 0) return true;
     const key = parseNotifiedKey(message);
     if (key === undefined) return true;
     const { node, members } = this.#server;
     const liveNodeIds = node
       .peers()
-      .filter((peer) => peer.up && peer.incarnation === (subscription.otherNodes.get(peer.id) ?? NaN))
+      .filter((peer) => peer.up && peer.incarnation === (subscription.peerIncarnations.get(peer.id) ?? NaN))
       .map(({ id }): string => id);
     const slot = slotOf(key);
     const ranges = slotRanges(members, ({ ids }) =>
@@ -145,13 +145,13 @@ export class EventPartitioner {
     const { id } = this.#server.node;
     if (node === id || (to !== undefined && to !== id)) return;
     let isShared = false;
-    for (const { subscribedAtMs, otherNodes } of this.#findMatching({ client, name })) {
+    for (const { subscribedAtMs, peerIncarnations } of this.#findMatching({ client, name })) {
       const isRecent = this.#server.wallNow() - subscribedAtMs < sameClientWindowMs;
       // Whether the client is resubscribing on the announcing node, after that node restarted or the connection closed.
-      const isResubscribing = otherNodes.has(node) && otherNodes.get(node) !== incarnation;
-      if (isUnsubscribed ? !otherNodes.has(node) : !isRecent && !isResubscribing) continue;
+      const isResubscribing = peerIncarnations.has(node) && peerIncarnations.get(node) !== incarnation;
+      if (isUnsubscribed ? !peerIncarnations.has(node) : !isRecent && !isResubscribing) continue;
       isShared = true;
-      otherNodes.set(node, isUnsubscribed ? undefined : incarnation);
+      peerIncarnations.set(node, isUnsubscribed ? undefined : incarnation);
     }
     // Reply, because the other node may have ignored this node's announcement. That happens if the client had not yet subscribed there.
     if (isShared && !isUnsubscribed && to === undefined) this.#announce({ client, name, to: node });
