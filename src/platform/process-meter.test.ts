@@ -17,7 +17,7 @@ test('the meter reports memory, disk space, and the longest event-loop delay of 
     await turn(1_000);
     const { eventLoopDelays, disk, residentBytes, heapBytes, cpuSeconds, startedWallMs } = await meter.read();
     assert.ok(eventLoopDelays.sumMs > 250, `${eventLoopDelays.sumMs} ms`);
-    assert.ok((eventLoopDelays.cumulative.at(-1) ?? 0) <= 2, 'one a second');
+    assert.ok((eventLoopDelays.cumulativeCounts.at(-1) ?? 0) <= 2, 'one a second');
     assert.ok(disk !== undefined && disk.freeBytes <= disk.sizeBytes && disk.sizeBytes > 0);
     assert.ok(residentBytes > heapBytes && heapBytes > 1e6);
     assert.ok(cpuSeconds >= 0.2);

@@ -45,23 +45,23 @@ const targetFactorMin = 1.25;
 /** The limit shrinks by at most 30% per window, because a single pause can inflate the window's average latency. */
 const shrinkFactorMin = 0.7;
 /** Growth factors of the limit: `fast` applies while latency is below half of the target, and `slow` otherwise. */
-const growth = { fast: 1.25, slow: 1.1 };
+const growthFactors = { fast: 1.25, slow: 1.1 };
 /** The weight of a sample that raises the baseline. It is small because a single pause can inflate a window's average latency. */
 const baselineRiseWeight = 0.1;
 
 export class AdmissionLimit {
   readonly #bounds: AdmissionBounds;
-  #value: number;
+  #limit: number;
   #baselineMs: number | undefined;
 
   constructor(bounds: AdmissionBounds = admissionBounds) {
     this.#bounds = bounds;
-    this.#value = bounds.start;
+    this.#limit = bounds.start;
   }
 
   /** The number of requests allowed in flight. */
   get value(): number {
-    return Math.floor(this.#value);
+    return Math.floor(this.#limit);
   }
 
   /** Latency with few requests in flight. Undefined until it is measured. */
@@ -81,7 +81,7 @@ export class AdmissionLimit {
     const { min } = this.#bounds;
     const wasLimitReached = inFlightMax >= this.value;
     if (averageMs === undefined) {
-      if (wasLimitReached) this.#set(this.#value * growth.fast);
+      if (wasLimitReached) this.#setLimit(this.#limit * growthFactors.fast);
       return;
     }
     const isLightLoad = inFlightMax <= min;
@@ -90,10 +90,10 @@ export class AdmissionLimit {
     if (averageMs > targetMs) {
       // With few requests in flight, high latency is not caused by load, so the limit is left unchanged.
       if (!isLightLoad) {
-        this.#set(Math.min(this.#value, inFlightMax) * Math.max(shrinkFactorMin, targetMs / averageMs));
+        this.#setLimit(Math.min(this.#limit, inFlightMax) * Math.max(shrinkFactorMin, targetMs / averageMs));
       }
     } else if (wasLimitReached) {
-      this.#set(this.#value * (averageMs < targetMs / 2 ? growth.fast : growth.slow) + 1);
+      this.#setLimit(this.#limit * (averageMs < targetMs / 2 ? growthFactors.fast : growthFactors.slow) + 1);
     }
   }
 
@@ -104,7 +104,7 @@ export class AdmissionLimit {
     else if (isLightLoad) this.#baselineMs = baselineMs + baselineRiseWeight * (averageMs - baselineMs);
   }
 
-  #set(value: number): void {
-    this.#value = Math.min(this.#bounds.max, Math.max(this.#bounds.min, value));
+  #setLimit(value: number): void {
+    this.#limit = Math.min(this.#bounds.max, Math.max(this.#bounds.min, value));
   }
 }

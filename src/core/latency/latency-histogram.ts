@@ -23,7 +23,7 @@ export class LatencyHistogram {
   }
 
   /** The cumulative count for each bucket, followed by the total count. */
-  get cumulative(): readonly number[] {
+  get cumulativeCounts(): readonly number[] {
     let total = 0;
     return Array.from(this.#values.subarray(0, -1), (count) => (total += count));
   }

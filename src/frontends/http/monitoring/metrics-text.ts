@@ -24,9 +24,9 @@ export function renderMetrics(sources: MetricsSources): string {
 }
 
 function renderHistogram(name: string, labels: Sample[0], durations: LatencyHistogram): string {
-  const { cumulative, sumMs } = durations;
+  const { cumulativeCounts, sumMs } = durations;
   let text = '';
-  for (const [index, count] of cumulative.entries()) {
+  for (const [index, count] of cumulativeCounts.entries()) {
     const boundMs = latencyBucketsMs[index];
     text += renderSample(
       `${name}_bucket`,
@@ -37,7 +37,7 @@ function renderHistogram(name: string, labels: Sample[0], durations: LatencyHist
   return (
     text +
     renderSample(`${name}_sum`, labels, sumMs / 1_000) +
-    renderSample(`${name}_count`, labels, cumulative.at(-1) ?? 0)
+    renderSample(`${name}_count`, labels, cumulativeCounts.at(-1) ?? 0)
   );
 }
 

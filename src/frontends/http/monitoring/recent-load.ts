@@ -91,7 +91,7 @@ export class RecentLoad {
     return {
       atMs: this.#now(),
       operations: countOperations(this.#node),
-      measuredCount: durations.reduce((sum, { cumulative }) => sum + (cumulative.at(-1) ?? 0), 0),
+      measuredCount: durations.reduce((sum, { cumulativeCounts }) => sum + (cumulativeCounts.at(-1) ?? 0), 0),
       sumMs: durations.reduce((sum, { sumMs }) => sum + sumMs, 0),
     };
   }

@@ -101,19 +101,19 @@ const lifoThresholdFraction = 0.8;
  * The effect of disconnects decays within a few seconds.
  */
 const disconnectWeight = 0.05;
-const clientTimeoutWeight = 0.02;
+const timeoutDecayWeight = 0.02;
 /** Marks a request whose latency is not sampled. */
 export const notSampled = -1;
 
 export class AdmissionGate {
   readonly #clock: Clock;
   readonly #observer: Pick<Observer, 'count'>;
-  readonly #limit: AdmissionLimit;
+  readonly #adaptiveLimit: AdmissionLimit;
   #effectiveLimit: number;
-  #inFlight = 0;
-  /** Queued requests in order of arrival. Entries before `#head` have already been dequeued. */
+  #inFlightCount = 0;
+  /** Queued requests in order of arrival. Entries before `#headIndex` have already been dequeued. */
   #queue: QueuedRequest[] = [];
-  #head = 0;
+  #headIndex = 0;
   #cancelSweep: CancelTimer | undefined;
   /** The number of `close` calls that `open` has yet to undo. */
   #closeDepth = 0;
@@ -136,16 +136,16 @@ export class AdmissionGate {
   }) {
     this.#clock = options.clock;
     this.#observer = options.observer;
-    this.#limit = options.limit ?? new AdmissionLimit();
-    this.#effectiveLimit = this.#limit.value;
+    this.#adaptiveLimit = options.limit ?? new AdmissionLimit();
+    this.#effectiveLimit = this.#adaptiveLimit.value;
   }
 
   get inFlight(): number {
-    return this.#inFlight;
+    return this.#inFlightCount;
   }
 
   get queueLength(): number {
-    return this.#queue.length - this.#head;
+    return this.#queue.length - this.#headIndex;
   }
 
   /** True if the queue is so long that each connection should run only one request at a time. */
@@ -154,15 +154,15 @@ export class AdmissionGate {
   }
 
   get status(): AdmissionStatus {
-    const oldest = this.#queue[this.#head];
+    const oldest = this.#queue[this.#headIndex];
     return {
       limit: this.#effectiveLimit,
-      inFlight: this.#inFlight,
+      inFlight: this.#inFlightCount,
       queued: this.queueLength,
       oldestMs: oldest === undefined ? 0 : this.#clock.monotonicNow() - oldest.queuedAtMs,
       averageMs: this.#averageMs,
-      baselineMs: this.#limit.baselineMs,
-      targetMs: this.#limit.targetMs,
+      baselineMs: this.#adaptiveLimit.baselineMs,
+      targetMs: this.#adaptiveLimit.targetMs,
     };
   }
 
@@ -176,14 +176,14 @@ export class AdmissionGate {
   open(): void {
     this.#closeDepth--;
     if (this.#closeDepth > 0) return;
-    this.#effectiveLimit = this.#limit.value;
+    this.#effectiveLimit = this.#adaptiveLimit.value;
     this.#admitWaiting(this.#clock.monotonicNow());
   }
 
   /** Admits a request if there is capacity, and returns true if so. The caller must then call `leave` once. */
   tryEnter(): boolean {
-    if (this.#inFlight >= this.#effectiveLimit) return false;
-    if (++this.#inFlight > this.#inFlightPeak) this.#inFlightPeak = this.#inFlight;
+    if (this.#inFlightCount >= this.#effectiveLimit) return false;
+    if (++this.#inFlightCount > this.#inFlightPeak) this.#inFlightPeak = this.#inFlightCount;
     return true;
   }
 
@@ -213,7 +213,7 @@ export class AdmissionGate {
 
   /** Call when a request finishes. `reflectsLoad` is true if the request's latency reflects the load. */
   leave(startedAtMs: number, reflectsLoad: boolean): void {
-    this.#inFlight--;
+    this.#inFlightCount--;
     if (reflectsLoad) this.#servedCount++;
     const isSampled = startedAtMs !== notSampled;
     if (!isSampled && this.queueLength === 0) return;
@@ -242,19 +242,19 @@ export class AdmissionGate {
   #endWindow(nowMs: number): void {
     // Requests were served but none was sampled, so extend the measurement window.
     if (this.#servedCount > 0 && this.#sampleCount === 0) return;
-    this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
+    this.#clientTimeoutMs += timeoutDecayWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
     this.#averageMs = this.#sampleCount === 0 ? undefined : this.#sampledTotalMs / this.#sampleCount;
-    this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightPeak });
-    if (this.#closeDepth === 0) this.#effectiveLimit = this.#limit.value;
+    this.#adaptiveLimit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightPeak });
+    if (this.#closeDepth === 0) this.#effectiveLimit = this.#adaptiveLimit.value;
     this.#windowEndsMs = nowMs + replicaLimits.admissionWindowMs;
-    this.#inFlightPeak = this.#inFlight;
+    this.#inFlightPeak = this.#inFlightCount;
     this.#servedCount = 0;
     this.#sampleCount = 0;
     this.#sampledTotalMs = 0;
   }
 
   #admitWaiting(nowMs: number): void {
-    while (this.#inFlight < this.#effectiveLimit) {
+    while (this.#inFlightCount < this.#effectiveLimit) {
       const waiter = this.#isLifo(nowMs) ? this.#dequeueNewest() : this.#dequeueOldest();
       if (waiter === undefined) return;
       if (this.#keepOrRefuse(waiter, nowMs)) {
@@ -265,35 +265,35 @@ export class AdmissionGate {
   }
 
   #isLifo(nowMs: number): boolean {
-    const oldest = this.#queue[this.#head];
+    const oldest = this.#queue[this.#headIndex];
     return oldest !== undefined && nowMs - oldest.queuedAtMs >= lifoThresholdFraction * this.#clientTimeoutMs;
   }
 
   /**
-   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `cutoffMs`. Otherwise refuses
+   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `queuedAfterMs`. Otherwise refuses
    * the request.
    */
-  #keepOrRefuse(waiter: QueuedRequest, nowMs: number, cutoffMs = Number.NEGATIVE_INFINITY): boolean {
+  #keepOrRefuse(waiter: QueuedRequest, nowMs: number, queuedAfterMs = Number.NEGATIVE_INFINITY): boolean {
     if (waiter.client?.isDisconnected === true) {
       this.#observer.count('admission.dropped');
       this.#clientTimeoutMs += disconnectWeight * (nowMs - waiter.queuedAtMs - this.#clientTimeoutMs);
       refuse(waiter, 'client-gone', nowMs);
       return false;
     }
-    if (nowMs < waiter.deadlineMs && waiter.queuedAtMs > cutoffMs) return true;
+    if (nowMs < waiter.deadlineMs && waiter.queuedAtMs > queuedAfterMs) return true;
     this.#observer.count('admission.refused.late');
     refuse(waiter, this.#closeDepth > 0 ? 'no-peers' : 'too-late', nowMs);
     return false;
   }
 
   #dequeueOldest(): QueuedRequest | undefined {
-    const waiter = this.#queue[this.#head];
+    const waiter = this.#queue[this.#headIndex];
     if (waiter === undefined) return undefined;
-    this.#head++;
+    this.#headIndex++;
     // Remove the dequeued entries once they make up half of the array.
-    if (this.#head * 2 >= this.#queue.length) {
-      this.#queue.splice(0, this.#head);
-      this.#head = 0;
+    if (this.#headIndex * 2 >= this.#queue.length) {
+      this.#queue.splice(0, this.#headIndex);
+      this.#headIndex = 0;
     }
     return waiter;
   }
@@ -302,7 +302,7 @@ export class AdmissionGate {
     const waiter = this.#queue.pop();
     if (this.queueLength === 0) {
       this.#queue = [];
-      this.#head = 0;
+      this.#headIndex = 0;
     }
     return waiter;
   }
@@ -321,10 +321,10 @@ export class AdmissionGate {
     const nowMs = this.#clock.monotonicNow();
     const wasStalled = nowMs - dueMs > replicaLimits.admissionSweepMs;
     const ignoresWaitLimit = wasStalled || this.#closeDepth > 0;
-    const cutoffMs = ignoresWaitLimit ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
-    const waiting = this.#queue.slice(this.#head);
-    this.#queue = waiting.filter((waiter) => this.#keepOrRefuse(waiter, nowMs, cutoffMs));
-    this.#head = 0;
+    const queuedAfterMs = ignoresWaitLimit ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
+    const waiting = this.#queue.slice(this.#headIndex);
+    this.#queue = waiting.filter((waiter) => this.#keepOrRefuse(waiter, nowMs, queuedAfterMs));
+    this.#headIndex = 0;
     if (nowMs >= this.#windowEndsMs) this.#endWindow(nowMs);
     this.#admitWaiting(nowMs);
     if (this.queueLength > 0) this.#scheduleSweep(nowMs);

@@ -61,13 +61,13 @@ export class LargeWriteLimiter {
 
   #startNext(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-      const bytes = this.#bytesInFlight + next.bytes;
-      if (this.#bytesInFlight > 0 && bytes > replicaLimits.largeWriteBytesMax) return;
+      const totalBytes = this.#bytesInFlight + next.bytes;
+      if (this.#bytesInFlight > 0 && totalBytes > replicaLimits.largeWriteBytesMax) return;
       this.#queue.shift();
       if (next.client?.isDisconnected === true) next.refuse('client-gone');
       else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
       else {
-        this.#bytesInFlight = bytes;
+        this.#bytesInFlight = totalBytes;
         next.start();
       }
     }

@@ -15,7 +15,7 @@ import type { Observer } from '../../../ports/observer.ts';
 import type { WaitingClient } from './admission-gate.ts';
 
 /** The interval at which the clock is read to detect stalls while the process is idle. */
-const tickMs = 100;
+const checkIntervalMs = 100;
 /** The shortest gap between two clock readings that counts as a stall. A shorter gap may be caused by a burst of load or a late timer. */
 const stallMsMin = 250;
 /** The minimum wait after a stall. If the whole machine was paused, an EOF may arrive slightly later than the request that precedes it. */
@@ -37,14 +37,14 @@ export class StallDetector {
   #stallEndedAtMs = Number.NEGATIVE_INFINITY;
   #stallCount = 0;
   readonly #listeners: ((stallCount: number) => void)[] = [];
-  #cancelTick: CancelTimer = () => undefined;
+  #cancelCheck: CancelTimer = () => undefined;
 
   constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Pick<Observer, 'count'> }) {
     this.#clock = clock;
     this.#observer = observer;
     this.#lastSeenMs = clock.monotonicNow();
     this.#lastSeenWallMs = clock.wallNow();
-    this.#tick();
+    this.#scheduleCheck();
   }
 
   /**
@@ -70,17 +70,17 @@ export class StallDetector {
   }
 
   stop(): void {
-    this.#cancelTick();
+    this.#cancelCheck();
   }
 
   get #hasRecentStall(): boolean {
     return this.#lastSeenMs - this.#stallEndedAtMs < postStallPeriodMs;
   }
 
-  #tick(): void {
-    this.#cancelTick = this.#clock.startTimer(tickMs, () => {
+  #scheduleCheck(): void {
+    this.#cancelCheck = this.#clock.startTimer(checkIntervalMs, () => {
       this.#checkForStall();
-      this.#tick();
+      this.#scheduleCheck();
     });
   }
 

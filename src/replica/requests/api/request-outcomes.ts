@@ -166,7 +166,7 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   /** A key group with more keys than this is returned as one entry with its key count. */
   readonly summarizesGroupsAbove?: number;
   /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
-  readonly startInGroup?: (keys: number) => number;
+  readonly startInGroup?: (keyCount: number) => number;
 }
 
 /** One page of a scan over the whole cluster. */

@@ -99,7 +99,7 @@ export class Coordinator implements ClientRequests {
   #nodeContext: NodeContext;
   readonly #sender: RequestSender;
   readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
-  readonly #largeWrites: LargeWriteLimiter;
+  readonly #largeWriteLimiter: LargeWriteLimiter;
   readonly #groupRequests: CoordinatorOptions['groupRequests'];
   readonly #readQueue = new RequestQueue<ReadRequest>();
   readonly #writeQueue = new RequestQueue<WriteRequest>();
@@ -118,14 +118,14 @@ export class Coordinator implements ClientRequests {
     this.#groupRequests = groupRequests;
     this.gate = new AdmissionGate(nodeContext);
     this.stallDetector = new StallDetector(nodeContext);
-    this.#largeWrites = new LargeWriteLimiter(nodeContext.clock);
+    this.#largeWriteLimiter = new LargeWriteLimiter(nodeContext.clock);
     this.#sender = new RequestSender(nodeContext, actor, groupKeys);
     this.#refusals = createAdmissionRefusals(nodeContext.config.id);
   }
 
   /** The number of client requests that have not been answered yet. */
   get inFlight(): number {
-    return this.gate.inFlight + this.gate.queueLength + this.#largeWrites.queueLength;
+    return this.gate.inFlight + this.gate.queueLength + this.#largeWriteLimiter.queueLength;
   }
 
   get(reads: readonly ReadRequest[]): void {
@@ -159,10 +159,10 @@ export class Coordinator implements ClientRequests {
    */
   enter(client: WaitingClient | undefined, waitMsMax: number): MaybePromise<Refusal | undefined> {
     if (this.#isStopping) return this.#refusals.stopping;
-    return this.gate.tryEnter() ? this.#checkAfterStall(client) : this.#enterLater(client, waitMsMax);
+    return this.gate.tryEnter() ? this.#checkAfterStall(client) : this.#waitToEnter(client, waitMsMax);
   }
 
-  async #enterLater(client: WaitingClient | undefined, waitMsMax: number): Promise<Refusal | undefined> {
+  async #waitToEnter(client: WaitingClient | undefined, waitMsMax: number): Promise<Refusal | undefined> {
     const admission = await this.gate.wait({ client, waitMsMax });
     return admission.kind === 'refused'
       ? this.#refusalFor(admission.reason)
@@ -226,7 +226,7 @@ export class Coordinator implements ClientRequests {
     this.#isStopping = true;
     this.stallDetector.stop();
     this.#sender.stop();
-    this.#largeWrites.stop();
+    this.#largeWriteLimiter.stop();
     this.gate.stop();
   }
 
@@ -264,9 +264,9 @@ export class Coordinator implements ClientRequests {
     const { length } = write.value;
     const refuseAndRelease = (reason: Refusal): void => {
       refuse(reason);
-      this.#largeWrites.release(length);
+      this.#largeWriteLimiter.release(length);
     };
-    this.#largeWrites.acquire(write, {
+    this.#largeWriteLimiter.acquire(write, {
       start: () => {
         if (this.gate.tryEnter()) this.#startWrites([write], 0);
         else this.#waitForAdmission(this.#writeQueue, { ...waiter, refuse: refuseAndRelease });
@@ -276,7 +276,11 @@ export class Coordinator implements ClientRequests {
   }
 
   /** Returns the reason why this node must refuse the request regardless of its load, or undefined if there is none. */
-  validate(request: Pick<TokenKey, 'keyLength'>, quorum: number, name = 'the quorum'): Refusal | undefined {
+  validate(
+    request: Pick<TokenKey, 'keyLength'>,
+    quorum: number,
+    quorumName = 'the quorum',
+  ): Refusal | undefined {
     const { n } = this.#nodeContext.config.quorum;
     if (this.#isStopping) return this.#refusals.stopping;
     if (request.keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
@@ -284,7 +288,7 @@ export class Coordinator implements ClientRequests {
       return { code: 'KEY_TOO_LARGE', message: `the key exceeds the limit of ${keyBytesMax} bytes` };
     }
     if (!Number.isInteger(quorum) || quorum < 1 || quorum > n) {
-      return { code: 'BAD_REQUEST', message: `${name} must be a whole number from 1 to ${n}` };
+      return { code: 'BAD_REQUEST', message: `${quorumName} must be a whole number from 1 to ${n}` };
     }
     return this.#isQuorumUnreachable(quorum) ? this.#noPeersRefusal : undefined;
   }
@@ -321,14 +325,14 @@ export class Coordinator implements ClientRequests {
           queue.dequeue(waiter, 'last')?.refuse(this.#refusalFor(admission.reason));
           return;
         }
-        const first = queue.dequeue(waiter, 'first');
-        if (first !== undefined && this.#isQuorumUnreachable(first.quorum)) {
+        const dequeued = queue.dequeue(waiter, 'first');
+        if (dequeued !== undefined && this.#isQuorumUnreachable(dequeued.quorum)) {
           // While the request waited, it turned out that too few peers are reachable.
           this.gate.leave(notSampled, false);
-          first.refuse(this.#noPeersRefusal);
+          dequeued.refuse(this.#noPeersRefusal);
           return;
         }
-        if (first !== undefined) queue.admitted.push(first.request);
+        if (dequeued !== undefined) queue.admitted.push(dequeued.request);
         queue.waitedMs = Math.max(queue.waitedMs, admission.waitedMs);
         if (this.#isStartScheduled) return;
         this.#isStartScheduled = true;
@@ -341,10 +345,10 @@ export class Coordinator implements ClientRequests {
 
   /** Starts all admitted requests. */
   #startAdmitted(): void {
-    const [reads, writes] = [this.#readQueue, this.#writeQueue];
-    if (reads.admitted.length > 0) this.#startReads(reads.admitted.splice(0), reads.waitedMs);
-    if (writes.admitted.length > 0) this.#startWrites(writes.admitted.splice(0), writes.waitedMs);
-    reads.waitedMs = writes.waitedMs = 0;
+    const [readQueue, writeQueue] = [this.#readQueue, this.#writeQueue];
+    if (readQueue.admitted.length > 0) this.#startReads(readQueue.admitted.splice(0), readQueue.waitedMs);
+    if (writeQueue.admitted.length > 0) this.#startWrites(writeQueue.admitted.splice(0), writeQueue.waitedMs);
+    readQueue.waitedMs = writeQueue.waitedMs = 0;
   }
 
   #startReads(reads: readonly ReadRequest[], waitedMs: number): void {
@@ -374,7 +378,7 @@ export class Coordinator implements ClientRequests {
     const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
       const largeBytes = LargeWriteLimiter.isLarge(write) ? write.value.length : 0;
       finish(write, outcome);
-      if (largeBytes > 0) this.#largeWrites.release(largeBytes);
+      if (largeBytes > 0) this.#largeWriteLimiter.release(largeBytes);
       if (outcome === undefined) this.#groupRequests().put([write]);
     };
     const reservation = this.#nodeContext.nodeClock.reserve();
@@ -431,20 +435,20 @@ export class Coordinator implements ClientRequests {
 
 /** The errors that admission control returns to clients, by refusal reason. */
 function createAdmissionRefusals(
-  node: NodeId,
+  nodeId: NodeId,
 ): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
   const advice = 'Try another node, or retry later with backoff';
   return {
     'too-late': {
       code: 'OVERLOADED',
-      message: `${node} is overloaded: the request waited too long in the queue and was not executed. ${advice}`,
+      message: `${nodeId} is overloaded: the request waited too long in the queue and was not executed. ${advice}`,
     },
     full: {
       code: 'OVERLOADED',
-      message: `${node} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
+      message: `${nodeId} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
     },
     'client-gone': { code: 'OVERLOADED', message: 'the client disconnected; the request was not executed' },
-    stopping: { code: 'STOPPING', message: `${node} is stopping; try another node` },
+    stopping: { code: 'STOPPING', message: `${nodeId} is stopping; try another node` },
   };
 }
 

@@ -48,7 +48,7 @@ export class HedgePolicy {
 /** Creates a node's hedging policy, whose delay tracks the usual latency of its peers. */
 export function createHedgePolicy(
   timing: { readonly hedgeAfterMs: number },
-  peers: { readonly tailLatencyMs: number },
+  peerLatency: { readonly tailLatencyMs: number },
 ): HedgePolicy {
-  return new HedgePolicy({ delayMsMax: timing.hedgeAfterMs, tailLatencyMs: () => peers.tailLatencyMs });
+  return new HedgePolicy({ delayMsMax: timing.hedgeAfterMs, tailLatencyMs: () => peerLatency.tailLatencyMs });
 }
