@@ -337,13 +337,13 @@ describe('a node that does not belong here is refused, and both ends report why'
     const far = hello('n3' as NodeId, { fingerprint: 9 });
     const knowing = { isMember: () => true, dialledId: n1, remoteFingerprint: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
-    const ends = (currentEpoch: UnknownPeerInfo): readonly [End, End] =>
+    const ends = (peerInfo: UnknownPeerInfo): readonly [End, End] =>
       runHandshake(
         context(far, knowing),
         context(hello(n1), {
           dialledId: undefined,
           isMember: () => false,
-          classifyUnknownPeer: () => currentEpoch,
+          classifyUnknownPeer: () => peerInfo,
         }),
       );
     const [{ outcome: refused }] = ends({ since: 12 });

@@ -14,9 +14,9 @@ export class Counters implements Observer {
     this.#inner.log(level, event, message, fields);
   }
 
-  count(counter: string, by = 1): void {
-    this.#values.set(counter, (this.#values.get(counter) ?? 0) + by);
-    this.#inner.count(counter, by);
+  count(counter: string, amount = 1): void {
+    this.#values.set(counter, (this.#values.get(counter) ?? 0) + amount);
+    this.#inner.count(counter, amount);
   }
 
   /** The value of a counter; 0 if it was never incremented. */

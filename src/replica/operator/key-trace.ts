@@ -153,8 +153,8 @@ export class KeyTracer {
     const { ledger, before, after } = decodeIntent(intent);
     // Use only half the request timeout, so that the reply arrives before the requesting node gives up.
     const deadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
-    const read = await readLedger(this.#nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
-    return read?.entry?.isCommitted === true ? after : before;
+    const ledgerRead = await readLedger(this.#nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
+    return ledgerRead?.entry?.isCommitted === true ? after : before;
   }
 }
 

@@ -13,17 +13,17 @@ import type { KeyEntry } from '../requests/api/request-outcomes.ts';
 import type { Replica } from '../replica.ts';
 
 export class NodeInspection implements LocalInspection {
-  readonly #currentEpoch: () => { readonly config: NodeConfig; readonly replica: Replica };
+  readonly #epochState: () => { readonly config: NodeConfig; readonly replica: Replica };
   readonly #store: Store;
   readonly #checksum: Checksum;
 
   constructor(options: {
     /** A function, because the membership and the placement can change. */
-    readonly currentEpoch: () => { readonly config: NodeConfig; readonly replica: Replica };
+    readonly epochState: () => { readonly config: NodeConfig; readonly replica: Replica };
     readonly store: Store;
     readonly checksum: Checksum;
   }) {
-    this.#currentEpoch = options.currentEpoch;
+    this.#epochState = options.epochState;
     this.#store = options.store;
     this.#checksum = options.checksum;
   }
@@ -33,7 +33,7 @@ export class NodeInspection implements LocalInspection {
   }
 
   async put(fields: InspectionRecord, hintFor?: string): Promise<{ readonly changed: boolean }> {
-    const { config, replica } = this.#currentEpoch();
+    const { config, replica } = this.#epochState();
     // The writer must be a member, because the store keeps every writer id in its actor table for ever.
     const writer = requireMember(config, fields.writerId, 'writer_id');
     const target = hintFor === undefined ? undefined : requireMember(config, hintFor, 'hint_for');

@@ -15,7 +15,7 @@ import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessIfUp'> {
   readonly store: Store;
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
-  readonly currentEpoch: () => {
+  readonly epochState: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;
     readonly tracer: KeyTracer;
@@ -30,7 +30,7 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
 
   constructor(options: NodeOperatorOptions) {
     this.#options = options;
-    const { clock, observer, config } = options.currentEpoch().nodeContext;
+    const { clock, observer, config } = options.epochState().nodeContext;
     this.#scrubLoop = new ScrubLoop({ store: options.store, clock, observer, periodMs: config.scrubMs });
   }
 
@@ -45,18 +45,18 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   checkSafeToStop(): Promise<SafeToStopStatus> {
-    const { store, readinessIfUp, currentEpoch } = this.#options;
-    const { nodeContext, isWritable } = currentEpoch();
+    const { store, readinessIfUp, epochState } = this.#options;
+    const { nodeContext, isWritable } = epochState();
     return new SafeToStopCheck({ store, readinessIfUp, nodeContext, isWritable }).run();
   }
 
   traceKey(key: Uint8Array): Promise<KeyTrace> {
-    return this.#options.currentEpoch().tracer.trace(key);
+    return this.#options.epochState().tracer.trace(key);
   }
 
   repair(options: Parameters<OperatorApi['repair']>[0]): Promise<RepairReport> {
     return repair({
-      ...this.#options.currentEpoch(),
+      ...this.#options.epochState(),
       partitions: options.partitions,
       onProgress: options.onProgress ?? (() => undefined),
       signal: this.#stopController.signal,
@@ -80,10 +80,10 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   async freezeLedgers(durationMsMax: number): Promise<() => boolean> {
-    const { replica, clock } = this.#options.currentEpoch().nodeContext;
+    const { replica, clock } = this.#options.epochState().nodeContext;
     const release = await replica.ledgerFreeze.freeze(clock, durationMsMax);
     // A placement change replaces the `Replica`, and transaction commits are not frozen on the new instance. So report failure in that
     // case.
-    return () => release() && this.#options.currentEpoch().nodeContext.replica === replica;
+    return () => release() && this.#options.epochState().nodeContext.replica === replica;
   }
 }

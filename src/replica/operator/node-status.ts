@@ -19,14 +19,15 @@ interface RingConfig {
 
 export function buildRingStatus({ config, placement }: RingConfig): RingStatus {
   const { epoch, partitions } = placement;
-  const counts = new Map<NodeId, number>(config.members.map((member) => [member.id, 0]));
+  const partitionCounts = new Map<NodeId, number>(config.members.map((member) => [member.id, 0]));
   const firstOwners: NodeId[] = [];
   for (let partition = 0; partition < partitions; partition++) {
     const replicaIds = currentReplicas(placement, partition);
-    for (const replicaId of replicaIds) counts.set(replicaId, (counts.get(replicaId) ?? 0) + 1);
+    for (const replicaId of replicaIds)
+      partitionCounts.set(replicaId, (partitionCounts.get(replicaId) ?? 0) + 1);
     firstOwners.push(...replicaIds.slice(0, 1));
   }
-  const partitionsPerNode = [...counts].map(([id, count]) => ({ id, partitions: count }));
+  const partitionsPerNode = [...partitionCounts].map(([id, count]) => ({ id, partitions: count }));
   return { epoch, partitions, quorum: config.quorum, partitionsPerNode, firstOwners };
 }
 
@@ -93,8 +94,8 @@ export function buildHintStatus(
 ): HintStatus {
   const targets = store.hints();
   return {
-    count: targets.reduce((sum, target) => sum + target.count, 0),
-    bytes: targets.reduce((sum, target) => sum + target.bytes, 0),
+    count: targets.reduce((sum, summary) => sum + summary.count, 0),
+    bytes: targets.reduce((sum, summary) => sum + summary.bytes, 0),
     targets,
     oldest: store.oldestHints(),
     written: counters.read('hints.written'),
@@ -114,9 +115,9 @@ export function countRecordsToHandOver(
   { members, owners: replicaLists }: ClusterRecord,
   store: Pick<Store, 'hints' | 'partitionHash'>,
 ): number {
-  const self = members.find(({ id }) => id === config.id);
+  const selfMember = members.find(({ id }) => id === config.id);
   // A removed node is not listed in `members`.
-  const isDeparting = self === undefined || isLeaving(self);
+  const isDeparting = selfMember === undefined || isLeaving(selfMember);
   if (!isDeparting || placement.moves !== undefined) return 0;
   const hintCount = store.hints().reduce((sum, { count }) => sum + count, 0);
   return replicaLists.reduce((sum, _, partition) => sum + store.partitionHash(partition).count, hintCount);

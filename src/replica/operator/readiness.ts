@@ -38,10 +38,10 @@ export interface ReadinessOptions {
 export function computeReadiness(options: ReadinessOptions): Readiness {
   const { config, placement, isUp, isAuthoritative, isWritable, refusal, writeRefusal, unreachableHome } =
     options;
-  const members = config.members.map((member) => member.id);
-  const liveMembers = members.filter(isUp);
+  const memberIds = config.members.map((member) => member.id);
+  const liveMembers = memberIds.filter(isUp);
   const writableMembers = new Set(liveMembers.filter(isWritable));
-  let [authoritativeMin, liveReplicasMin, writableReplicasMin] = [
+  let [authoritativeCountMin, liveReplicasMin, writableReplicasMin] = [
     config.quorum.n,
     config.quorum.n,
     config.quorum.n,
@@ -51,7 +51,7 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
     const authoritativeReplicas = replicas.before.filter(
       (replicaId) => isUp(replicaId) && isAuthoritative(replicaId, partition),
     );
-    authoritativeMin = Math.min(authoritativeMin, authoritativeReplicas.length);
+    authoritativeCountMin = Math.min(authoritativeCountMin, authoritativeReplicas.length);
     liveReplicasMin = Math.min(liveReplicasMin, countJointly(replicas, isUp));
     writableReplicasMin = Math.min(
       writableReplicasMin,
@@ -62,17 +62,17 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   const isSloppy = config.quorumMode === 'sloppy';
   const replicas = isSloppy ? Math.min(writableMembers.size, n) : writableReplicasMin;
   const liveCount = isSloppy ? Math.min(liveMembers.length, n) : liveReplicasMin;
-  const canRead = refusal === undefined && authoritativeMin >= r;
+  const canRead = refusal === undefined && authoritativeCountMin >= r;
   const canWrite =
     refusal === undefined && writeRefusal === undefined && unreachableHome === undefined && replicas >= w;
   const reasons = [refusal, writeRefusal].filter((reason) => reason !== undefined);
-  const downMembers = members.filter((id) => !liveMembers.includes(id));
+  const downMembers = memberIds.filter((id) => !liveMembers.includes(id));
   if (downMembers.length > 0) reasons.push(`down: ${downMembers.join(', ')}`);
   const unwritableMembers = liveMembers.filter((id) => !writableMembers.has(id));
   if (unwritableMembers.length > 0) reasons.push(`cannot write to disk: ${unwritableMembers.join(', ')}`);
-  if (authoritativeMin < r) {
+  if (authoritativeCountMin < r) {
     reasons.push(
-      `at least one partition has only ${authoritativeMin} of ${n} replicas up and in sync, and a read needs ${r}`,
+      `at least one partition has only ${authoritativeCountMin} of ${n} replicas up and in sync, and a read needs ${r}`,
     );
   }
   if (unreachableHome !== undefined) reasons.push(`the home region, ${unreachableHome}, is unreachable`);
