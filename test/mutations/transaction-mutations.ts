@@ -26,8 +26,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'an-abort-spares-the-batch',
     guarantee: 'a transaction that is aborted by a temporary error does not fail the others of its batch',
     file: 'src/frontends/redis/engine/operation-queues.ts',
-    find: 'failedUpdates.length > 1 && !this.#isUnavailable &&',
-    replace: "failedUpdates.length > 1 && !result.text.startsWith('TRYAGAIN') &&",
+    find: 'failedRequests.length > 1 && !this.#isUnavailable &&',
+    replace: "failedRequests.length > 1 && !result.text.startsWith('TRYAGAIN') &&",
     tests: [aborted],
   },
   {

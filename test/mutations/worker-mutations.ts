@@ -129,7 +129,7 @@ export const workerMutations: readonly Mutation[] = [
     name: 'workers-route-keeps-order',
     guarantee: "a connection's updates of one key keep their order",
     file: 'src/frontends/redis/workers/update-router.ts',
-    find: 'if (route.inFlight > 0 && !canJoin) return;',
+    find: 'if (route.inFlightCount > 0 && !canJoin) return;',
     replace: '',
     tests: forwarding,
   },

@@ -230,7 +230,8 @@ async function* readValueEntries(
     for await (const { items, firstIndex, isLast } of groupIntoParts(nodes, entryBytes)) {
       const metadata = isLast
         ? await input.read(
-            (reader) => readStreamMetadata(reader, type, { ...limits, entries: firstIndex + items.length }),
+            (reader) =>
+              readStreamMetadata(reader, type, { ...limits, entryCount: firstIndex + items.length }),
             {
               isLarge: true,
             },

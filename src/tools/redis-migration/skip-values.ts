@@ -8,7 +8,7 @@
  */
 
 import { isStreamType } from '../../frontends/redis/keys/dump-stream-codec.ts';
-import { readLength, readStoredLength } from '../../frontends/redis/keys/dump-primitives.ts';
+import { readLength, readStringHeader } from '../../frontends/redis/keys/dump-primitives.ts';
 import type { IncrementalReader } from './incremental-reader.ts';
 
 /** The layout of each value type, by RDB type code. */
@@ -32,7 +32,7 @@ const layouts: ReadonlyMap<number, string> = new Map([
 type Skipper = (input: IncrementalReader) => Promise<void>;
 
 const skippers: Readonly<Record<string, Skipper>> = {
-  s: async (input) => input.skip(await input.read(readStoredLength)),
+  s: async (input) => input.skip(await input.read(readStringHeader)),
   n: async (input) => void (await input.read(readLength)),
   f: async (input) => {
     const length = await input.read((reader) => reader.byte());

@@ -9,7 +9,7 @@ import type { Reply } from '../protocol/reply.ts';
  * The maximum number of distinct error codes to track, since scripts can return arbitrary codes. Beyond this limit, an error with a new
  * code counts only towards the total.
  */
-const errorKindsMax = 128;
+const errorCodesMax = 128;
 
 interface Counts {
   calls: number;
@@ -23,7 +23,7 @@ type Rows = readonly (readonly [string, string])[];
 
 export class CommandStats {
   readonly #byCommand = new Map<string, Counts>();
-  readonly #byError = new Map<string, number>();
+  readonly #countByErrorCode = new Map<string, number>();
   #errorsTotal = 0;
 
   /** Records one call. `tookMs` is undefined if the call was rejected before it started. */
@@ -45,14 +45,15 @@ export class CommandStats {
 
   recordError(text: string): void {
     this.#errorsTotal++;
-    const [kind = ''] = text.split(' ', 1);
-    const count = this.#byError.get(kind);
-    if (count !== undefined || this.#byError.size < errorKindsMax) this.#byError.set(kind, (count ?? 0) + 1);
+    const [code = ''] = text.split(' ', 1);
+    const count = this.#countByErrorCode.get(code);
+    if (count !== undefined || this.#countByErrorCode.size < errorCodesMax)
+      this.#countByErrorCode.set(code, (count ?? 0) + 1);
   }
 
   clear(): void {
     this.#byCommand.clear();
-    this.#byError.clear();
+    this.#countByErrorCode.clear();
     this.#errorsTotal = 0;
   }
 
@@ -69,6 +70,6 @@ export class CommandStats {
   }
 
   get errorRows(): Rows {
-    return Array.from(this.#byError, ([kind, count]) => [`errorstat_${kind}`, `count=${count}`]);
+    return Array.from(this.#countByErrorCode, ([code, count]) => [`errorstat_${code}`, `count=${count}`]);
   }
 }

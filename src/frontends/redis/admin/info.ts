@@ -199,17 +199,17 @@ export function getLastSaveSeconds(
 function buildMemorySection({ globalCache, caches, policy }: MemoryStatus): Section {
   const { rss, heapUsed, external } = process.memoryUsage();
   const used = Math.max(1, globalCache?.usedBytes ?? heapUsed + external);
-  const peak = Math.max(used, process.resourceUsage().maxRSS * 1_024);
-  const total = os.totalmem();
+  const peakBytes = Math.max(used, process.resourceUsage().maxRSS * 1_024);
+  const systemBytes = os.totalmem();
   return [
     ['used_memory', used],
     ['used_memory_human', formatBytes(used)],
     ['used_memory_rss', rss],
     ['used_memory_rss_human', formatBytes(rss)],
-    ['used_memory_peak', peak],
-    ['used_memory_peak_human', formatBytes(peak)],
-    ['total_system_memory', total],
-    ['total_system_memory_human', formatBytes(total)],
+    ['used_memory_peak', peakBytes],
+    ['used_memory_peak_human', formatBytes(peakBytes)],
+    ['total_system_memory', systemBytes],
+    ['total_system_memory_human', formatBytes(systemBytes)],
     ['maxmemory', globalCache?.bytes ?? 0],
     ['maxmemory_human', globalCache === undefined ? '0B' : formatBytes(globalCache.bytes)],
     ['maxmemory_policy', policy],

@@ -48,20 +48,20 @@ export class KeySampler {
     isVisible: (storedKey: Uint8Array) => boolean,
   ): Promise<ReadonlyMap<number, KeyCounts>> {
     const { node, wallNow } = this.#store;
-    const { entries, isComplete } = await this.#sample();
+    const { entries, isComplete } = await this.#takeSample();
     const { partitionsPerNode, quorum } = node.ring();
-    const ownedPartitions = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
+    const ownedCount = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
     const totalReplicas = partitionsPerNode.reduce((sum, member) => sum + member.partitions, 0);
-    const localShare = ownedPartitions === 0 ? 1 : Math.min(1, (quorum.n * ownedPartitions) / totalReplicas);
+    const localShare = ownedCount === 0 ? 1 : Math.min(1, (quorum.n * ownedCount) / totalReplicas);
     const scaleFactor =
       (isComplete ? 1 : node.storage().keys / entries.length) / (scope === 'share' ? quorum.n : localShare);
     const counts = new Map<number, KeyCounts>();
     const nowMs = wallNow();
     for (const entry of entries.filter(({ key }) => isVisible(key))) {
       const { groupKeyCount = 1 } = entry;
-      const unscaledKeys = Math.max(0, groupKeyCount - typicalGroupKeysMax);
+      const unscaledCount = Math.max(0, groupKeyCount - typicalGroupKeysMax);
       getDatabaseCounts(counts, entry.key)?.add(
-        { ...entry, groupKeyCount: groupKeyCount - unscaledKeys + unscaledKeys / scaleFactor },
+        { ...entry, groupKeyCount: groupKeyCount - unscaledCount + unscaledCount / scaleFactor },
         nowMs,
         scaleFactor,
       );
@@ -69,7 +69,7 @@ export class KeySampler {
     return counts;
   }
 
-  async #sample(): Promise<Sample> {
+  async #takeSample(): Promise<Sample> {
     const { node, wallNow } = this.#store;
     const atMs = wallNow();
     if (this.#cachedSample !== undefined && Math.abs(atMs - this.#cachedSample.atMs) < sampleTtlMs)

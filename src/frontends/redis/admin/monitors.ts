@@ -40,10 +40,10 @@ export class Monitors extends Set<MonitorClient> {
     const seconds = (server.wallNow() / 1_000).toFixed(6);
     const text = `${seconds} [${server.database.index} ${address}] ${call}`;
     const { users } = server.access;
-    for (const session of this) {
+    for (const monitor of this) {
       // The user may have lost the admin permission since running `MONITOR`.
-      if (users !== undefined && session.resolveUser(users)?.isAdmin !== true) session.hangUp('not_allowed');
-      else session.push(simpleReply(text));
+      if (users !== undefined && monitor.resolveUser(users)?.isAdmin !== true) monitor.hangUp('not_allowed');
+      else monitor.push(simpleReply(text));
     }
   }
 }

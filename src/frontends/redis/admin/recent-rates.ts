@@ -26,14 +26,14 @@ export class RecentRates {
   perSecond(nowMs: number): Totals {
     const recent = this.#samples.filter(({ atMs }) => atMs <= nowMs && atMs >= nowMs - windowMs);
     const [first, last] = [recent[0], recent.at(-1)];
-    const rate = (field: keyof Totals): number =>
+    const rateOf = (field: keyof Totals): number =>
       first === undefined || last === undefined || first === last
         ? 0
         : Math.max(0, ((last[field] - first[field]) * 1_000) / (last.atMs - first.atMs));
     return {
-      commandsProcessed: rate('commandsProcessed'),
-      inputBytes: rate('inputBytes'),
-      outputBytes: rate('outputBytes'),
+      commandsProcessed: rateOf('commandsProcessed'),
+      inputBytes: rateOf('inputBytes'),
+      outputBytes: rateOf('outputBytes'),
     };
   }
 }

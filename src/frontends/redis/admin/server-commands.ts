@@ -16,7 +16,7 @@ import { encodingSettings } from '../keys/value-encoding.ts';
 import { parseDouble, parseInteger } from '../command/numbers.ts';
 import { KeyspaceEvents } from '../pubsub/keyspace-events.ts';
 import { formatInfo, getLastSaveSeconds } from './info.ts';
-import { slowLog } from './slow-log.ts';
+import { slowLogSubcommands } from './slow-log.ts';
 import {
   isMemorySetting,
   getMemoryStatus,
@@ -87,7 +87,7 @@ export const serverCommands: readonly Command[] = [
     'slowlog GET [count] | LEN | RESET',
     'server admin loading stale 2.2.12 needs:admin',
     'Lists the most recent slow commands of this node.',
-    slowLog,
+    slowLogSubcommands,
   ),
   defineCommand(
     'lastsave',

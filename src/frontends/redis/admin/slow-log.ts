@@ -9,7 +9,7 @@ import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply 
 import type { Session } from '../session.ts';
 import type { Subcommands } from '../command/subcommands.ts';
 
-export const slowLog: Subcommands<Session, Reply> = {
+export const slowLogSubcommands: Subcommands<Session, Reply> = {
   get: (session, args) => {
     const count = args[2] === undefined ? 10 : tryParseInt64(args[2]);
     if (count === undefined || count < -1)

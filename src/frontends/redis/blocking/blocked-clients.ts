@@ -206,7 +206,7 @@ class WaiterQueue {
         return read;
       },
       work: (handle) =>
-        this.#findServable(
+        this.#findReadyWaiters(
           handle,
           [...candidates].filter(
             (waiter) => !this.#newWaiters.has(waiter) && this.#isAvailableOrDefer(waiter),
@@ -234,7 +234,7 @@ class WaiterQueue {
   }
 
   /** Finds the clients that would get an element or an error. */
-  #findServable(handle: KeyHandle, candidates: readonly Waiter[]): CheckResult {
+  #findReadyWaiters(handle: KeyHandle, candidates: readonly Waiter[]): CheckResult {
     const replies = new Map<Waiter, Reply>();
     /** Caches one result per class of clients that would get the same result (`TakeRequest.cacheKey`). */
     const resultCache = new Map<string, TakeResult | undefined>();
@@ -326,11 +326,11 @@ class WaiterQueue {
     const outcome = await this.#update(sessions, { work: popForBatch, span }).catch(errorToReply);
     const { taken: results, expiresAtMs } = 'kind' in outcome ? emptyPopResult : outcome;
     const failure = 'kind' in outcome ? outcome : undefined;
-    const isUnknown = failure?.text.startsWith('UNKNOWN') === true;
+    const isOutcomeUnknown = failure?.text.startsWith('UNKNOWN') === true;
     const undelivered: TakeResult[] = [];
     for (const waiter of batch) {
       const popped = results.get(waiter);
-      if (isUnknown && attemptedWaiters.has(waiter)) waiter.sendReply(failure);
+      if (isOutcomeUnknown && attemptedWaiters.has(waiter)) waiter.sendReply(failure);
       else if (popped === undefined) waiter.onEmptyPop();
       else if (waiter.session.isDisconnected) {
         undelivered.push(popped);
@@ -338,7 +338,7 @@ class WaiterQueue {
       } else waiter.sendReply(popped.reply);
     }
     if (undelivered.length > 0) await this.#restore(undelivered, expiresAtMs);
-    if (failure !== undefined) this.#retryOrFail(failure, isUnknown || isTemporary(failure));
+    if (failure !== undefined) this.#retryOrFail(failure, isOutcomeUnknown || isTemporary(failure));
     // Read the key again, since it may still have elements for other clients.
     else if (results.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
   }

@@ -214,9 +214,9 @@ function popMembers(args: Args, numKeysIndex: number): PopFunction {
 /** Puts popped members back. A member that was added again in the meantime keeps its new score. */
 function createMemberRestorer(popped: ReturnType<typeof popSortedMembers>): (handle: KeyHandle) => void {
   return (handle) => {
-    const scores = getSortedSet(handle);
-    for (const [member, score] of popped) if (!scores.has(member)) scores.set(member, score);
-    handle.withEvent('zadd', () => handle.put(scores));
+    const zset = getSortedSet(handle);
+    for (const [member, score] of popped) if (!zset.has(member)) zset.set(member, score);
+    handle.withEvent('zadd', () => handle.put(zset));
   };
 }
 

@@ -49,7 +49,7 @@ type ClientMessage =
   /** Asks whether the client still has a connection to any node. */
   | { readonly client: string; readonly up?: undefined }
   /** Asks whether the client is sending the same query to another node. */
-  | Query;
+  | ClientQuery;
 
 /** What this node must know of a topology that a client has received. */
 interface Topology {
@@ -58,7 +58,7 @@ interface Topology {
   readonly filter: SlotFilter;
 }
 
-interface Query {
+interface ClientQuery {
   readonly client: string;
   readonly question: string;
   readonly node: string;
@@ -116,7 +116,7 @@ export class ClusterClients {
   readonly #topologies = new Map<string, readonly Topology[]>();
   readonly #signals = new WeakMap<Connection, ModeSignals>();
   /** The queries that clients have just sent to this node. */
-  readonly #queries = new Set<Query>();
+  readonly #queries = new Set<ClientQuery>();
   readonly #expectedConnections = new Set<ExpectedConnection>();
 
   constructor(server: Server) {
@@ -209,7 +209,11 @@ export class ClusterClients {
    */
   async isQueryingAllNodes(session: Connection, queryText: string): Promise<boolean> {
     if (!this.hasTopology(session)) return false;
-    const query: Query = { client: session.applicationId, question: queryText, node: this.#server.node.id };
+    const query: ClientQuery = {
+      client: session.applicationId,
+      question: queryText,
+      node: this.#server.node.id,
+    };
     this.#queries.add(query);
     this.#server.after(3 * fanOutWindowMs, () => this.#queries.delete(query));
     if ((await this.#publish(query)) > 0) return true;
@@ -245,8 +249,8 @@ export class ClusterClients {
     if (up.length > 0) {
       const topology =
         message.primaries === undefined
-          ? this.#equalShareTopology(up)
-          : this.#partitionTopology(up, message.primaries);
+          ? this.#createEvenTopology(up)
+          : this.#createPartitionTopology(up, message.primaries);
       const otherTopologies = topologies.filter(({ key }) => key !== topology.key);
       this.#topologies.set(client, [...otherTopologies.slice(1 - topologiesMax), topology]);
     }
@@ -265,7 +269,7 @@ export class ClusterClients {
     }
   }
 
-  #hasSameQuery({ client, question, node }: Query): boolean {
+  #hasSameQuery({ client, question, node }: ClientQuery): boolean {
     if (node === this.#server.node.id) return false;
     return [...this.#queries].some((query) => query.client === client && query.question === question);
   }
@@ -284,7 +288,7 @@ export class ClusterClients {
     return signals;
   }
 
-  #equalShareTopology(up: readonly string[]): Topology {
+  #createEvenTopology(up: readonly string[]): Topology {
     const { members, node } = this.#server;
     const ranges = slotRanges(members, (member) => up.includes(firstWorkerId(member))).filter((range) =>
       range.node.ids.includes(node.id),
@@ -292,7 +296,7 @@ export class ClusterClients {
     return { key: up.join(), filter: (slot) => ranges.some(({ from, to }) => from <= slot && slot <= to) };
   }
 
-  #partitionTopology(up: readonly string[], primaries: readonly number[]): Topology {
+  #createPartitionTopology(up: readonly string[], primaries: readonly number[]): Topology {
     const { members, node } = this.#server;
     const self = members.find(({ ids }) => ids.includes(node.id));
     const ownIndex = self === undefined ? -1 : up.indexOf(firstWorkerId(self));

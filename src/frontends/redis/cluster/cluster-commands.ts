@@ -28,7 +28,7 @@ import {
   type ClusterMember,
   type SlotRange,
 } from './cluster-slots.ts';
-import { toClusterId, memberClusterId, withReachableHost } from './member-address.ts';
+import { toRedisNodeId, redisNodeIdOf, withReachableHost } from './member-address.ts';
 import { createDispatcher } from '../command/subcommands.ts';
 
 const emptyBuffer = Buffer.alloc(0);
@@ -46,7 +46,7 @@ export const clusterCommands: readonly Command[] = [
     `cluster ${syntax}`,
     'cluster loading stale 3.0.0 needs:user',
     'Describes the live nodes to cluster-mode clients. Any node serves any key.',
-    { checkSubcommand: (args) => subcommands.check(args), run: cluster },
+    { checkSubcommand: (args) => subcommands.check(args), run: runCluster },
   ),
   defineCommand(
     'asking',
@@ -71,7 +71,7 @@ function defineReadMode(name: string, summary: string, readsFromHome: boolean): 
   });
 }
 
-function cluster(session: Session, args: Args): Reply | Promise<Reply> {
+function runCluster(session: Session, args: Args): Reply | Promise<Reply> {
   if (
     standaloneOnlyClients.libraries.test(session.libraryName) ||
     standaloneOnlyClients.names.test(session.name)
@@ -86,9 +86,9 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster $
   shards: async (session) => arrayReply((await announceTopology(session)).nodes.map(shardReply)),
   nodes: async (session) => textReply((await announceTopology(session)).nodes.map(formatNodeLine).join('')),
   info: (session) => textReply(formatClusterInfo(session)),
-  myid: ({ node }) => textReply(toClusterId(node.id)),
+  myid: ({ node }) => textReply(toRedisNodeId(node.id)),
   // Each node is a shard of its own.
-  myshardid: ({ node }) => textReply(toClusterId(`shard of ${node.id}`)),
+  myshardid: ({ node }) => textReply(toRedisNodeId(`shard of ${node.id}`)),
   keyslot: (_session, [, , key = emptyBuffer]) => integerReply(slotOf(key)),
   countkeysinslot: countKeysInSlot,
   getkeysinslot: listKeysInSlot,
@@ -135,7 +135,7 @@ class ClusterView {
       this.primaries === undefined ? slotRanges(members, isUp) : slotRangesByPrimary(this.primaries);
     this.nodes = members.map((member) => ({
       ...member,
-      id: memberClusterId(member),
+      id: redisNodeIdOf(member),
       isMyself: member.ids.includes(node.id),
       isUp: isUp(member),
       slots: this.slots.filter((range) => range.node === member),
@@ -144,7 +144,7 @@ class ClusterView {
 }
 
 function slotRangeReply({ from, to, node }: SlotRange<ClusterMember>): Reply {
-  const address = [textReply(node.host), integerReply(node.port), textReply(memberClusterId(node))];
+  const address = [textReply(node.host), integerReply(node.port), textReply(redisNodeIdOf(node))];
   return arrayReply([integerReply(from), integerReply(to), arrayReply(address)]);
 }
 

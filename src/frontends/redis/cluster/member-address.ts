@@ -26,12 +26,12 @@ export function withReachableHost(
 }
 
 /** Converts a node id to the Redis Cluster format of 40 hexadecimal digits. */
-export function toClusterId(id: string): string {
+export function toRedisNodeId(id: string): string {
   return createHash('sha1').update(id).digest('hex');
 }
 
-export function memberClusterId({ ids }: ClusterMember): string {
-  return toClusterId(ids[0] ?? '');
+export function redisNodeIdOf({ ids }: ClusterMember): string {
+  return toRedisNodeId(ids[0] ?? '');
 }
 
 function parseHost(address: string): string {

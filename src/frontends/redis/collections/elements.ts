@@ -20,7 +20,7 @@ const { clientOutputBytesMax: replyBytesMax } = clientLimits;
 /** The heap that an element takes in a JavaScript `Map` or `Set`, or in an array of objects, not counting its content. */
 const elementHeapBytes = 128;
 /** The size of a reply with fewer elements than this is not estimated. */
-const elementsToEstimateMin = 64;
+const estimateThreshold = 64;
 
 /** Converts an argument to the string form that collections store, with one character per byte. */
 export function argToText(arg: Buffer | undefined): BinaryText {
@@ -51,7 +51,7 @@ export function lazyReply<Element, Shape extends ReplyShape>(
  */
 export function estimateReplyBytes(collection: AnyCollection, count = collection.size): number {
   checkReplyCount(count);
-  if (count < elementsToEstimateMin || collection.size === 0) return 0;
+  if (count < estimateThreshold || collection.size === 0) return 0;
   return Math.ceil(
     Math.max(count * itemBytesMin, (estimateContentBytes(collection) * count) / collection.size),
   );

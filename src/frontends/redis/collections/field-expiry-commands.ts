@@ -27,7 +27,7 @@ const resultCodes = { missing: -2, noExpiry: -1, conditionNotMet: 0, set: 1, del
 /** The expiry that a command sets: wall-clock milliseconds, or `expired` for a time in the past, which deletes the field. */
 type NewExpiry = number | 'expired';
 
-const fieldList = 'FIELDS numfields field [field ...]';
+const fieldsSyntax = 'FIELDS numfields field [field ...]';
 const expiryOptions = ['ex', 'px', 'exat', 'pxat'];
 const expirySyntax = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
 
@@ -36,7 +36,7 @@ export const fieldExpiryCommands: readonly Command[] = [
   defineExpire('hpexpire key milliseconds', 'px', 'in milliseconds from now'),
   defineExpire('hexpireat key unix-time-seconds', 'exat', 'as a Unix time in seconds'),
   defineExpire('hpexpireat key unix-time-milliseconds', 'pxat', 'as a Unix time in milliseconds'),
-  defineCommand(`hpersist key ${fieldList}`, 'hash write fast 7.4.0', 'Removes the expiry of fields.', {
+  defineCommand(`hpersist key ${fieldsSyntax}`, 'hash write fast 7.4.0', 'Removes the expiry of fields.', {
     isIdempotent: () => true,
     onKey: persist,
   }),
@@ -53,7 +53,7 @@ export const fieldExpiryCommands: readonly Command[] = [
     (atMs) => atMs,
   ),
   defineCommand(
-    `hgetex key [${expirySyntax} | PERSIST] ${fieldList}`,
+    `hgetex key [${expirySyntax} | PERSIST] ${fieldsSyntax}`,
     'hash write fast 8.0.0',
     'Returns the values of fields, and sets or removes their expiry.',
     { event: '', isPipelineBarrier: () => true, onKey: getAndExpire },
@@ -68,7 +68,7 @@ export const fieldExpiryCommands: readonly Command[] = [
 
 function defineExpire(syntax: string, option: ExpiryOption, timeDescription: string): Command {
   return defineCommand(
-    `${syntax} [NX | XX | GT | LT] ${fieldList}`,
+    `${syntax} [NX | XX | GT | LT] ${fieldsSyntax}`,
     'hash write fast 7.4.0',
     `Sets the expiry of fields ${timeDescription}. For each field, returns 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
     { event: '', onKey: (handle, args) => expire(handle, args, option) },
@@ -81,7 +81,7 @@ function defineExpiryQuery(
   toResult: (atMs: number, time: TimeBounds) => number,
 ): Command {
   return defineCommand(
-    `${name} key ${fieldList}`,
+    `${name} key ${fieldsSyntax}`,
     `hash readonly fast 7.4.0${name.endsWith('ttl') ? (' nondeterministic_output' as const) : ''}`,
     `${summary}; -1 if a field has no expiry, -2 if it is missing.`,
     (handle, args) => {
@@ -199,7 +199,7 @@ function parseExpiryTime(
  */
 function toNewExpiry(handle: KeyHandle, atMs: number): NewExpiry {
   if (hasPassed(atMs, handle.time)) return 'expired';
-  handle.checkFieldExpiry();
+  handle.requireFieldExpiry();
   return atMs;
 }
 

@@ -63,8 +63,8 @@ export const hashCommands: readonly Command[] = [
     'Returns the values of several fields.',
     (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const fields = prefetchFields(handle, names);
-      return lazyReply('array', names, (name) => elementReply(fields.get(name)));
+      const hash = prefetchFields(handle, names);
+      return lazyReply('array', names, (name) => elementReply(hash.get(name)));
     },
   ),
   defineCommand(
@@ -110,9 +110,9 @@ export const hashCommands: readonly Command[] = [
       elements: { argsPerElement: 1 },
       onKey: (handle, args) => {
         const names = args.slice(2).map(argToText);
-        const fields = prefetchFields(handle, names);
-        const deletedCount = names.filter((name) => fields.delete(name)).length;
-        if (deletedCount > 0) handle.put(fields);
+        const hash = prefetchFields(handle, names);
+        const deletedCount = names.filter((name) => hash.delete(name)).length;
+        if (deletedCount > 0) handle.put(hash);
         return integerReply(deletedCount);
       },
     },
@@ -175,9 +175,9 @@ function getHash(handle: KeyHandle): Hash {
 
 /** Like `getHash`, but also prefetches the named fields. For a large hash, their B+tree pages are fetched in one batch. */
 export function prefetchFields(handle: KeyHandle, names: readonly BinaryText[]): Hash {
-  const fields = getHash(handle);
-  fields.prefetch(names);
-  return fields;
+  const hash = getHash(handle);
+  hash.prefetch(names);
+  return hash;
 }
 
 function toReplyPair([field, value]: readonly [BinaryText, BinaryText]): readonly [Reply, Reply] {
@@ -187,59 +187,59 @@ function toReplyPair([field, value]: readonly [BinaryText, BinaryText]): readonl
 /** Sets fields; returns how many are new. */
 function setFields(handle: KeyHandle, args: Args): number {
   if (args.length % 2 !== 0) throw arityError(toKeyword(args[0]));
-  const fields = prefetchFields(
+  const hash = prefetchFields(
     handle,
     args.filter((_, index) => index >= 2 && index % 2 === 0).map(argToText),
   );
-  const sizeBefore = fields.size;
+  const sizeBefore = hash.size;
   for (let index = 2; index < args.length; index += 2) {
-    fields.set(argToText(args[index]), argToText(args[index + 1]));
+    hash.set(argToText(args[index]), argToText(args[index + 1]));
   }
-  handle.put(fields);
-  return fields.size - sizeBefore;
+  handle.put(hash);
+  return hash.size - sizeBefore;
 }
 
 function getAndDelete(handle: KeyHandle, args: Args): Reply {
   const { names } = parseFieldArguments(args);
-  const fields = prefetchFields(handle, names);
-  const sizeBefore = fields.size;
+  const hash = prefetchFields(handle, names);
+  const sizeBefore = hash.size;
   const values = names.map((name) => {
-    const value = fields.get(name);
-    fields.delete(name);
+    const value = hash.get(name);
+    hash.delete(name);
     return elementReply(value);
   });
-  if (fields.size < sizeBefore) handle.put(fields);
+  if (hash.size < sizeBefore) handle.put(hash);
   return arrayReply(values);
 }
 
 function incrementInteger(handle: KeyHandle, args: Args): Reply {
   const increment = parseInt64(args[3]);
-  const fields = getHash(handle);
+  const hash = getHash(handle);
   const field = argToText(args[2]);
-  const current = fields.get(field);
-  const number = current === undefined ? 0 : tryParseInt64(Buffer.from(current, 'latin1'));
-  if (number === undefined) throw new CommandError('ERR hash value is not an integer');
-  const sum = addIntegers(number, increment);
-  handle.put(fields.update(field, String(sum)));
+  const current = hash.get(field);
+  const currentValue = current === undefined ? 0 : tryParseInt64(Buffer.from(current, 'latin1'));
+  if (currentValue === undefined) throw new CommandError('ERR hash value is not an integer');
+  const sum = addIntegers(currentValue, increment);
+  handle.put(hash.update(field, String(sum)));
   return integerReply(sum);
 }
 
 function incrementFloat(handle: KeyHandle, args: Args): Reply {
   if (!Number.isFinite(parseDouble(args[3]))) throw new CommandError('ERR value is NaN or Infinity');
-  const fields = getHash(handle);
+  const hash = getHash(handle);
   const field = argToText(args[2]);
-  const current = Buffer.from(fields.get(field) ?? '0', 'latin1');
+  const current = Buffer.from(hash.get(field) ?? '0', 'latin1');
   const sum = addFloats(current, args[3] ?? current, 'hash value is not a float');
-  handle.put(fields.update(field, sum));
+  handle.put(hash.update(field, sum));
   return elementReply(sum);
 }
 
 function randomFields(handle: KeyHandle, args: Args): Reply {
   const { count, withValues } = parseRandomRequest(args, 'withvalues');
-  const fields = getHash(handle).elements;
+  const entries = getHash(handle).elements;
   if (count === undefined)
-    return fields.length === 0 ? nullReply : elementReply(pickRandom(handle, fields)[0]);
-  const sample = sampleRandom(handle, fields, count);
+    return entries.length === 0 ? nullReply : elementReply(pickRandom(handle, entries)[0]);
+  const sample = sampleRandom(handle, entries, count);
   const expectedBytes = estimateSampleBytes(handle, getHash(handle), count);
   if (withValues) return lazyReply('pairs', sample, toReplyPair, expectedBytes);
   return lazyReply('array', sample, ([field]) => elementReply(field), expectedBytes);

@@ -67,13 +67,13 @@ export const listCommands: readonly Command[] = [
       slowHint: 'The command reads many elements. Request a smaller range',
       onKey: (handle, args) => {
         const bounds = parseBounds(args[2], args[3]);
-        const items = getList(handle);
-        const range = toIndexRange(bounds, items.size);
+        const list = getList(handle);
+        const range = toIndexRange(bounds, list.size);
         return lazyReply(
           'array',
-          items.walk(range),
+          list.walk(range),
           elementReply,
-          estimateReplyBytes(items, range.end - range.start),
+          estimateReplyBytes(list, range.end - range.start),
         );
       },
     },
@@ -83,8 +83,8 @@ export const listCommands: readonly Command[] = [
     'list readonly 1.0.0',
     'Returns the element at an index.',
     (handle, args) => {
-      const items = handle.as('list');
-      return items === undefined ? nullReply : elementReply(items.at(parseInteger(args[2])));
+      const list = handle.as('list');
+      return list === undefined ? nullReply : elementReply(list.at(parseInteger(args[2])));
     },
   ),
   defineCommand(
@@ -111,9 +111,9 @@ export const listCommands: readonly Command[] = [
     'Removes the elements outside a range of indexes.',
     (handle, args) => {
       const bounds = parseBounds(args[2], args[3]);
-      const items = getList(handle);
-      const { start, end } = toIndexRange(bounds, items.size);
-      if (end < items.size) replaceItems(handle, { start: end, end: items.size });
+      const list = getList(handle);
+      const { start, end } = toIndexRange(bounds, list.size);
+      if (end < list.size) replaceItems(handle, { start: end, end: list.size });
       if (start > 0) replaceItems(handle, { start: 0, end: start });
       return okReply;
     },
@@ -139,11 +139,11 @@ function pop(handle: KeyHandle, args: Args, end: ListEnd): Reply {
 }
 
 function setItemAt(handle: KeyHandle, args: Args): Reply {
-  const items = handle.as('list');
-  if (items === undefined) throw new CommandError('ERR no such key');
+  const list = handle.as('list');
+  if (list === undefined) throw new CommandError('ERR no such key');
   const index = parseInteger(args[2]);
-  const position = index < 0 ? items.size + index : index;
-  if (position < 0 || position >= items.size) throw new CommandError('ERR index out of range');
+  const position = index < 0 ? list.size + index : index;
+  if (position < 0 || position >= list.size) throw new CommandError('ERR index out of range');
   replaceItems(handle, { start: position, end: position + 1 }, [argToText(args[3])]);
   return okReply;
 }
@@ -151,9 +151,9 @@ function setItemAt(handle: KeyHandle, args: Args): Reply {
 function insert(handle: KeyHandle, args: Args): Reply {
   const side = toKeyword(args[2]);
   if (side !== 'before' && side !== 'after') throw syntaxError();
-  const items = handle.as('list');
-  if (items === undefined) return integerReply(0);
-  const [pivotIndex] = findPositions(items, argToText(args[3]), 1);
+  const list = handle.as('list');
+  if (list === undefined) return integerReply(0);
+  const [pivotIndex] = findPositions(list, argToText(args[3]), 1);
   if (pivotIndex === undefined) return integerReply(-1);
   const position = side === 'before' ? pivotIndex : pivotIndex + 1;
   return integerReply(replaceItems(handle, { start: position, end: position }, [argToText(args[4])]));
@@ -161,8 +161,8 @@ function insert(handle: KeyHandle, args: Args): Reply {
 
 function removeMatches(handle: KeyHandle, args: Args): Reply {
   const count = parseInteger(args[2]);
-  const items = getList(handle);
-  const matches = findPositions(items, argToText(args[3]));
+  const list = getList(handle);
+  const matches = findPositions(list, argToText(args[3]));
   const removedPositions =
     count < 0 ? matches.slice(count) : matches.slice(0, count === 0 ? undefined : count);
   for (const position of removedPositions.toReversed())
@@ -180,11 +180,11 @@ function findMatches(handle: KeyHandle, args: Args): Reply {
     else if (option === 'maxlen') maxLength = parseCount(value, "MAXLEN can't be negative");
     else throw syntaxError();
   }
-  const items = getList(handle);
-  const scanLength = maxLength === 0 ? items.size : Math.min(maxLength, items.size);
+  const list = getList(handle);
+  const scanLength = maxLength === 0 ? list.size : Math.min(maxLength, list.size);
   const isReverse = rank < 0;
-  const start = isReverse ? items.size - scanLength : 0;
-  const matches = findPositions(items.walk({ start, end: start + scanLength }), argToText(args[2]));
+  const start = isReverse ? list.size - scanLength : 0;
+  const matches = findPositions(list.walk({ start, end: start + scanLength }), argToText(args[2]));
   const positions = (isReverse ? matches.reverse() : matches).slice(Math.abs(rank) - 1);
   const positionReply = (position: number): Reply => integerReply(start + position);
   if (count === undefined) return positions[0] === undefined ? nullReply : positionReply(positions[0]);
@@ -201,10 +201,10 @@ function parseRank(arg: Buffer): number {
 }
 
 /** Returns the positions of up to `countMax` items that equal `target`. */
-function findPositions(items: Iterable<BinaryText>, target: BinaryText, countMax = Infinity): number[] {
+function findPositions(elements: Iterable<BinaryText>, target: BinaryText, countMax = Infinity): number[] {
   const positions: number[] = [];
   let position = 0;
-  for (const item of items) {
+  for (const item of elements) {
     if (item === target) positions.push(position);
     if (positions.length >= countMax) break;
     position++;

@@ -19,10 +19,10 @@ export function replaceItems(
   range: TreeRange,
   newItems: readonly BinaryText[] = [],
 ): number {
-  const items = getList(handle);
-  items.replace(range, newItems);
-  handle.put(items);
-  return items.size;
+  const list = getList(handle);
+  list.replace(range, newItems);
+  handle.put(list);
+  return list.size;
 }
 
 /** Pushes items at one end, one after the other; returns the new length. */
@@ -37,13 +37,13 @@ export function pushItems(handle: KeyHandle, newItems: readonly BinaryText[], en
 
 /** Pops items from one end, and returns them in the order of removal; undefined if the list does not exist. */
 export function popListItems(handle: KeyHandle, count: number, end: ListEnd): BinaryText[] | undefined {
-  const items = handle.as('list');
-  if (items === undefined) return undefined;
-  const { size } = items;
+  const list = handle.as('list');
+  if (list === undefined) return undefined;
+  const { size } = list;
   const popCount = Math.min(count, size);
   const range = end === 'head' ? { start: 0, end: popCount } : { start: size - popCount, end: size };
-  reservePopMemory(handle, items, popCount);
-  const popped = collectPopped(items.walk(range));
+  reservePopMemory(handle, list, popCount);
+  const popped = collectPopped(list.walk(range));
   if (popCount > 0) replaceItems(handle, range);
   return end === 'head' ? popped : popped.reverse();
 }

@@ -16,7 +16,7 @@ import {
   membersReply,
   scoredMemberReplies,
   scoreReply,
-  prefetchScores,
+  prefetchSortedSet,
   getSortedSet,
   popSortedMembers,
 } from './sorted-set.ts';
@@ -66,8 +66,8 @@ export const sortedSetCommands: readonly Command[] = [
     'Returns the scores of several members.',
     (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const scores = prefetchScores(handle, names);
-      return lazyReply('array', names, (name) => scoreReply(scores.get(name)));
+      const zset = prefetchSortedSet(handle, names);
+      return lazyReply('array', names, (name) => scoreReply(zset.get(name)));
     },
   ),
   defineCommand(
@@ -126,24 +126,24 @@ function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrem
     const scoreIndex = firstScoreIndex + 2 * index;
     return [argToText(args[scoreIndex + 1]), parseDouble(args[scoreIndex])];
   });
-  const scores = prefetchScores(
+  const zset = prefetchSortedSet(
     handle,
     members.map(([member]) => member),
     members.map(([, score]) => score),
   );
-  const sizeBefore = scores.size;
+  const sizeBefore = zset.size;
   let changedCount = 0;
   let newScore: number | undefined;
   for (const [member, score] of members) {
-    const current = scores.get(member);
+    const current = zset.get(member);
     newScore = computeScore(current, score, options);
     if (newScore === undefined || newScore === current) continue;
     if (current !== undefined) changedCount++;
-    scores.set(member, newScore);
+    zset.set(member, newScore);
   }
-  const addedCount = scores.size - sizeBefore;
+  const addedCount = zset.size - sizeBefore;
   const event = options.has('incr') ? 'zincr' : 'zadd';
-  if (addedCount + changedCount > 0) handle.withEvent(event, () => handle.put(scores));
+  if (addedCount + changedCount > 0) handle.withEvent(event, () => handle.put(zset));
   if (options.has('incr')) return scoreReply(newScore);
   return integerReply(options.has('ch') ? addedCount + changedCount : addedCount);
 }
@@ -189,12 +189,12 @@ function rankReply(handle: KeyHandle, args: Args, from: 'min' | 'max'): Reply {
   if (args.length > 4) throw arityError(toKeyword(args[0]));
   const withScore = args.length === 4;
   if (withScore && toKeyword(args[3]) !== 'withscore') throw syntaxError();
-  const scores = getSortedSet(handle);
+  const zset = getSortedSet(handle);
   const member = argToText(args[2]);
-  const score = scores.get(member);
+  const score = zset.get(member);
   if (score === undefined) return withScore ? { kind: 'null-array' } : nullReply;
-  const ascendingRank = scores.rankOf(member, score);
-  const rank = from === 'min' ? ascendingRank : scores.size - 1 - ascendingRank;
+  const ascendingRank = zset.rankOf(member, score);
+  const rank = from === 'min' ? ascendingRank : zset.size - 1 - ascendingRank;
   return withScore ? arrayReply([integerReply(rank), scoreReply(score)]) : integerReply(rank);
 }
 

@@ -86,19 +86,19 @@ export const sortedSetRangeCommands: readonly Command[] = [
 ];
 
 /** The kind and direction of a range. Each may be set only once, by the command's name or by an option. */
-interface RangeMode {
+interface RangeOptions {
   readonly kind?: RangeKind;
   readonly isReverse?: boolean;
 }
 
-interface RangeRequest extends Required<RangeMode> {
+interface RangeRequest extends Required<RangeOptions> {
   readonly withScores: boolean;
   readonly offset: number;
   /** The maximum number of members to return; negative for no limit. */
   readonly limit: number;
 }
 
-function readRange(handle: KeyHandle, args: Args, impliedOptions: RangeMode): Reply {
+function readRange(handle: KeyHandle, args: Args, impliedOptions: RangeOptions): Reply {
   const { members, countMax, withScores } = selectRange(handle, args, impliedOptions);
   return membersReply(members, {
     withScores,
@@ -113,17 +113,17 @@ function readRange(handle: KeyHandle, args: Args, impliedOptions: RangeMode): Re
 export function selectRange(
   handle: KeyHandle,
   args: Args,
-  impliedOptions: RangeMode,
+  impliedOptions: RangeOptions,
 ): { readonly members: Iterable<ScoredMember>; readonly countMax: number; readonly withScores: boolean } {
   const { kind, isReverse, withScores, offset, limit } = parseRangeRequest(args, impliedOptions);
   // With `REV`, score and lexicographical bounds are given as max, then min.
   const [low, high] = isReverse && kind !== 'rank' ? [args[3], args[2]] : [args[2], args[3]];
   const selector = parseRangeSelector(kind, low, high);
-  const scores = getSortedSet(handle);
+  const zset = getSortedSet(handle);
   if (offset < 0) return { members: [], countMax: 0, withScores };
-  const { size, elements } = scores;
+  const { size, elements } = zset;
   const countMax = limit < 0 ? Infinity : limit;
-  let { start, end } = selector(scores);
+  let { start, end } = selector(zset);
   // With `REV`, ranks count from the highest score.
   if (isReverse && kind === 'rank') [start, end] = [size - end, size - start];
   const length = Math.max(0, Math.min(end - start - offset, countMax));
@@ -150,7 +150,7 @@ function* iterateMembers(
   }
 }
 
-function parseRangeRequest(args: Args, impliedOptions: RangeMode): RangeRequest {
+function parseRangeRequest(args: Args, impliedOptions: RangeOptions): RangeRequest {
   let { kind, isReverse } = impliedOptions;
   let withScores = false;
   let [offset, limit] = [0, -1];
@@ -190,9 +190,9 @@ function countRange(handle: KeyHandle, args: Args, kind: RangeKind): number {
 
 function removeRange(handle: KeyHandle, args: Args, kind: RangeKind): Reply {
   const selector = parseRangeSelector(kind, args[2], args[3]);
-  const scores = getSortedSet(handle);
-  const { start, end } = selector(scores);
-  checkRemovalLimit(scores, end - start);
-  const members = scores.elements.slice(start, end).map(([member]) => member);
+  const zset = getSortedSet(handle);
+  const { start, end } = selector(zset);
+  checkRemovalLimit(zset, end - start);
+  const members = zset.elements.slice(start, end).map(([member]) => member);
   return integerReply(removeMembers(handle, members));
 }

@@ -15,22 +15,22 @@ export function getSortedSet(handle: KeyHandle): SortedSet {
 }
 
 /** Like `getSortedSet`, but also prefetches the named members. For a large sorted set, their B+tree pages are fetched in one batch. */
-export function prefetchScores(
+export function prefetchSortedSet(
   handle: KeyHandle,
   names: readonly BinaryText[],
   newScores: readonly number[] = [],
 ): SortedSet {
-  const scores = getSortedSet(handle);
-  scores.prefetch(names, newScores);
-  return scores;
+  const zset = getSortedSet(handle);
+  zset.prefetch(names, newScores);
+  return zset;
 }
 
 /** Removes members; returns how many existed. */
 export function removeMembers(handle: KeyHandle, names: readonly BinaryText[]): number {
   checkRemovalLimit(getSortedSet(handle), names.length);
-  const scores = prefetchScores(handle, names);
-  const removedCount = names.filter((name) => scores.delete(name)).length;
-  if (removedCount > 0) handle.put(scores);
+  const zset = prefetchSortedSet(handle, names);
+  const removedCount = names.filter((name) => zset.delete(name)).length;
+  if (removedCount > 0) handle.put(zset);
   return removedCount;
 }
 
@@ -48,9 +48,9 @@ export function popSortedMembers(
   count: number,
   end: 'min' | 'max',
 ): readonly ScoredMember[] {
-  const scores = getSortedSet(handle);
-  const { size, elements } = scores;
-  checkRemovalLimit(scores, Math.min(count, size));
+  const zset = getSortedSet(handle);
+  const { size, elements } = zset;
+  checkRemovalLimit(zset, Math.min(count, size));
   const popped =
     end === 'min' ? elements.slice(0, count) : elements.slice(Math.max(0, size - count), size).toReversed();
   removeMembers(

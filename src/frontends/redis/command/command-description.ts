@@ -88,19 +88,19 @@ export function commandInfoReply(command: Command): Reply {
     textReply(command.name),
     integerReply(command.arity),
     // `movablekeys` tells clients to find the keys with `COMMAND GETKEYS`.
-    nameSetReply([...listFlags(command), ...(hasMovableKeys ? ['movablekeys'] : [])]),
+    stringSetReply([...listFlags(command), ...(hasMovableKeys ? ['movablekeys'] : [])]),
     // Shard channels hash to slots just as keys do, so channel arguments are reported as key positions.
     ...(isSharded ? [1, command.changesSubscriptions === true ? -1 : 1, 1] : [first, last, step]).map(
       integerReply,
     ),
-    nameSetReply(listCategories(command).map((category) => `@${category}`)),
+    stringSetReply(listCategories(command).map((category) => `@${category}`)),
     arrayReply(command.extraFlags.filter((flag) => tipPattern.test(flag)).map(textReply)),
     keySpecsReply(command),
     arrayReply([]),
   ]);
 }
 
-function nameSetReply(names: readonly string[]): Reply {
+function stringSetReply(names: readonly string[]): Reply {
   return { kind: 'set', items: names.map(simpleReply) };
 }
 

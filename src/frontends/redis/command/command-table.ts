@@ -90,11 +90,11 @@ const introspectionCommand: Command = defineCommand(
   },
 );
 
-const scripts = new ScriptRunner((args) => lookupCommand(args));
+const scriptRunner = new ScriptRunner((args) => lookupCommand(args));
 
 /** Preloads the Lua engine, so that the first script does not wait a few hundred milliseconds for it to load. */
 export function preloadLua(): void {
-  scripts.warmUp();
+  scriptRunner.warmUp();
 }
 
 /** All commands, in the order in which the documentation lists them. */
@@ -134,8 +134,8 @@ export const commands: readonly Command[] = [
   ...serverCommands,
   ...clusterCommands,
   ...sentinelCommands,
-  ...scriptCommands(scripts),
-  ...functionCommands(scripts),
+  ...scriptCommands(scriptRunner),
+  ...functionCommands(scriptRunner),
   introspectionCommand,
 ];
 
@@ -159,8 +159,8 @@ export function lookupCommand(args: readonly Buffer[]): Command {
   const name = args[0]?.toString('latin1', 0, 64) ?? '';
   const command = commandsByName.get(name) ?? commandsByName.get(name.toLowerCase());
   if (command === undefined) {
-    const refusal = findUnsupportedMessage(name.toLowerCase());
-    throw refusal === undefined ? unknownCommandError(args) : new CommandError(refusal);
+    const errorMessage = findUnsupportedMessage(name.toLowerCase());
+    throw errorMessage === undefined ? unknownCommandError(args) : new CommandError(errorMessage);
   }
   if (!matchesArity(command, args.length)) throw arityError(command.name);
   command.checkSubcommand?.(args);

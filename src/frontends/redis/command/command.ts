@@ -49,7 +49,7 @@ export interface ElementLayout {
   readonly check?: (arg: Buffer | undefined) => unknown;
 }
 
-export interface CommandKeys {
+export interface KeySpec {
   /** The index of the first key in `args`. */
   readonly first: number;
   /** The index of the last key. A negative index counts from the end. */
@@ -122,7 +122,7 @@ export interface CommandSpec {
   /** The permission that each subcommand requires. The entry for the empty string applies to all other calls. */
   readonly permissions: ReadonlyMap<string, Permission>;
   /** The key positions; undefined for a command without keys. */
-  readonly keys: CommandKeys | undefined;
+  readonly keys: KeySpec | undefined;
   /** Whether the command blocks until one of its keys has data. It never blocks in a transaction or script. */
   readonly isBlocking: boolean;
 }

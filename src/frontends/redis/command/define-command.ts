@@ -19,7 +19,7 @@ import {
   type Command,
   type CommandFlag,
   type CommandGroup,
-  type CommandKeys,
+  type KeySpec,
   type CommandSpec,
   type KeyHandler,
 } from './command.ts';
@@ -128,7 +128,7 @@ export function parseArity(syntax: string): number {
 }
 
 /** Derives the key positions from a syntax string. Undefined if it has no keys, or if subcommands or options precede the keys. */
-function parseKeyPositions(syntax: string): CommandKeys | undefined {
+function parseKeyPositions(syntax: string): KeySpec | undefined {
   const tokens = syntax.replaceAll(/<[^<>]*>/g, 'choice').split(' ');
   const numKeysIndex = tokens.indexOf('numkeys');
   if (numKeysIndex > 0) return { first: numKeysIndex + 1, last: numKeysIndex + 1, step: 1, numKeysIndex };
@@ -140,6 +140,6 @@ function parseKeyPositions(syntax: string): CommandKeys | undefined {
 }
 
 /** Whether every call has exactly one key, at a fixed position. */
-function hasSingleKey({ first, last, numKeysIndex, extract }: CommandKeys): boolean {
+function hasSingleKey({ first, last, numKeysIndex, extract }: KeySpec): boolean {
   return first === last && numKeysIndex === undefined && extract === undefined;
 }

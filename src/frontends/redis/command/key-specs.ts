@@ -3,7 +3,7 @@
  * each. Clients and proxies use them to route commands, and to tell reads from writes. The store itself finds keys by `Command.keys`.
  */
 
-import { extractKeys, type Command, type CommandKeys } from './command.ts';
+import { extractKeys, type Command, type KeySpec } from './command.ts';
 import { toKeyword, type Args } from './command-args.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
@@ -58,7 +58,7 @@ export function keySpecsReply(command: Command): Reply {
   if (irregularSpecs !== undefined) return arrayReply(irregularSpecs.map(parseIrregularSpec));
   const { keys } = command;
   return arrayReply(
-    keys === undefined || keys.extract !== undefined ? [] : [keySpecReply(defaultKeyFlags(command), keys)],
+    keys === undefined || keys.extract !== undefined ? [] : [indexSpecReply(defaultKeyFlags(command), keys)],
   );
 }
 
@@ -70,7 +70,7 @@ export function keysAndFlagsReply(command: Command, args: Args): Reply {
     .map((text) => text.replace(/:.*/, ''));
   return arrayReply(
     extractKeys(command, args).map((value, index) => {
-      const flags = irregularSpecs?.at(index === 0 ? 0 : -1) ?? callKeyFlags(command, args);
+      const flags = irregularSpecs?.at(index === 0 ? 0 : -1) ?? keyFlagsForCall(command, args);
       return arrayReply([{ kind: 'bulk', value }, flagsReply(flags)]);
     }),
   );
@@ -80,9 +80,9 @@ function defaultKeyFlags({ name, flags }: Command): string {
   return keyFlagsByName.get(name) ?? (flags.includes('readonly') ? 'RO access' : 'RW update');
 }
 
-function callKeyFlags(command: Command, args: Args): string {
-  const hasOption = (option: string, from: number): boolean =>
-    args.slice(from).some((arg) => toKeyword(arg) === option);
+function keyFlagsForCall(command: Command, args: Args): string {
+  const hasOption = (option: string, startIndex: number): boolean =>
+    args.slice(startIndex).some((arg) => toKeyword(arg) === option);
   if (command.name === 'set') return hasOption('get', 3) ? 'RW access update' : 'OW update';
   if (command.name === 'bitfield')
     return hasOption('set', 2) || hasOption('incrby', 2) ? 'RW access update' : 'RO access';
@@ -104,11 +104,11 @@ function parseIrregularSpec(text: string): Reply {
   if (position === '?') return specReply(flags, searchReply('unknown', {}), searchReply('unknown', {}));
   const index = Number(/\d+/.exec(position));
   if (position.startsWith('#'))
-    return keySpecReply(flags, { first: index + 1, last: index + 1, step: 1, numKeysIndex: index });
-  return keySpecReply(flags, { first: index, last: position.endsWith('..') ? -1 : index, step: 1 });
+    return indexSpecReply(flags, { first: index + 1, last: index + 1, step: 1, numKeysIndex: index });
+  return indexSpecReply(flags, { first: index, last: position.endsWith('..') ? -1 : index, step: 1 });
 }
 
-function keySpecReply(flags: string, { first, last, step, numKeysIndex }: CommandKeys): Reply {
+function indexSpecReply(flags: string, { first, last, step, numKeysIndex }: KeySpec): Reply {
   const findKeys =
     numKeysIndex === undefined
       ? // A non-negative `lastkey` is relative to the first key.

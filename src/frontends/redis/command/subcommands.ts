@@ -59,7 +59,7 @@ export function defineSubcommands(
 }
 
 /** Defines a command whose subcommand precedes its key, such as `OBJECT` or `XGROUP`. */
-export function defineSubcommandsOnKey(
+export function defineKeySubcommands(
   syntax: string,
   traits: Traits,
   summary: string,

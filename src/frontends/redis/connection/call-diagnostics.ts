@@ -22,28 +22,32 @@ interface FinishedCall {
   readonly token?: Token | undefined;
   readonly isWrite: boolean;
   /** Builds the `Call` lazily, since most commands are not recorded. */
-  readonly call: () => Call;
+  readonly getCall: () => Call;
 }
 
 /** Records a finished command. */
-export function recordCall(session: Session, { reply, tookMs, token, isWrite, call }: FinishedCall): void {
+export function recordCall(session: Session, { reply, tookMs, token, isWrite, getCall }: FinishedCall): void {
   const { recent, activity } = session.server.history;
   const error =
-    reply.kind === 'error' ? reply : reply.kind === 'array' ? findStoreFault(reply.items, call()) : undefined;
+    reply.kind === 'error'
+      ? reply
+      : reply.kind === 'array'
+        ? findStoreFault(reply.items, getCall())
+        : undefined;
   const code = error === undefined ? '' : parseErrorCode(error);
   if (error !== undefined && isStoreFault(code))
-    recent.recordFailure(classifyFailure(error, reply, call()), () =>
-      toFinishedRequest(session, call(), tookMs),
+    recent.recordFailure(classifyFailure(error, reply, getCall()), () =>
+      toFinishedRequest(session, getCall(), tookMs),
     );
   // Record the writer even if the outcome is unknown, since the write may have been applied.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
     if (token !== undefined) activity.recordWriter(token, session.label);
-    if (token === undefined || activity.isWatching) recordChange(session, call());
+    if (token === undefined || activity.isWatching) recordChange(session, getCall());
   }
   if (tookMs <= recent.slowerThanMs) return;
   recent.recordSlow(
-    toFinishedRequest(session, call(), tookMs),
-    error && classifyFailure(error, reply, call()),
+    toFinishedRequest(session, getCall(), tookMs),
+    error && classifyFailure(error, reply, getCall()),
   );
 }
 

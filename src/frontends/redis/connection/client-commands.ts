@@ -35,7 +35,7 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`client ${
     return okReply;
   },
   setinfo: (session, args) => setLibrary(session, toKeyword(args[2]), args[3] ?? Buffer.alloc(0)),
-  list: replyToList,
+  list: clientListReply,
   info: (session) => ({ kind: 'verbatim', text: formatClient(session) }),
   'no-evict': ignoreSetting,
   'no-touch': ignoreSetting,
@@ -125,7 +125,7 @@ async function queryAllNodes(session: Session, args: Args): Promise<readonly Cli
   return [localResult, ...(await server.peerClients.queryPeers(args))];
 }
 
-async function replyToList(session: Session, args: Args): Promise<Reply> {
+async function clientListReply(session: Session, args: Args): Promise<Reply> {
   return { kind: 'verbatim', text: (await queryAllNodes(session, args)).join('') };
 }
 

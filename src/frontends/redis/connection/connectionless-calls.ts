@@ -90,11 +90,11 @@ export class ConnectionlessCalls implements Requester {
     this.#replyBytes += bytes;
     // `tooLargeReply` says that the call was executed, so it must not hide a failure.
     const isShortError = reply.kind === 'error' && bytes <= keptErrorBytesMax;
-    const refusal = this.#isOverReplyLimit && !isShortError ? this.#overflow?.tooLargeReply : undefined;
+    const overflowReply = this.#isOverReplyLimit && !isShortError ? this.#overflow?.tooLargeReply : undefined;
     const { request } = this.session;
-    if (refusal !== undefined && request !== undefined)
+    if (overflowReply !== undefined && request !== undefined)
       request.usedBytes = Math.max(0, request.usedBytes - bytes);
-    pending.setReply(refusal ?? reply, bytes);
+    pending.setReply(overflowReply ?? reply, bytes);
     this.#finishedCount++;
     // Drop finished calls, since the conflict check scans the whole queue.
     while (this.#queue.head?.isRunning === false) this.#queue.shift();

@@ -93,7 +93,7 @@ async function runOne(session: Session, args: readonly Buffer[]): Promise<Reply>
   const reply = await runNestedCall(session, call);
   const tookMs = performance.now() - startedAtMs;
   const isWrite = call.command.flags.includes('write');
-  recordCall(session, { reply, tookMs, isWrite, call: () => call });
+  recordCall(session, { reply, tookMs, isWrite, getCall: () => call });
   return reply;
 }
 
@@ -121,7 +121,7 @@ async function runTransaction(
     reply,
     tookMs,
     isWrite: false,
-    call: () => ({ command: lookupCommand(execArgs), args: execArgs }),
+    getCall: () => ({ command: lookupCommand(execArgs), args: execArgs }),
   });
   return reply;
 }

@@ -30,12 +30,12 @@ export class PendingQueue {
    * The number of running requests that need exclusive access. The number exceeds 1 only if the requests are batched on the same
    * key group.
    */
-  #runningExclusive = 0;
-  #exclusiveGroup: Token | undefined;
+  #exclusiveCount = 0;
+  #exclusiveToken: Token | undefined;
   /** The number of running requests that don't block later requests. */
-  #runningPublishes = 0;
+  #publishCount = 0;
   /** The number of running requests that are forwarded to another region. */
-  #runningForwarded = 0;
+  #forwardedCount = 0;
   /**
    * 32-bit Bloom filters of the keys read and written since the connection was last idle. Each key's token selects one bit. The
    * filters rule out most conflicts without a scan of the queue.
@@ -67,20 +67,20 @@ export class PendingQueue {
   /** Appends a request and marks it as running. */
   begin(pending: PendingRequest): void {
     this.push(pending);
-    if (this.runningCount === this.#runningPublishes) {
+    if (this.runningCount === this.#publishCount) {
       this.#readKeyFilter = 0;
       this.#writtenKeyFilter = 0;
     }
     pending.isRunning = true;
-    if (pending.needsForwarding) this.#runningForwarded++;
+    if (pending.needsForwarding) this.#forwardedCount++;
     this.runningCount++;
     this.runningBytes += pending.requestBytes;
     if (pending.access === 'read') this.#readKeyFilter |= filterBit(pending.token);
     else if (pending.access === 'write') this.#writtenKeyFilter |= filterBit(pending.token);
-    else if (pending.access === 'publish') this.#runningPublishes++;
+    else if (pending.access === 'publish') this.#publishCount++;
     else {
-      this.#runningExclusive++;
-      this.#exclusiveGroup = pending.batchesByKey ? pending.token : undefined;
+      this.#exclusiveCount++;
+      this.#exclusiveToken = pending.batchesByKey ? pending.token : undefined;
     }
   }
 
@@ -89,20 +89,20 @@ export class PendingQueue {
     pending.isRunning = false;
     this.runningCount--;
     this.runningBytes -= pending.requestBytes;
-    if (pending.needsForwarding) this.#runningForwarded--;
-    if (pending.access === 'exclusive') this.#runningExclusive--;
-    else if (pending.access === 'publish') this.#runningPublishes--;
+    if (pending.needsForwarding) this.#forwardedCount--;
+    if (pending.access === 'exclusive') this.#exclusiveCount--;
+    else if (pending.access === 'publish') this.#publishCount--;
     if (this.#waitingScripts !== undefined) this.#resumeOldestScript(this.#waitingScripts);
   }
 
   /** The number of running requests that later requests may have to wait for. */
   get nonPublishCount(): number {
-    return this.runningCount - this.#runningPublishes;
+    return this.runningCount - this.#publishCount;
   }
 
   /** Whether only the order of waking writes, and no exclusive request, keeps this request from starting. */
   isBlockedOnlyByWrites(next: PendingRequest): boolean {
-    return this.#runningExclusive === 0 && this.#hasWriteToOtherKey(next.token);
+    return this.#exclusiveCount === 0 && this.#hasWriteToOtherKey(next.token);
   }
 
   /** Whether a write that precedes this running request has not finished. */
@@ -131,12 +131,12 @@ export class PendingQueue {
 
   /** Whether a request may start while the current requests are running. */
   canStart(next: PendingRequest, option?: 'ignore waking'): boolean {
-    if (this.runningCount === this.#runningPublishes) return true;
+    if (this.runningCount === this.#publishCount) return true;
     // Forward requests to the other region concurrently. Sent one by one, each would cost a cross-region round trip.
-    if (next.needsForwarding && this.runningCount === this.#runningForwarded) return true;
+    if (next.needsForwarding && this.runningCount === this.#forwardedCount) return true;
     if (next.access === 'publish') return false;
     if (next.access === 'exclusive') return next.batchesByKey && this.#isRunningOnlyGroup(next.token);
-    if (this.#runningExclusive > 0) return false;
+    if (this.#exclusiveCount > 0) return false;
     if (next.mayWake && option === undefined && this.#hasWriteToOtherKey(next.token)) return false;
     const isWrite = next.access === 'write';
     const keyFilter = isWrite ? this.#writtenKeyFilter | this.#readKeyFilter : this.#writtenKeyFilter;
@@ -145,8 +145,8 @@ export class PendingQueue {
 
   /** Whether all running requests are scripts or similar calls on this key group. */
   #isRunningOnlyGroup({ high, low }: Token): boolean {
-    const group = this.#runningExclusive > 0 ? this.#exclusiveGroup : undefined;
-    return group?.low === low && group.high === high;
+    const token = this.#exclusiveCount > 0 ? this.#exclusiveToken : undefined;
+    return token?.low === low && token.high === high;
   }
 
   #hasWriteToOtherKey({ high, low }: Token): boolean {

@@ -196,9 +196,9 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
 
 /** Creates the queue entry for a `GET` or `SET` from the parser's fast path. */
 export function createPlainRequest(requester: Requester, reader: PlainCommandReader): PendingRequest {
-  const { access, name, source, keyStart, keyLength, valueStart, valueLength } = reader;
+  const { access, nameArgs, source, keyStart, keyLength, valueStart, valueLength } = reader;
   const pending = new PendingRequest(requester);
-  pending.args = name;
+  pending.args = nameArgs;
   pending.isPlain = true;
   pending.access = access;
   pending.source = source;

@@ -89,12 +89,13 @@ export class WakingWrites {
       writes.length > 1 && session.canRunAtomically(keys)
         ? await new Transaction(0, calls).run(session).catch(errorToReply)
         : undefined;
-    const isUnknown = transactionReply?.kind === 'error' && transactionReply.text.startsWith('UNKNOWN ');
+    const isOutcomeUnknown =
+      transactionReply?.kind === 'error' && transactionReply.text.startsWith('UNKNOWN ');
     for (const [index, pending] of writes.entries()) {
       const reply =
         transactionReply?.kind === 'array'
           ? transactionReply.items[index]
-          : isUnknown
+          : isOutcomeUnknown
             ? transactionReply
             : undefined;
       // A refused transaction has changed nothing, so its writes run singly, and each gets its own reply.

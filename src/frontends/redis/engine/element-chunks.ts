@@ -41,7 +41,7 @@ function* runChunks(
   handle: KeyHandle,
   chunks: readonly Args[],
   onKey: KeyHandler,
-  replyMode: 'sum' | 'last',
+  mergeMode: 'sum' | 'last',
 ): Sliced<Reply> {
   const initialEventCount = handle.events.length;
   const replies: Reply[] = [];
@@ -61,7 +61,7 @@ function* runChunks(
   const uniqueEvents = new Set(handle.events.splice(initialEventCount));
   handle.events.push(...uniqueEvents);
   const [last = integerReply(0)] = replies.slice(-1);
-  if (replyMode === 'last' || last.kind !== 'integer') return last;
+  if (mergeMode === 'last' || last.kind !== 'integer') return last;
   return integerReply(
     replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0),
   );

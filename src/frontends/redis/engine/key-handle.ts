@@ -52,7 +52,7 @@ export interface OperationContext {
   /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
   readonly valueCache?: DecodedValueCache | undefined;
   /** Set while a script runs early (scripts/speculative-scripts.ts). Aborts the run unless its connection's earlier writes have finished. */
-  ensureOrdered?: (() => void) | undefined;
+  checkWriteOrder?: (() => void) | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
   /** Returns the handle of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same handle for every key. */
@@ -218,7 +218,7 @@ export class KeyHandle {
   }
 
   /** Throws `NOT_SUPPORTED` if the cluster does not support field expiries yet. */
-  checkFieldExpiry(): void {
+  requireFieldExpiry(): void {
     checkFieldExpirySupport({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
   }
 

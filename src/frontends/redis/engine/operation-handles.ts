@@ -87,7 +87,7 @@ interface HandleEntry {
   readonly handle: KeyHandle;
 }
 
-export const noChanges: readonly HandleMutation[] = [];
+export const noMutations: readonly HandleMutation[] = [];
 
 const readOnlyModes: ReadonlySet<OperationMode> = new Set(['read', 'plain read', 'dry run', 'no key']);
 
@@ -100,11 +100,11 @@ export class OperationHandles implements OperationContext {
   readonly isDryRun: boolean;
   readonly valueCache: DecodedValueCache | undefined;
   /** The handle of the first key. */
-  readonly first: KeyHandle;
+  readonly firstHandle: KeyHandle;
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
-  ensureOrdered: (() => void) | undefined = undefined;
+  checkWriteOrder: (() => void) | undefined = undefined;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;
@@ -129,7 +129,7 @@ export class OperationHandles implements OperationContext {
     this.isDryRun = runMode === 'dry run';
     this.valueCache = operation.sharesValues ? server.valueCache : undefined;
     this.#firstEntry = this.#createEntry(operation.key, operation.name, server.database.index);
-    this.first = this.#firstEntry.handle;
+    this.firstHandle = this.#firstEntry.handle;
   }
 
   get random(): () => number {
@@ -171,7 +171,7 @@ export class OperationHandles implements OperationContext {
     const storedKey = toStoredKey(context.database, name);
     // Read-only handles need not be cached.
     if (runMode === 'plain read') return this.#createEntry(storedKey, name, database).handle;
-    if (equalBytes(storedKey, this.#firstEntry.storedKey)) return this.first;
+    if (equalBytes(storedKey, this.#firstEntry.storedKey)) return this.firstHandle;
     const mapKey = toMapKey(storedKey);
     const existing = this.#otherEntries?.get(mapKey);
     if (existing !== undefined) return existing.handle;
@@ -235,19 +235,19 @@ export class OperationHandles implements OperationContext {
   }
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
-  get changes(): readonly HandleMutation[] {
-    if (readOnlyModes.has(this.#operation.runMode)) return noChanges;
-    const first = this.#changeOf(this.#firstEntry);
-    const changes = first === undefined ? [] : [first];
-    if (this.#otherEntries === undefined) return changes;
+  get mutations(): readonly HandleMutation[] {
+    if (readOnlyModes.has(this.#operation.runMode)) return noMutations;
+    const firstHandle = this.#mutationOf(this.#firstEntry);
+    const mutations = firstHandle === undefined ? [] : [firstHandle];
+    if (this.#otherEntries === undefined) return mutations;
     for (const other of this.#otherEntries.values()) {
-      const change = this.#changeOf(other);
-      if (change !== undefined) changes.push(change);
+      const keyMutation = this.#mutationOf(other);
+      if (keyMutation !== undefined) mutations.push(keyMutation);
     }
-    return changes;
+    return mutations;
   }
 
-  #changeOf({ storedKey: key, handle }: HandleEntry): HandleMutation | undefined {
+  #mutationOf({ storedKey: key, handle }: HandleEntry): HandleMutation | undefined {
     const { mutation } = handle;
     if (mutation.kind === 'keep') return undefined;
     if (!this.#operation.server.access.isAuthDisabled) this.#checkWrite(key);

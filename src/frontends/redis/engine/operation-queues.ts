@@ -105,10 +105,11 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #startBatch(): void {
     this.#batchOpenUntilMs = this.#server.wallNow() + batchOpenMsMax;
     this.#isUnavailable = false;
-    const waiting = this.#requests;
-    const only = waiting.length === 1 ? waiting[0] : undefined;
-    this.keys = only?.keys ?? waiting.flatMap(({ keys }, index) => (index === 0 ? keys : keys.slice(1)));
-    this.#sessions = waiting.map(sessionOf);
+    const requests = this.#requests;
+    const soleRequest = requests.length === 1 ? requests[0] : undefined;
+    this.keys =
+      soleRequest?.keys ?? requests.flatMap(({ keys }, index) => (index === 0 ? keys : keys.slice(1)));
+    this.#sessions = requests.map(sessionOf);
     new RedisOperation(this.#server, this.#sessions, this).start(this);
   }
 
@@ -118,7 +119,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
    */
   #endBatch(): void {
     this.#sessions = [];
-    if (this.ageMs > 0) this.#rejectExpired();
+    if (this.ageMs > 0) this.#rejectTimedOut();
     if (this.#requests.length > 0) return this.#startBatch();
     this.#cancelTick?.();
     this.#queues.delete(this.#name);
@@ -145,14 +146,14 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   async #failBatch(result: ErrorReply): Promise<void> {
-    const failedUpdates = this.#requests.splice(0, this.#sessions.length);
+    const failedRequests = this.#requests.splice(0, this.#sessions.length);
     this.#sessions = [];
     // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
     // In that case, retry each request separately.
     const shouldRetryIndividually =
-      failedUpdates.length > 1 && !this.#isUnavailable && !result.text.startsWith('UNKNOWN ');
-    for (const update of failedUpdates)
-      update.resolve(shouldRetryIndividually ? await this.#runIndividually(update) : result);
+      failedRequests.length > 1 && !this.#isUnavailable && !result.text.startsWith('UNKNOWN ');
+    for (const request of failedRequests)
+      request.resolve(shouldRetryIndividually ? await this.#runIndividually(request) : result);
     this.#endBatch();
   }
 
@@ -160,22 +161,22 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     this.#cancelTick ??= this.#server.after(tickMs, () => {
       this.ageMs += tickMs;
       this.#cancelTick = undefined;
-      this.#rejectExpired();
+      this.#rejectTimedOut();
       this.#startTimeoutTimer();
     });
   }
 
   /** Rejects requests that have waited too long. Requests in the current batch are exempt, because they may already have run. */
-  #rejectExpired(): void {
+  #rejectTimedOut(): void {
     const start = this.#sessions.length;
     let end = start;
-    while (this.#isExpired(this.#requests[end])) end++;
+    while (this.#hasTimedOut(this.#requests[end])) end++;
     if (end > start)
-      for (const update of this.#requests.splice(start, end - start)) update.resolve(this.#recordTimeout());
+      for (const request of this.#requests.splice(start, end - start)) request.resolve(this.#recordTimeout());
   }
 
-  #isExpired(update: QueuedRequest | undefined): boolean {
-    return update !== undefined && this.ageMs - update.queuedAtMs >= limits.queueWaitMsMax;
+  #hasTimedOut(request: QueuedRequest | undefined): boolean {
+    return request !== undefined && this.ageMs - request.queuedAtMs >= limits.queueWaitMsMax;
   }
 
   #recordTimeout(): Reply {
@@ -197,28 +198,30 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   work(handle: KeyHandle): MaybeSliced<readonly Reply[]> {
-    const only = this.#sessions.length === 1 ? this.#requests[0] : undefined;
+    const soleRequest = this.#sessions.length === 1 ? this.#requests[0] : undefined;
     // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
-    return only === undefined ? this.#runAll(handle) : mapSliced(only.work(handle), toReplyArray);
+    return soleRequest === undefined
+      ? this.#runAll(handle)
+      : mapSliced(soleRequest.work(handle), toReplyArray);
   }
 
   /** Runs as many requests as fit into the time slice. */
   #runAll(handle: KeyHandle): MaybeSliced<readonly Reply[]> {
-    const updates = this.#requests.slice(0, this.#sessions.length);
+    const requests = this.#requests.slice(0, this.#sessions.length);
     const { wallNow, node } = this.#server;
     const deadlineMs = wallNow() + batchCpuMsMax;
     return runInOrder(
-      updates,
+      requests,
       // Check each client here, because the node drops a batch only if all of its clients have disconnected.
-      (update) => (node.isAbandoned(update.session) ? abandonedReply : update.work(handle)),
+      (request) => (node.isAbandoned(request.session) ? abandonedReply : request.work(handle)),
       () => (wallNow() > deadlineMs ? 'stop' : 'continue'),
     );
   }
 
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
-  #runIndividually(update: QueuedRequest): Promise<Reply> {
-    if (this.#isExpired(update)) return Promise.resolve(this.#recordTimeout());
-    return runOperation(this.#server, [update.session], { ...update, mode: 'update' }).catch(errorToReply);
+  #runIndividually(request: QueuedRequest): Promise<Reply> {
+    if (this.#hasTimedOut(request)) return Promise.resolve(this.#recordTimeout());
+    return runOperation(this.#server, [request.session], { ...request, mode: 'update' }).catch(errorToReply);
   }
 }
 

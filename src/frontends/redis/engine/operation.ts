@@ -28,13 +28,13 @@ import { listKeys } from '../keys/key-pages.ts';
 import { TimeSlicedOperation } from './time-sliced-operation.ts';
 import { scriptScanPagesMax } from '../redis-limits.ts';
 import { CommandError, errorReply, nullReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
-import { seedsMax } from './seeded-random.ts';
+import { seedLimit } from './seeded-random.ts';
 import type { DatabaseContext, Session } from '../session.ts';
 import {
   UndeclaredKeyError,
   MissingListingError,
   toQueryKey,
-  noChanges,
+  noMutations,
   OperationHandles,
   type HandleMutation,
   type OperationState,
@@ -76,7 +76,7 @@ export interface OperationListener<Result> {
 
 type Listings = ReadonlyMap<string, KeyListing>;
 
-const noKey = Buffer.alloc(0);
+const emptyKey = Buffer.alloc(0);
 
 /** Runs an `RedisOperation`, for callers that want a promise. */
 export function runOperation<Result>(
@@ -98,7 +98,7 @@ interface RunResult<Result> {
   readonly value: Result | ErrorReply | MissingListingError;
   /** Undefined if the run was aborted. */
   readonly handles: OperationHandles | undefined;
-  readonly changes: readonly HandleMutation[];
+  readonly mutations: readonly HandleMutation[];
 }
 
 type OperationDecision<Result> = MultiKeyDecision<RunResult<Result>>;
@@ -121,12 +121,12 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   readonly listings: Listings | undefined;
   readonly span: Span | undefined;
   readonly #request: OperationRequest<Result>;
-  readonly #slices = new TimeSlicedOperation<OperationDecision<Result>>();
+  readonly #slicedOperation = new TimeSlicedOperation<OperationDecision<Result>>();
   /** Whether any run has produced changes. */
-  #hasChanged = false;
+  #hasMutated = false;
   /** The handles and changes of the last run. */
   #handles: OperationHandles | undefined;
-  #changes = noChanges;
+  #mutations = noMutations;
 
   /** `listings` are the key listings (pages of `SCAN` results) that the work has requested so far. */
   constructor(
@@ -143,13 +143,13 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     this.mode = this.runMode === 'dry run' ? 'plain read' : this.runMode;
     this.sharesValues = this.runMode === 'plain read' || request.sharesValues === true;
     this.declaredKeys = keys;
-    this.name = keys[0] ?? noKey;
+    this.name = keys[0] ?? emptyKey;
     this.key = database.index === 0 ? this.name : toStoredKey(database, this.name);
     this.keys = keys.length > 1 ? storedKeysOf(database, keys.slice(1)) : undefined;
     this.client = (this.mode === 'update' ? undefined : sessions[0]) ?? this;
     this.graceMs = request.graceMs;
     this.options = request.options;
-    this.seed = server.random.below(seedsMax);
+    this.seed = server.random.below(seedLimit);
     this.listings = listings;
     this.span = server.isTraced ? (request.span ?? currentSpan()) : undefined;
     this.#request = request;
@@ -185,7 +185,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   #onThrown(listener: OperationListener<Result>, error: unknown): void {
     // The store reports a refused update as an outcome. After an exception, the update may have been committed.
-    if (this.mode === 'update' && this.#hasChanged) listener.resolve(writeErrorToReply(error));
+    if (this.mode === 'update' && this.#hasMutated) listener.resolve(writeErrorToReply(error));
     else listener.reject(error);
   }
 
@@ -225,11 +225,11 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   readonly decide = (current: UpdateInput, time: TimeBounds): OperationDecision<Result> | 'unfinished' => {
     try {
-      return this.#slices.runSlice(current.fingerprint, () => this.#run(current, time));
+      return this.#slicedOperation.runSlice(current.fingerprint, () => this.#run(current, time));
     } catch (error) {
       if (error instanceof MissingPagesError || error instanceof UndeclaredKeyError) throw error;
       const value = error instanceof MissingListingError ? error : this.#toAbortReply(error);
-      return { mutations: [], result: { value, handles: undefined, changes: [] } };
+      return { mutations: [], result: { value, handles: undefined, mutations: [] } };
     }
   };
 
@@ -237,14 +237,16 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     // No request may join once a listing was read, because the listing would be older than that request.
     if (this.listings === undefined) this.#request.beforeRun?.();
     const handles = (this.#handles = new OperationHandles(this, current, time));
-    const work = this.#request.work(handles.first);
-    return isSliced(work) ? mapSliced(work, this.#endRun.bind(this, handles)) : this.#endRun(handles, work);
+    const result = this.#request.work(handles.firstHandle);
+    return isSliced(result)
+      ? mapSliced(result, this.#endRun.bind(this, handles))
+      : this.#endRun(handles, result);
   }
 
   #endRun(handles: OperationHandles, value: Result): OperationDecision<Result> {
-    const mutations = (this.#changes = handles.changes);
-    this.#hasChanged ||= mutations.length > 0;
-    return { mutations, result: { value, handles, changes: mutations } };
+    const mutations = (this.#mutations = handles.mutations);
+    this.#hasMutated ||= mutations.length > 0;
+    return { mutations, result: { value, handles, mutations } };
   }
 
   #toAbortReply(error: unknown): ErrorReply {
@@ -259,31 +261,34 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   onWritten(outcome: WriteOutcome, index: number): void {
     this.#request.onWritten?.(outcome, index);
-    if (outcome.kind === 'stored') this.#onChangesApplied(this.#changes.slice(index, index + 1), outcome);
-    else if (outcome.kind === 'unknown') this.#onChangesApplied([], outcome);
+    if (outcome.kind === 'stored') this.#onApplied(this.#mutations.slice(index, index + 1), outcome);
+    else if (outcome.kind === 'unknown') this.#onApplied([], outcome);
   }
 
   /** Called once a run has taken effect. */
-  #onDone({ value, handles, changes }: RunResult<Result>, outcome: WriteSummary): RunResult<Result>['value'] {
-    if (this.mode === 'update' && changes.length > 0) this.#onChangesApplied(changes, outcome);
+  #onDone(
+    { value, handles, mutations }: RunResult<Result>,
+    outcome: WriteSummary,
+  ): RunResult<Result>['value'] {
+    if (this.mode === 'update' && mutations.length > 0) this.#onApplied(mutations, outcome);
     void handles?.messages?.send();
     return value;
   }
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
-  #onChangesApplied(changes: readonly HandleMutation[], { acknowledged, dot = noDot }: WriteSummary): void {
+  #onApplied(mutations: readonly HandleMutation[], { acknowledged, dot = noDot }: WriteSummary): void {
     const { keyspaceEvents, node } = this.server;
     for (const session of this.sessions) {
       session.recordAckCount(acknowledged);
       if (session.writtenVersions === undefined) continue;
-      for (const { key, mutation } of changes) {
+      for (const { key, mutation } of mutations) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.
         const leavesNoTombstone = mutation.kind === 'delete' && node.groupOf(key) !== undefined;
         session.writtenVersions.set(keyToString(keyBytes(key)), leavesNoTombstone ? noDot : dot);
       }
     }
     if (keyspaceEvents.isEnabled)
-      for (const { handle } of changes) keyspaceEvents.emit(handle.name, handle.events, handle.database);
+      for (const { handle } of mutations) keyspaceEvents.emit(handle.name, handle.events, handle.database);
   }
 }
 
@@ -312,8 +317,8 @@ export function* runInOrder<Item>(
     try {
       let reply: Reply;
       try {
-        const work = run(item);
-        reply = isSliced(work) ? yield* work : work;
+        const result = run(item);
+        reply = isSliced(result) ? yield* result : result;
       } catch (error) {
         if (!isCommandRefusal(error)) throw error;
         reply = error.reply;

@@ -60,7 +60,7 @@ function withTwoKeys({ command, args }: Call): Call | undefined {
 function planIn(situation: Situation, call: Call, when?: 'non-blocking'): string {
   const plan = planCall(clientAt(situation), call, when);
   if (plan.kind === 'by key') return plan.mode ?? plan.kind;
-  return 'queue' in plan && plan.queue !== undefined ? `${plan.kind} in line` : plan.kind;
+  return 'queueName' in plan && plan.queueName !== undefined ? `${plan.kind} in line` : plan.kind;
 }
 
 function inTransaction(situation: Situation, call: Call): string {

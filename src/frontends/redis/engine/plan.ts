@@ -37,7 +37,7 @@ export interface OperationPlan {
    * The name of the queue to use (`operation-queues.ts`). Queued updates run as one batch. A read is queued only if the queue has updates
    * in flight.
    */
-  readonly queue?: string | undefined;
+  readonly queueName?: string | undefined;
 }
 
 /**
@@ -65,11 +65,12 @@ export function planCall(
     return { kind: 'by key', mode: choosePlainMode(call) };
   const mode = key && hasOneKey ? chooseKeyMode(session, call, key) : undefined;
   if (mode !== undefined) return { kind: mode, keys };
-  if (command.batchesByKey === true) return { kind: 'update', keys, queue: `key ${key?.toString('latin1')}` };
+  if (command.batchesByKey === true)
+    return { kind: 'update', keys, queueName: `key ${key?.toString('latin1')}` };
   const group = key && command.batchesByGroup && session.node.groupOf(session.toStoredKey(key));
-  const queue = group && groupQueueName(session, group);
+  const queueName = group && groupQueueName(session, group);
   const isReadOnly = command.flags.includes('readonly') || command.isReadOnly?.(args) === true;
-  return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queue };
+  return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queueName };
 }
 
 /**
@@ -155,7 +156,7 @@ export function planTransaction(
     const group = key && session.node.groupOf(session.toStoredKey(key));
     return {
       ...planOperation(session, keys, isReadOnly ? 'read' : 'update'),
-      queue: group && groupQueueName(session, group),
+      queueName: group && groupQueueName(session, group),
     };
   }
   if (isWatching) throw crossGroupError(keys);
@@ -185,15 +186,15 @@ function isIdempotent({ command, args }: Call): boolean {
 export function findForwardingRegion(
   session: Session,
   calls: readonly Call[],
-  watched: readonly WatchedKey[] = [],
+  watchedKeys: readonly WatchedKey[] = [],
 ): string | undefined {
   const { home } = session.node.members.regions;
   if (!home.hasRemoteHomes || session.isForwarded) return undefined;
   const keys = [
-    ...watched.map(({ key }) => key),
+    ...watchedKeys.map(({ key }) => key),
     ...calls.flatMap(({ command, args }) => extractKeys(command, args)),
   ].map((key) => session.toStoredKey(key));
-  const isWrite = watched.length > 0 || calls.some(isWriteCall);
+  const isWrite = watchedKeys.length > 0 || calls.some(isWriteCall);
   if (!isWrite && !(session.readsFromHome && keys.length > 0)) return undefined;
   return keys.length === 0 ? home.defaultRemoteHome : findRemoteHome(session.node, keys);
 }

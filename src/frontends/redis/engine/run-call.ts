@@ -23,7 +23,7 @@ import { routeUpdate } from '../workers/update-router.ts';
 
 /** Plans and runs a call. If `blockingMode` is `non-blocking`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, blockingMode?: 'non-blocking'): Reply | Promise<Reply> {
-  const request = {
+  const context = {
     meter: new OperationMeter(session),
     earlierWrites: session.request?.earlierWrites,
     blockingMode,
@@ -31,26 +31,26 @@ export function runCall(session: Session, call: Call, blockingMode?: 'non-blocki
   // The compatibility level decides whether a command on several keys is atomic.
   const { keys, keyIndex } = call.command;
   const levelCheck = keys !== undefined && keyIndex === undefined ? session.node.confirmLevel() : undefined;
-  return levelCheck?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
+  return levelCheck?.then(() => planAndRun(session, call, context)) ?? planAndRun(session, call, context);
 }
 
 /** What a call needs of its request. `Session.request` is valid only until the call first waits. */
-interface CallRequest {
+interface CallContext {
   readonly meter: OperationMeter;
   readonly earlierWrites: EarlierWrites | undefined;
   readonly blockingMode: 'non-blocking' | undefined;
 }
 
-function planAndRun(session: Session, call: Call, request: CallRequest): Reply | Promise<Reply> {
-  const plan = planCall(session, call, request.blockingMode);
+function planAndRun(session: Session, call: Call, context: CallContext): Reply | Promise<Reply> {
+  const plan = planCall(session, call, context.blockingMode);
   const { workers } = session.node;
   if (workers === undefined || !isRoutableUpdate(session, call, plan))
-    return prepareAndRun(session, call, plan, request);
+    return prepareAndRun(session, call, plan, context);
   return routeUpdate(session, workers, {
     keys: extractKeys(call.command, call.args),
     calls: [call],
-    earlier: request.earlierWrites,
-    runHere: () => prepareAndRun(session, call, plan, request),
+    earlierWrites: context.earlierWrites,
+    runHere: () => prepareAndRun(session, call, plan, context),
   });
 }
 
@@ -65,14 +65,14 @@ function prepareAndRun(
   session: Session,
   call: Call,
   plan: Plan,
-  request: CallRequest,
+  context: CallContext,
 ): Reply | Promise<Reply> {
   const preparation = plan.kind === 'forward' ? undefined : call.command.prepare?.(session, call.args);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
     preparation?.then(() =>
-      executePlan(session, call, planCall(session, call, request.blockingMode), request),
-    ) ?? executePlan(session, call, plan, request)
+      executePlan(session, call, planCall(session, call, context.blockingMode), context),
+    ) ?? executePlan(session, call, plan, context)
   );
 }
 
@@ -91,7 +91,7 @@ function executePlan(
   session: Session,
   call: Call,
   plan: Plan,
-  { meter, earlierWrites }: CallRequest,
+  { meter, earlierWrites }: CallContext,
 ): Reply | Promise<Reply> {
   const { command, args } = call;
   switch (plan.kind) {
@@ -118,8 +118,8 @@ function executePlan(
         runOnHandle(keys.length > 1 && !readsKeysOnDemand ? handle.forKeys(keys) : handle, call);
       const isFast = args.length <= fastArgsMax && command.flags.includes('fast');
       if (earlierWrites !== undefined)
-        return runSpeculatively(earlierWrites, (ensureOrdered) =>
-          runPlanned(session, declaredPlan, work, { meter, ensureOrdered }),
+        return runSpeculatively(earlierWrites, (checkWriteOrder) =>
+          runPlanned(session, declaredPlan, work, { meter, checkWriteOrder }),
         );
       return runPlanned(session, declaredPlan, isFast ? work : withYield(work, meter), { meter });
     }
@@ -156,11 +156,11 @@ export function runPlanned(
   work: OperationBody,
   {
     meter = new OperationMeter(session),
-    ensureOrdered,
-  }: Pick<OperationContext, 'meter' | 'ensureOrdered'> = {},
+    checkWriteOrder,
+  }: Pick<OperationContext, 'meter' | 'checkWriteOrder'> = {},
 ): Promise<Reply> {
   const meteredWork: OperationBody = (handle) => {
-    handle.operation.ensureOrdered = ensureOrdered;
+    handle.operation.checkWriteOrder = checkWriteOrder;
     return meter.begin(handle, work);
   };
   return meter.run(() => runWithKeys(session, plan, meteredWork, meter));
@@ -173,11 +173,11 @@ function runWithKeys(
   work: OperationBody,
   meter: OperationMeter,
 ): Promise<Reply> {
-  const { kind: mode, keys, queue } = plan;
+  const { kind: mode, keys, queueName } = plan;
   const { server } = session;
-  const isQueued = queue !== undefined && (mode === 'update' || isQueueBusy(server, queue));
+  const isQueued = queueName !== undefined && (mode === 'update' || isQueueBusy(server, queueName));
   meter.isReadOnly = !isQueued && (mode === 'read' || mode === 'plain read');
-  if (isQueued) return enqueueUpdate(session, queue, { keys, work });
+  if (isQueued) return enqueueUpdate(session, queueName, { keys, work });
   const result = runOperation(server, [session], {
     mode,
     keys,
@@ -202,9 +202,9 @@ export function runOnHandle(handle: KeyHandle, call: Call): MaybeSliced<Reply> {
     const reply = handle.withEvent(event, onKey, args);
     return isTrivialReply(reply) ? reply : meterReply(reply, meter);
   }
-  const work = script ?? keyless;
-  if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
-  return mapSliced(work(handle, args), (reply) =>
+  const handler = script ?? keyless;
+  if (handler === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
+  return mapSliced(handler(handle, args), (reply) =>
     meter === undefined || isTrivialReply(reply) ? reply : chargeReply(reply, meter),
   );
 }
@@ -218,9 +218,12 @@ function isTrivialReply(reply: Reply): boolean {
  * Runs a keyless command outside any operation. A pub/sub message is published immediately, so that the reply can report the number of
  * receivers on all nodes.
  */
-function runKeyless(client: Session, { command, args }: Call): Reply | Promise<Reply> {
-  const { wallNow, database } = client.server;
-  const outbox = new Outbox(client);
-  const reply = command.keyless?.({ nowMs: wallNow(), database: database.index, outbox, client }, args);
+function runKeyless(session: Session, { command, args }: Call): Reply | Promise<Reply> {
+  const { wallNow, database } = session.server;
+  const outbox = new Outbox(session);
+  const reply = command.keyless?.(
+    { nowMs: wallNow(), database: database.index, outbox, client: session },
+    args,
+  );
   return outbox.send()[0]?.then(integerReply) ?? reply ?? nullReply;
 }

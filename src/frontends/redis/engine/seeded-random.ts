@@ -1,5 +1,5 @@
 /** The exclusive upper bound of seeds. */
-export const seedsMax = 2 ** 32;
+export const seedLimit = 2 ** 32;
 
 /** A deterministic generator of numbers in [0, 1): the 32-bit generator mulberry32. */
 export function createSeededRandom(seed: number): () => number {

@@ -58,16 +58,16 @@ export class SiblingResolver implements ClientRequests {
     this.#node.requests.flushAfter(work);
   }
 
-  /** Returns the requests for keys without siblings, and passes the remaining requests to `handle`. */
+  /** Returns the requests for keys without siblings, and passes the remaining requests to `divert`. */
   #divertSiblingKeys<Request extends KeyBytes>(
     requests: readonly Request[],
-    handle: (request: Request, prefix: SiblingPrefix) => void,
+    divert: (request: Request, prefix: SiblingPrefix) => void,
   ): readonly Request[] {
     const { keys } = this.#siblings;
     if (keys.prefixes.length === 0) return requests;
     return requests.filter((request) => {
       const prefix = keys.findPrefix(request);
-      if (prefix !== undefined) handle(request, prefix);
+      if (prefix !== undefined) divert(request, prefix);
       return prefix === undefined;
     });
   }

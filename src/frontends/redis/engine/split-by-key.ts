@@ -68,7 +68,7 @@ async function runBatches(
   meter?: OperationMeter,
 ): Promise<Reply> {
   const { mergeMode, onKey, keys: { step = 1 } = {} } = command;
-  const count = (args.length - 1) / step;
+  const keyCount = (args.length - 1) / step;
   let [bytes, storedCount, sum] = [0, 0, 0];
   const callbacks: Pick<OperationRequest, 'onRead' | 'onWritten'> = {
     // Once the total size of the values exceeds the limit, replace each further value with an error. Otherwise the reads that are still in
@@ -79,10 +79,10 @@ async function runBatches(
     },
     onWritten: ({ kind }) => void (storedCount += Number(kind === 'stored')),
   };
-  const values = new ReplyBuilder('array', meter);
-  for (let doneCount = 0; doneCount < count;) {
+  const replyBuilder = new ReplyBuilder('array', meter);
+  for (let doneCount = 0; doneCount < keyCount;) {
     // The batches of all long commands take turns, so that they do not add up in one tick.
-    if (doneCount > 0 && count > 2 * clientPipelineMax) await session.server.nextSlice?.();
+    if (doneCount > 0 && keyCount > 2 * clientPipelineMax) await session.server.nextSlice?.();
     const batchSize =
       mergeMode === 'list'
         ? computeBatchSize(doneCount, bytes)
@@ -103,16 +103,19 @@ async function runBatches(
       work,
       options: meter && { memory: meter },
     });
-    const progressNote = mergeMode === 'all' ? ` (${storedCount} of ${count} keys are known to be set)` : '';
+    const progressNote =
+      mergeMode === 'all' ? ` (${storedCount} of ${keyCount} keys are known to be set)` : '';
     if (reply.kind === 'error') throw new CommandError(reply.text + progressNote);
     meter?.releaseReads();
     if (reply.kind === 'integer') sum += Number(reply.value);
-    if (reply.kind === 'array') for (const value of reply.items) values.add(value);
+    if (reply.kind === 'array') for (const value of reply.items) replyBuilder.add(value);
     // Reserve for the remaining keys early, so that little is read in vain if the command has to wait.
-    if (mergeMode === 'list' && doneCount < count)
-      meter?.expectReply(Math.min((bytes / doneCount) * count, clientOutputBytesMax) - values.encodedBytes);
+    if (mergeMode === 'list' && doneCount < keyCount)
+      meter?.expectReply(
+        Math.min((bytes / doneCount) * keyCount, clientOutputBytesMax) - replyBuilder.encodedBytes,
+      );
   }
-  return mergeMode === 'list' ? values.finish() : mergeMode === 'all' ? okReply : integerReply(sum);
+  return mergeMode === 'list' ? replyBuilder.finish() : mergeMode === 'all' ? okReply : integerReply(sum);
 }
 
 function sumReplies(replies: readonly Reply[]): Reply {

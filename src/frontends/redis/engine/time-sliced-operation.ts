@@ -57,9 +57,9 @@ export class TimeSlicedOperation<Result> {
         this.#getVersion = getVersion;
         return (this.#completed = { result: work }).result;
       }
-      const first = work.next();
+      const step = work.next();
       this.#getVersion = getVersion;
-      if (first.done === true) return (this.#completed = { result: first.value }).result;
+      if (step.done === true) return (this.#completed = { result: step.value }).result;
       this.#generator = work;
       return 'unfinished';
     }

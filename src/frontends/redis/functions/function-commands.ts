@@ -149,7 +149,7 @@ async function stats({ server, libraryStore, runner }: FunctionContext): Promise
     functions_count: integerReply(functions.length),
   };
   return mapReply({
-    running_script: runningScript === undefined ? nullReply : runningReply(runningScript),
+    running_script: runningScript === undefined ? nullReply : runningScriptReply(runningScript),
     engines: mapReply({ LUA: mapReply(counts) }),
   });
 }
@@ -220,7 +220,7 @@ function list(libraries: Libraries, rest: Args): Reply {
   );
 }
 
-function runningReply({ call: { script, keys, args }, startedAtMs }: RunningScript): Reply {
+function runningScriptReply({ call: { script, keys, args }, startedAtMs }: RunningScript): Reply {
   const command = ['FCALL', script.sha, String(keys.length)].map(textReply);
   const argReplies = [...keys, ...args].map((value): Reply => ({ kind: 'bulk', value }));
   return mapReply({

@@ -152,9 +152,9 @@ function readVersion(handle: KeyHandle): string | undefined {
 }
 
 function writeLibraries(handle: KeyHandle, libraries: Libraries): Reply {
-  const fields = new Hash().set(versionField, `${handle.nowMs} ${handle.random()}`);
-  for (const { name, code } of libraries.values()) fields.set(name, argToText(code));
-  if (libraries.size > 0) handle.put(fields);
+  const hash = new Hash().set(versionField, `${handle.nowMs} ${handle.random()}`);
+  for (const { name, code } of libraries.values()) hash.set(name, argToText(code));
+  if (libraries.size > 0) handle.put(hash);
   else if (handle.exists) handle.delete();
   return okReply;
 }

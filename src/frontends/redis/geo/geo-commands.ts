@@ -4,7 +4,7 @@ import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { argToText, elementReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 import { getSortedSet } from '../collections/sorted-set.ts';
-import type { Command, CommandKeys } from '../command/command.ts';
+import type { Command, KeySpec } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand, type Traits } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
@@ -41,7 +41,7 @@ const radiusOptions = `${searchOptions} [STORE key | STOREDIST key]`;
 const firstOptionIndex = 5;
 const emptyBuffer = Buffer.alloc(0);
 /** The keys of a radius command with `STORE`: the source key and the destination key. */
-const storeVariantKeys: CommandKeys = {
+const storeKeySpec: KeySpec = {
   first: 1,
   last: 1,
   step: 1,
@@ -102,9 +102,9 @@ export const geoCommands: readonly Command[] = [
     'sorted-set readonly 3.2.0 @geo',
     'Returns the positions of members as geohashes.',
     (handle, args) => {
-      const scores = getSortedSet(handle);
+      const zset = getSortedSet(handle);
       const replies = args.slice(2).map((arg) => {
-        const score = scores.get(argToText(arg));
+        const score = zset.get(argToText(arg));
         return score === undefined ? nullReply : textReply(toGeohash(score));
       });
       return arrayReply(replies);
@@ -213,7 +213,7 @@ function defineRadiusCommands(
     summary,
     {
       arity,
-      keys: storeVariantKeys,
+      keys: storeKeySpec,
       onKey: (handle, args) => {
         const storeIndex = findStoreOption(args) ?? args.length;
         const positional = parsePositional(args);
@@ -276,7 +276,7 @@ interface StoreOptions {
 
 function storeMatches(query: SearchQuery, { source, target, storesDistance, event }: StoreOptions): Reply {
   const matches = findMatches(source, query);
-  const scores = new SortedSet(
+  const zset = new SortedSet(
     new Map(
       matches.map(({ member, score, distance }) => [
         member,
@@ -284,8 +284,8 @@ function storeMatches(query: SearchQuery, { source, target, storesDistance, even
       ]),
     ),
   );
-  target.withEvent(event, () => replaceValue(target, scores));
-  return integerReply(scores.size);
+  target.withEvent(event, () => replaceValue(target, zset));
+  return integerReply(zset.size);
 }
 
 /** The heap that a search result takes, with its reply. */

@@ -32,11 +32,11 @@ export function decodeScore(score: number): GeoPoint {
     x += unit * (Math.floor(rest / 2) % 2);
     y += unit * (rest % 2);
   }
-  const handleCenter = (handle: number, max: number): number => {
-    const [from, to] = [handle, handle + 1].map((edge) => -max + (edge / gridSize) * (2 * max));
+  const cellCenter = (cell: number, max: number): number => {
+    const [from, to] = [cell, cell + 1].map((edge) => -max + (edge / gridSize) * (2 * max));
     return ((from ?? 0) + (to ?? 0)) / 2;
   };
-  return { longitude: handleCenter(x, longitudeMax), latitude: handleCenter(y, latitudeMax) };
+  return { longitude: cellCenter(x, longitudeMax), latitude: cellCenter(y, latitudeMax) };
 }
 
 /** Converts a score to a standard geohash (https://geohash.org). Unlike scores, standard geohashes cover latitudes up to ±90 degrees. */

@@ -97,7 +97,7 @@ class ForwardingQueue {
     // Yield once, so that the remaining calls of a pipeline are queued in this tick and join the batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
-      const operations = this.#takeNext();
+      const operations = this.#takeBatch();
       const replies = await sendOperations(this.#session, operations).catch((error: unknown) =>
         operations.map(() => writeErrorToReply(error)),
       );
@@ -108,7 +108,7 @@ class ForwardingQueue {
   }
 
   /** Dequeues the longest prefix of the queue that can be sent as one batch. */
-  #takeNext(): readonly ForwardedOperation[] {
+  #takeBatch(): readonly ForwardedOperation[] {
     const [first] = this.#waiting;
     const end = this.#waiting.findIndex(
       (operation, index) =>
@@ -130,13 +130,13 @@ function sendOperations(
   const [first] = operations;
   return first !== undefined && mayBlock(first)
     ? sendBlocking(session, operations)
-    : send(session, operations);
+    : sendBatch(session, operations);
 }
 
 /**
  * Sends a batch, and resolves to at least one reply. The replies may cover only a prefix of `operations`. `signal` cancels a blocking call.
  */
-async function send(
+async function sendBatch(
   session: Session,
   operations: readonly ForwardedOperation[],
   signal?: AbortSignal,
@@ -161,11 +161,11 @@ async function send(
     .map(toEncodedReply);
   if (replies.length === 0)
     throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
-  const changes = responseParts.slice(replies.length).map((key, index): WrittenKey => {
+  const writtenKeys = responseParts.slice(replies.length).map((key, index): WrittenKey => {
     const dot = parseDot(responseHeader.changed[index] ?? '');
     return { key, dot, isDeleted: dot === undefined };
   });
-  await waitUntilVisible(server, changes);
+  await waitUntilVisible(server, writtenKeys);
   return replies;
 }
 
@@ -240,7 +240,7 @@ async function sendBlocking(
     const refusal = call && authorizeCall(session, call);
     if (refusal !== undefined) cancel(() => refusal);
   });
-  const replies = await send(session, operations, controller.signal).finally(unsubscribe);
+  const replies = await sendBatch(session, operations, controller.signal).finally(unsubscribe);
   session.waiter = undefined;
   const [getReply] = cancellations;
   // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.

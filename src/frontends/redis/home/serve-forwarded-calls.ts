@@ -137,10 +137,10 @@ export function decodeCalls(
   return steps.map(({ words: argCounts, watched }) => {
     const keys = takeArgs(watched?.length ?? 0);
     const calls = argCounts.map(takeArgs);
-    const toCall = (call: Args): Call => ({ command: lookupCommand(call), args: call });
+    const toCall = (callArgs: Args): Call => ({ command: lookupCommand(callArgs), args: callArgs });
     if (watched === undefined) {
-      const [call = []] = calls;
-      return { args: call, run: async () => await runCall(session, toCall(call)) };
+      const [callArgs = []] = calls;
+      return { args: callArgs, run: async () => await runCall(session, toCall(callArgs)) };
     }
     const watchedKeys = watched.map((dot, index) => ({
       key: keys[index] ?? emptyBuffer,

@@ -163,7 +163,7 @@ export function* decodeZipmap(bytes: Buffer): Generator<BinaryText> {
 }
 
 /** Decompresses data in Marc Lehmann's LZF format. The result must be exactly `length` bytes. */
-export function decompress(compressed: Buffer, length: number): Buffer {
+export function decompressLzf(compressed: Buffer, length: number): Buffer {
   const reader = new DumpReader(compressed);
   const bytes = Buffer.alloc(length);
   let offset = 0;

@@ -124,7 +124,7 @@ export function readDumpValue(reader: DumpReader, type: number, limits: DumpLimi
 }
 
 /** Whether clients can block on a value of this type: a list, a sorted set or a stream. */
-export function isBlockingType(type: number): boolean {
+export function isBlockableType(type: number): boolean {
   const kind = encodings.get(type)?.kind;
   return kind === 'list' || kind === 'zset' || isStreamType(type);
 }

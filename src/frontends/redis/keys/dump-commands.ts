@@ -7,7 +7,7 @@ import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import { encodeDump, isBlockingType, decodeDump } from './dump-codec.ts';
+import { encodeDump, isBlockableType, decodeDump } from './dump-codec.ts';
 import { valueTooLargeError } from './dump-primitives.ts';
 
 export const dumpCommands: readonly Command[] = [
@@ -21,7 +21,7 @@ export const dumpCommands: readonly Command[] = [
     'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     'generic write 2.6.0 denyoom @dangerous',
     'Creates a key from a DUMP payload produced by this store or by Redis. The TTL is in milliseconds; 0 means no expiry.',
-    { mayWake: ([, , , payload]) => isBlockingType(payload?.[0] ?? 0), onKey: restore },
+    { mayWake: ([, , , payload]) => isBlockableType(payload?.[0] ?? 0), onKey: restore },
   ),
 ];
 
@@ -44,11 +44,11 @@ function restore(handle: KeyHandle, args: Args): Reply {
 }
 
 function restoreValue(handle: KeyHandle, args: Args): Reply {
-  let [allowsReplace, isAbsolute] = [false, false];
+  let [allowsReplace, isAbsoluteTtl] = [false, false];
   for (let index = 4; index < args.length; index++) {
     const option = toKeyword(args[index]);
     if (option === 'replace') allowsReplace = true;
-    else if (option === 'absttl') isAbsolute = true;
+    else if (option === 'absttl') isAbsoluteTtl = true;
     else if ((option === 'idletime' || option === 'freq') && index + 1 < args.length) {
       checkEvictionOption(option, parseInteger(args[++index]));
     } else throw syntaxError();
@@ -59,9 +59,9 @@ function restoreValue(handle: KeyHandle, args: Args): Reply {
   const value = decodeDump(args[3] ?? Buffer.alloc(0), handle.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > handle.valueBytesMax)
     throw valueTooLargeError(value.bytes.length, handle.valueBytesMax);
-  if (value.kind === 'hash' && value.hasExpiries) handle.checkFieldExpiry();
+  if (value.kind === 'hash' && value.hasExpiries) handle.requireFieldExpiry();
   const context = { time: handle.time, command: 'restore' };
-  const expiresAtMs = ttl === 0 ? 0 : parseExpiryMs(isAbsolute ? 'pxat' : 'px', args[2], context);
+  const expiresAtMs = ttl === 0 ? 0 : parseExpiryMs(isAbsoluteTtl ? 'pxat' : 'px', args[2], context);
   handle.put(value);
   handle.expireAt(expiresAtMs);
   return okReply;

@@ -1,7 +1,7 @@
 /** Lengths and strings in the dump format of Redis. A length has 6, 14, 32 or 64 bits, depending on its first byte. */
 
 import { CommandError } from '../protocol/reply.ts';
-import { decompress, type DumpReader } from './compact-encodings.ts';
+import { decompressLzf, type DumpReader } from './compact-encodings.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 
 export interface DumpLimits {
@@ -18,11 +18,11 @@ export function readString(reader: DumpReader, { bytesMax }: DumpLimits): Buffer
   if (code !== 0xc3) throw new RangeError('unknown string encoding');
   const [compressedBytes, length] = [readLength(reader), readLength(reader)];
   if (length > bytesMax) throw valueTooLargeError(length, bytesMax);
-  return decompress(reader.take(compressedBytes), length);
+  return decompressLzf(reader.take(compressedBytes), length);
 }
 
 /** Reads the header of a string, and returns the number of bytes that follow it. */
-export function readStoredLength(reader: DumpReader): number {
+export function readStringHeader(reader: DumpReader): number {
   const code = reader.bytes[reader.offset] ?? 0;
   if (code < 0xc0) return readLength(reader);
   reader.byte();

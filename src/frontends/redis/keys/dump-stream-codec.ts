@@ -122,7 +122,7 @@ export function readStream(reader: DumpReader, type: StreamType, limits: DumpLim
     for (const entry of readStreamNode(reader, limits)) entries.push(entry);
   return buildStream({
     entries,
-    ...readStreamMetadata(reader, type, { ...limits, entries: entries.length }),
+    ...readStreamMetadata(reader, type, { ...limits, entryCount: entries.length }),
   });
 }
 
@@ -132,18 +132,18 @@ export function readStreamNode(reader: DumpReader, limits: DumpLimits): readonly
   return [...decodeEntries([...decodeListpack(readString(reader, limits))], firstId)];
 }
 
-/** Reads the metadata and consumer groups that follow a stream's listpack nodes. `entries` is the number of entries in those nodes. */
+/** Reads the metadata and consumer groups that follow a stream's listpack nodes. `entryCount` is the number of entries in those nodes. */
 export function readStreamMetadata(
   reader: DumpReader,
   type: StreamType,
-  { entries, ...limits }: DumpLimits & { readonly entries: number },
+  { entryCount, ...limits }: DumpLimits & { readonly entryCount: number },
 ): Omit<StreamContent, 'entries'> {
   const readId = (): StreamId => createStreamId(readLength64(reader), readLength64(reader));
   readLength(reader);
   const lastId = readId();
   if (type > 15) readId();
   const maxDeletedId = type === 15 ? minStreamId : readId();
-  const entriesAdded = type === 15 ? entries : readCount(reader);
+  const entriesAdded = type === 15 ? entryCount : readCount(reader);
   const groups: GroupContent[] = [];
   for (let remaining = readLength(reader); remaining > 0; remaining--)
     groups.push(readGroup(reader, type, limits));
@@ -157,7 +157,7 @@ function skipProducers(reader: DumpReader, limits: DumpLimits): void {
     for (let remaining = count; remaining > 0; remaining--) readLength64(reader);
   };
   skipLengths(2);
-  for (let producers = readLength(reader); producers > 0; producers--) {
+  for (let producerCount = readLength(reader); producerCount > 0; producerCount--) {
     readString(reader, limits);
     for (let remaining = readLength(reader); remaining > 0; remaining--) {
       readString(reader, limits);
@@ -216,7 +216,7 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
     consumers.push(consumer);
     // Skip the consumer's last active time, which Redis 7.2 added.
     if (type >= 21) readTime(reader);
-    for (let ids = readLength(reader); ids > 0; ids--) {
+    for (let remainingIds = readLength(reader); remainingIds > 0; remainingIds--) {
       const id = readRawId();
       const delivery = deliveries.get(id);
       if (delivery === undefined)

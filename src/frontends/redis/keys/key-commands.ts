@@ -21,7 +21,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import { chooseEncoding } from './value-encoding.ts';
-import { defineSubcommandsOnKey } from '../command/subcommands.ts';
+import { defineKeySubcommands } from '../command/subcommands.ts';
 
 /** The estimated overhead per key, excluding its name and value. It covers the record's metadata and the index entry. */
 const overheadBytes = 100;
@@ -48,7 +48,7 @@ export const keyCommands: readonly Command[] = [
     'Returns `string`, `hash`, `set`, `zset`, `list` or `stream`, or `none` for a missing key.',
     (handle) => simpleReply(handle.value?.kind ?? 'none'),
   ),
-  defineSubcommandsOnKey(
+  defineKeySubcommands(
     'object ENCODING key | IDLETIME key | REFCOUNT key | FREQ key',
     'generic readonly 2.2.3',
     'Returns the encoding that Redis would use for a value, or the seconds since the value was written.',
@@ -63,7 +63,7 @@ export const keyCommands: readonly Command[] = [
       ),
     },
   ),
-  defineSubcommandsOnKey(
+  defineKeySubcommands(
     'memory USAGE key [SAMPLES count]',
     'generic readonly 4.0.0',
     'Estimates the bytes that a key uses on each of its replicas.',

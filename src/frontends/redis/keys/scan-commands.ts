@@ -50,19 +50,19 @@ const defaultCount = 10;
 const scriptCountMin = 100;
 
 const scanSyntax = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
-const noKeys = { first: 0, last: 0, step: 0, extract: () => [] };
+const keylessSpec = { first: 0, last: 0, step: 0, extract: () => [] };
 const scriptScanCommand = defineCommand(
   scanSyntax,
   'generic readonly 2.8.0',
   'Returns one page of keys from the key group that the script runs on, or from all keys if there is no such group.',
-  { keys: noKeys, onKey: scanInScript },
+  { keys: keylessSpec, onKey: scanInScript },
 );
 const scriptKeysCommand = defineCommand(
   'keys pattern',
   'generic readonly 1.0.0',
   'Returns all matching keys.',
   {
-    keys: noKeys,
+    keys: keylessSpec,
     onKey: (handle, [, pattern]) => {
       const { keys: matchingKeys } = listOperationKeys(handle, {
         cursor: '0',

@@ -197,7 +197,7 @@ export class OperationMeter implements ReadMemoryBudget {
     loadedSizes.set(sizeKey, bytes);
     try {
       // Pages are loaded in several rounds, so ask for more than the next round needs.
-      return this.#reserveOrDefer(0, subject === 'pages' && this.#isRetry ? 2 : 1)
+      return this.#reserveOrDefer(0, subject === 'pages' && this.#wasDeferred ? 2 : 1)
         ? undefined
         : noMemoryRefusal;
     } catch (error) {
@@ -206,7 +206,7 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   /** Whether an earlier attempt already had a reservation, which turned out to be too small. */
-  get #isRetry(): boolean {
+  get #wasDeferred(): boolean {
     return this.#neededBytes > 0;
   }
 
@@ -231,7 +231,7 @@ export class OperationMeter implements ReadMemoryBudget {
   reserveScratch(bytes: number): void {
     if (bytes <= this.#scratchBytes) return;
     this.#scratchBytes = bytes;
-    this.#reserveOrAbort(0, this.#isRetry ? 2 : 1);
+    this.#reserveOrAbort(0, this.#wasDeferred ? 2 : 1);
   }
 
   #reserveOrAbort(expectedBytes: number, growthFactor: number): void {

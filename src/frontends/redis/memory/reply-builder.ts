@@ -23,7 +23,7 @@ const pageBytes = 64 * 1024;
 /** A reply that is expected to be larger than this waits for a time slice before its first page, since many may start in one tick. */
 const immediateBytesMax = 8 * 1024;
 /** The heap that one reply object takes. A reply with less content than this is not worth encoding. */
-const objectBytes = 128;
+const replyHeapBytes = 128;
 
 /** Used only within one synchronous call at a time. */
 const encoder = new ReplyEncoder();
@@ -32,7 +32,7 @@ type ChunkedReply = Extract<Reply, { readonly kind: 'chunks' }>;
 
 /** Charges the reply of a command to its operation, and returns it in the form in which it is kept until it is sent. */
 export function meterReply(reply: Reply, meter: OperationMeter | undefined): MaybeSliced<Reply> {
-  if (reply.kind === 'lazy') return buildLazy(reply, meter);
+  if (reply.kind === 'lazy') return buildLazyReply(reply, meter);
   return meter === undefined ? reply : chargeReply(reply, meter);
 }
 
@@ -41,8 +41,8 @@ export function chargeReply(reply: Reply, meter: OperationMeter): Reply {
   // An encoded reply was charged by its builder.
   if (reply.kind === 'chunks') return reply;
   const bytes = measureReply(reply);
-  const staysOnHeap = bytes <= objectBytes || meter.replyBytes + bytes <= unreservedBytesMax;
-  meter.chargeReply(Math.max(bytes, objectBytes), meter.replyBytes === 0 ? 'last' : undefined);
+  const staysOnHeap = bytes <= replyHeapBytes || meter.replyBytes + bytes <= unreservedBytesMax;
+  meter.chargeReply(Math.max(bytes, replyHeapBytes), meter.replyBytes === 0 ? 'last' : undefined);
   return staysOnHeap ? reply : moveOffHeap(reply, meter.protocol);
 }
 
@@ -64,7 +64,7 @@ export class ReplyBuilder {
   /** The part of `#itemBytes` that nested builders have already charged. */
   #chargedBytes = 0;
   readonly #chunks: Buffer[] = [];
-  #encodedItems = 0;
+  #encodedCount = 0;
   /** The size of the pages that have been encoded. */
   encodedBytes = 0;
 
@@ -87,16 +87,16 @@ export class ReplyBuilder {
   /** Returns the reply. If it is encoded, it has been charged. */
   finish(): Reply {
     const meter = this.#meter;
-    if (meter === undefined || (this.#encodedItems === 0 && this.#itemBytes <= unreservedBytesMax))
+    if (meter === undefined || (this.#encodedCount === 0 && this.#itemBytes <= unreservedBytesMax))
       return aggregateReply(this.#shape, this.#items);
     this.#encodePage(meter, 'last');
-    encoder.encodeHeader(this.#shape, this.#encodedItems, meter.protocol);
+    encoder.encodeHeader(this.#shape, this.#encodedCount, meter.protocol);
     return toChunkedReply([...takeChunks(), ...this.#chunks]);
   }
 
   #encodePage(meter: OperationMeter, isLast?: 'last'): void {
     for (const item of this.#items)
-      encoder.encodeItem(this.#shape, this.#encodedItems++, item, meter.protocol);
+      encoder.encodeItem(this.#shape, this.#encodedCount++, item, meter.protocol);
     const bytes = encoder.pendingBytes;
     this.#chunks.push(...takeChunks());
     this.encodedBytes += bytes;
@@ -108,7 +108,7 @@ export class ReplyBuilder {
 }
 
 /** Produces the items of a lazy reply, pausing after each page. Throws `CommandError` if several elements exceed the size limit. */
-function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeSliced<Reply> {
+function buildLazyReply(reply: LazyReply, meter: OperationMeter | undefined): MaybeSliced<Reply> {
   const { shape, elements, toItems, expectedBytes } = reply;
   const builder = new ReplyBuilder(shape, meter);
   const iterator = elements[Symbol.iterator]();

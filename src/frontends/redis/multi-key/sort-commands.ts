@@ -8,7 +8,7 @@
 import { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { elementReply, lazyReply, reserveElementHeap } from '../collections/elements.ts';
-import type { Command, CommandKeys } from '../command/command.ts';
+import type { Command, KeySpec } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
@@ -29,7 +29,7 @@ interface SortOptions {
 
 const syntax = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 /** The keys that the command declares: the source key, and the `STORE` destination. */
-const sortKeys: CommandKeys = {
+const sortKeySpec: KeySpec = {
   first: 1,
   last: 1,
   step: 1,
@@ -45,14 +45,14 @@ export const sortCommands: readonly Command[] = [
     `sort ${syntax} [STORE destination]`,
     'generic write 1.0.0 denyoom @set @sortedset @list @dangerous',
     'Sorts the elements of a list, set or sorted set, and returns or stores them.',
-    { keys: sortKeys, onKey: sort },
+    { keys: sortKeySpec, onKey: sort },
   ),
   defineCommand(
     `sort_ro ${syntax}`,
     'generic readonly 7.0.0 @set @sortedset @list @dangerous',
     'Like SORT, without STORE.',
     {
-      keys: sortKeys,
+      keys: sortKeySpec,
       onKey: (handle, args) => {
         if (parseSortOptions(args).destination !== undefined) throw syntaxError();
         return sort(handle, args);

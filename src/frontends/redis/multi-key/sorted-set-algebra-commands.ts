@@ -5,7 +5,7 @@ import { reserveElementHeap, reservePopMemory } from '../collections/elements.ts
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { membersReply, getSortedSet } from '../collections/sorted-set.ts';
 import { selectRange } from '../collections/sorted-set-range-commands.ts';
-import type { Command, CommandKeys } from '../command/command.ts';
+import type { Command, KeySpec } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
@@ -14,7 +14,7 @@ import { CommandError, integerReply, wrongTypeError, type Reply } from '../proto
 import { replaceValue } from './move-commands.ts';
 import { parseLimit, type NumKeysArgs } from './set-algebra-commands.ts';
 
-type Scores = Map<BinaryText, number>;
+type ScoreMap = Map<BinaryText, number>;
 type Aggregate = (left: number, right: number) => number;
 
 interface CombineOptions {
@@ -25,10 +25,10 @@ interface CombineOptions {
 }
 
 /** Computes a union, intersection or difference. The scores in `sets` are already weighted. */
-type SetOperation = (sets: readonly Scores[], aggregate: Aggregate) => Scores;
+type SetOperation = (sets: readonly ScoreMap[], aggregate: Aggregate) => ScoreMap;
 
 const emptyBuffer = Buffer.alloc(0);
-const storeVariantKeys: CommandKeys = {
+const storeKeySpec: KeySpec = {
   first: 1,
   last: 1,
   step: 1,
@@ -71,7 +71,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'Returns the size of the intersection of sorted sets, up to a limit.',
     (handle, args) => {
       const { keys, limit } = parseLimit(parseInputKeys(args, 1));
-      reserveInputs(handle, keys);
+      reserveInputHeap(handle, keys);
       const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
         readWeightedScores(handle.forKey(key), 1),
       );
@@ -89,15 +89,15 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
       const { members, countMax, withScores } = selectRange(source, rangeArgs, {});
       if (withScores) throw syntaxError();
       reservePopMemory(handle, getSortedSet(source), countMax);
-      return store(handle, new Map(members), 'zrangestore');
+      return storeResult(handle, new Map(members), 'zrangestore');
     },
   ),
 ];
 
 function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
   const options = name === 'zdiff' ? '' : ' [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]';
-  const combineInputs = (handle: KeyHandle, { keys, weights, aggregate }: CombineOptions): Scores => {
-    reserveInputs(handle, keys);
+  const combineInputs = (handle: KeyHandle, { keys, weights, aggregate }: CombineOptions): ScoreMap => {
+    reserveInputHeap(handle, keys);
     const sets = keys.map((key, index) => readWeightedScores(handle.forKey(key), weights[index] ?? 1));
     return combine(sets, aggregate);
   };
@@ -112,8 +112,8 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
           isWeighted: name !== 'zdiff',
           hasDestination: false,
         });
-        const members = new SortedSet(combineInputs(handle, combineOptions));
-        return membersReply(members, { withScores: combineOptions.withScores, expectedBytes: 0 });
+        const zset = new SortedSet(combineInputs(handle, combineOptions));
+        return membersReply(zset, { withScores: combineOptions.withScores, expectedBytes: 0 });
       },
     ),
     defineCommand(
@@ -121,14 +121,14 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       'sorted-set write 2.0.0 denyoom',
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       {
-        keys: storeVariantKeys,
+        keys: storeKeySpec,
         onKey: (handle, args) => {
           const combineOptions = parseCombineOptions(args, {
             numKeysIndex: 2,
             isWeighted: name !== 'zdiff',
             hasDestination: true,
           });
-          return store(handle, combineInputs(handle, combineOptions), `${name}store`);
+          return storeResult(handle, combineInputs(handle, combineOptions), `${name}store`);
         },
       },
     ),
@@ -136,7 +136,7 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
 }
 
 /** Reserves the heap for a copy of each input, and for a result that is as large as all of them. */
-function reserveInputs(handle: KeyHandle, keys: Args): void {
+function reserveInputHeap(handle: KeyHandle, keys: Args): void {
   const inputs = keys.flatMap((key) => {
     const { value } = handle.forKey(key);
     return value?.kind === 'set' || value?.kind === 'zset' ? [value] : [];
@@ -144,12 +144,12 @@ function reserveInputs(handle: KeyHandle, keys: Args): void {
   reserveElementHeap(handle, [...inputs, ...inputs]);
 }
 
-function store(handle: KeyHandle, scores: Scores, event: string): Reply {
+function storeResult(handle: KeyHandle, scores: ScoreMap, event: string): Reply {
   handle.withEvent(event, () => replaceValue(handle, new SortedSet(scores)));
   return integerReply(scores.size);
 }
 
-function computeUnion(sets: readonly Scores[], aggregate: Aggregate): Scores {
+function computeUnion(sets: readonly ScoreMap[], aggregate: Aggregate): ScoreMap {
   const union = new Map<BinaryText, number>();
   for (const scores of sets) {
     for (const [member, score] of scores) {
@@ -161,7 +161,7 @@ function computeUnion(sets: readonly Scores[], aggregate: Aggregate): Scores {
 }
 
 /** Returns the members of a sorted set with their weighted scores. Members of an unsorted set have a score of 1 before weighting. */
-function readWeightedScores(handle: KeyHandle, weight: number): Scores {
+function readWeightedScores(handle: KeyHandle, weight: number): ScoreMap {
   const { value } = handle;
   if (value === undefined) return new Map();
   if (value.kind === 'set') return new Map(Array.from(value.keys(), (member) => [member, nanToZero(weight)]));

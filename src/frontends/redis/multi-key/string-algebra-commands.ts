@@ -56,9 +56,9 @@ function combineBits(handle: KeyHandle, args: Args): Reply {
 }
 
 /** A common substring: its start in each string, and its length. */
-interface Match {
-  readonly left: number;
-  readonly right: number;
+interface LcsMatch {
+  readonly leftStart: number;
+  readonly rightStart: number;
   readonly length: number;
 }
 
@@ -89,8 +89,8 @@ function lcsReply(handle: KeyHandle, args: Args): Reply {
     .filter(({ length }) => length >= lengthMin)
     .map((match) =>
       arrayReply([
-        rangeReply(match.left, match.length),
-        rangeReply(match.right, match.length),
+        rangeReply(match.leftStart, match.length),
+        rangeReply(match.rightStart, match.length),
         ...(withLengths ? [integerReply(match.length)] : []),
       ]),
     );
@@ -101,7 +101,7 @@ function lcsReply(handle: KeyHandle, args: Args): Reply {
 function computeLcs(
   left: Uint8Array,
   right: Uint8Array,
-): { readonly bytes: Uint8Array; readonly matches: readonly Match[] } {
+): { readonly bytes: Uint8Array; readonly matches: readonly LcsMatch[] } {
   const width = right.length + 1;
   if ((left.length + 1) * width > lcsCellsMax) {
     throw new CommandError('ERR these strings are too long to compare; compare them in the client');
@@ -117,16 +117,16 @@ function computeLcs(
     }
   }
   const bytes = new Uint8Array(lengthAt(left.length, right.length));
-  const matches: Match[] = [];
+  const matches: LcsMatch[] = [];
   let [row, column, offset] = [left.length, right.length, bytes.length];
   while (row > 0 && column > 0) {
     if (left[row - 1] === right[column - 1]) {
       bytes[--offset] = left[--row] ?? 0;
       column--;
       const last = matches.at(-1);
-      if (last?.left === row + 1 && last.right === column + 1) {
-        matches[matches.length - 1] = { left: row, right: column, length: last.length + 1 };
-      } else matches.push({ left: row, right: column, length: 1 });
+      if (last?.leftStart === row + 1 && last.rightStart === column + 1) {
+        matches[matches.length - 1] = { leftStart: row, rightStart: column, length: last.length + 1 };
+      } else matches.push({ leftStart: row, rightStart: column, length: 1 });
     } else if (lengthAt(row - 1, column) > lengthAt(row, column - 1)) row--;
     else column--;
   }

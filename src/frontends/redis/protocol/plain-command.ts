@@ -38,7 +38,7 @@ export class PlainCommandReader {
   readonly #limits: RequestLimits;
   access: 'read' | 'write' = 'read';
   /** The command's name, in upper or lower case as it was sent. */
-  name: readonly Buffer[] = commandNames.lowerCase.read;
+  nameArgs: readonly Buffer[] = commandNames.lowerCase.read;
   /** The received chunk, and the position of the key in it. */
   source = emptyBuffer;
   keyStart = 0;
@@ -66,7 +66,7 @@ export class PlainCommandReader {
     if (this.keyLength < 0) return false;
     this.keyStart = this.end - 2 - this.keyLength;
     this.access = isWrite ? 'write' : 'read';
-    this.name =
+    this.nameArgs =
       commandNames[((chunk[start + 8] ?? 0) & lowerCaseBit) === 0 ? 'upperCase' : 'lowerCase'][this.access];
     this.source = chunk;
     if (!isWrite) return true;

@@ -15,7 +15,7 @@ import { formatDouble } from '../command/numbers.ts';
 import { materializeReply, type ProtocolVersion, type Reply, type ReplyShape } from './reply.ts';
 
 /** These limits are copied into constants, because a lookup in the large `clientLimits` object takes longer than writing a short reply. */
-const { redisCopiedReplyBytesMax: copiedBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;
+const { redisCopiedReplyBytesMax: slabCopyBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const lineEnd = Buffer.from('\r\n', 'latin1');
@@ -26,7 +26,7 @@ const resp2Null = Buffer.from('$-1\r\n', 'latin1');
 const resp2NullArray = Buffer.from('*-1\r\n', 'latin1');
 const resp3Null = Buffer.from('_\r\n', 'latin1');
 /** Up to this length, copying a value 32 bits at a time is cheaper than creating a `subarray` view of it. */
-const directCopyBytesMax = 256;
+const wordCopyBytesMax = 256;
 /** The maximum size of a reply's header: its type, a sign, fifteen digits and the line ending. */
 const headerBytesMax = 24;
 
@@ -168,16 +168,16 @@ export class ReplyEncoder {
 
   #writeRecordValue(record: StoredRecord): void {
     const length = valueByteLength(record);
-    const { source, end: to } = record;
-    if (length > directCopyBytesMax) return this.#writeBulk(source.subarray(to - length, to));
+    const { source, end } = record;
+    if (length > wordCopyBytesMax) return this.#writeBulk(source.subarray(end - length, end));
     this.#reserve(headerBytesMax + length + 2);
     const start = writeHeader(this.#slab, this.#end, 0x24, length);
-    this.#copier.copy(source, to - length, this.#slab, start, length);
+    this.#copier.copy(source, end - length, this.#slab, start, length);
     this.#endLine(start + length);
   }
 
   #writeBulk(value: Uint8Array): void {
-    if (value.length <= copiedBytesMax) {
+    if (value.length <= slabCopyBytesMax) {
       // Reserve space for the header, value and CRLF together, to avoid three separate bounds checks.
       this.#reserve(headerBytesMax + value.length + 2);
       const start = writeHeader(this.#slab, this.#end, 0x24, value.length);
@@ -191,7 +191,7 @@ export class ReplyEncoder {
 
   /** Writes a latin1 string as a bulk string. A short string needs no intermediate buffer. */
   #writeLatin1(text: string): void {
-    if (text.length > copiedBytesMax) return this.#writeBulk(Buffer.from(text, 'latin1'));
+    if (text.length > slabCopyBytesMax) return this.#writeBulk(Buffer.from(text, 'latin1'));
     this.#reserve(headerBytesMax + text.length + 2);
     const start = writeHeader(this.#slab, this.#end, 0x24, text.length);
     this.#endLine(start + this.#slab.write(text, start, 'latin1'));
@@ -212,7 +212,7 @@ export class ReplyEncoder {
   }
 
   #writeBytes(value: Uint8Array): void {
-    if (value.length > copiedBytesMax) {
+    if (value.length > slabCopyBytesMax) {
       this.#finishChunk();
       this.#chunks.push(Buffer.from(value.buffer, value.byteOffset, value.length));
       this.#chunkBytes += value.length;

@@ -33,14 +33,14 @@ class ReplyReader {
     const end = this.#bytes.indexOf(lineFeed, this.#offset) - 1;
     const line = this.#bytes.toString('utf8', this.#offset + 1, end);
     this.#offset = end + 2;
-    const number = Number(line);
+    const integer = Number(line);
     if (type === '-') return { error: line };
-    if (type === ':') return Number.isSafeInteger(number) ? number : line;
+    if (type === ':') return Number.isSafeInteger(integer) ? integer : line;
     if (type === '+') return line;
-    if (number < 0) return null;
-    if (type === '*') return Array.from({ length: number }, () => this.next());
-    const value = this.#bytes.subarray(this.#offset, this.#offset + number);
-    this.#offset += number + 2;
+    if (integer < 0) return null;
+    if (type === '*') return Array.from({ length: integer }, () => this.next());
+    const value = this.#bytes.subarray(this.#offset, this.#offset + integer);
+    this.#offset += integer + 2;
     return tryDecodeUtf8(value) ?? { base64: encodeBase64(value) };
   }
 }

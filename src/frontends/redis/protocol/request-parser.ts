@@ -165,13 +165,13 @@ export class RequestParser {
   }
 
   #readLength(): boolean {
-    const first = this.#chunk[this.#offset];
-    if (first === undefined) {
+    const typeByte = this.#chunk[this.#offset];
+    if (typeByte === undefined) {
       this.#releaseChunk();
       return false;
     }
-    if (first !== dollar) {
-      throw new ProtocolError(`expected '$', got '${toPrintable(first)}'`);
+    if (typeByte !== dollar) {
+      throw new ProtocolError(`expected '$', got '${toPrintable(typeByte)}'`);
     }
     const length = this.#readNumber('bulk', 'too big bulk count string');
     if (length === undefined) return false;

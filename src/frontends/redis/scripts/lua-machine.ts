@@ -83,7 +83,7 @@ const gcCountOption = 3;
  */
 const nestedCallsOffset = 52;
 /** If a thread can't pause now, the hook tries again after this many instructions. */
-const instructionsUntilNextTry = 1_000;
+const pauseRetryInstructions = 1_000;
 /** Emulates C's `longjmp`: it is thrown to unwind to the innermost protected call in Lua. */
 const longJump = new Error('Lua longjmp');
 
@@ -94,19 +94,19 @@ export class LuaMachine {
   readonly #lua: LuaExports;
   readonly #functionTable: LuaExports['__indirect_function_table'];
   readonly #hostFunctions: readonly HostFunction[];
-  readonly main: LuaStack;
+  readonly mainStack: LuaStack;
   /**
    * The Lua thread (coroutine) in which scripts run, since only a coroutine can yield. The first `resume` calls the function that is on the
    * thread's stack.
    */
-  readonly thread: LuaStack;
+  readonly threadStack: LuaStack;
   readonly #threadState: number;
   readonly #pauseHook: number;
   readonly #memory: LuaMemory;
   readonly #initialBytes: number;
   /** The initial memory snapshot, from which runs start by default. */
   readonly #initialSnapshot: MemorySnapshot;
-  readonly #stackStart: number;
+  readonly #cStackStart: number;
   /** The process's CPU time at the start of the current time slice. */
   #sliceStartCpuMs = 0;
   /** Whether the run is still in its first time slice. */
@@ -126,15 +126,15 @@ export class LuaMachine {
     const { __wasm_call_ctors: initialize, __indirect_function_table: table } = this.#lua;
     this.#functionTable = table;
     initialize();
-    this.#stackStart = this.#lua.stackSave();
+    this.#cStackStart = this.#lua.stackSave();
     this.#memory = new LuaMemory(this.#lua);
     this.#initialBytes = this.#memory.bytes.length;
     const state = this.#lua.luaL_newstate();
-    this.main = new LuaStack(this.#memory, state);
+    this.mainStack = new LuaStack(this.#memory, state);
     for (const library of ['base', 'table', 'string', 'math', 'debug'] as const) {
       this.#lua[`luaopen_${library}`](state);
     }
-    this.main.top = 0;
+    this.mainStack.top = 0;
 
     this.#hostFunctions = Object.values(functions);
     const slot = table.grow(2);
@@ -147,16 +147,16 @@ export class LuaMachine {
       this.#pauseHook,
       toWasmFunction((caller) => this.#tryToPause(caller), hookSignature),
     );
-    if (this.main.load(prelude, '=prelude') !== 0) throw new Error(this.main.textAt(-1));
-    this.main.pushTable();
+    if (this.mainStack.load(prelude, '=prelude') !== 0) throw new Error(this.mainStack.textAt(-1));
+    this.mainStack.pushTable();
     for (const [id, name] of Object.keys(functions).entries()) {
-      this.main.push(name);
-      this.main.pushHostFunction(slot, id);
-      this.main.set(-3);
+      this.mainStack.push(name);
+      this.mainStack.pushHostFunction(slot, id);
+      this.mainStack.set(-3);
     }
-    if (this.main.call({ arguments: 1, results: -1 }) !== 0) throw new Error(this.main.textAt(-1));
+    if (this.mainStack.call({ arguments: 1, results: -1 }) !== 0) throw new Error(this.mainStack.textAt(-1));
     this.#threadState = this.#lua.lua_newthread(state);
-    this.thread = new LuaStack(this.#memory, this.#threadState);
+    this.threadStack = new LuaStack(this.#memory, this.#threadState);
     this.#initialSnapshot = this.#takeSnapshot();
   }
 
@@ -168,29 +168,29 @@ export class LuaMachine {
     while (this.#memory.bytes.readInt32LE(heapEnd - 4) === 0) heapEnd -= 4;
     return [
       { start: 0, end: this.#lua.emscripten_stack_get_end() },
-      { start: this.#stackStart, end: heapEnd },
+      { start: this.#cStackStart, end: heapEnd },
     ].map(({ start, end }) => ({ start, bytes: new Uint8Array(this.#memory.bytes.subarray(start, end)) }));
   }
 
   /** Runs `prepare`, then returns a snapshot from which later runs can start. Returns undefined if the VM's memory has grown. */
   snapshotAfter(prepare: () => void): MemorySnapshot | undefined {
     // Zero the heap first, so that data left by earlier runs is not copied into the snapshot.
-    this.#memory.bytes.fill(0, this.#stackStart);
+    this.#memory.bytes.fill(0, this.#cStackStart);
     this.start();
     prepare();
     return this.hasGrown ? undefined : this.#takeSnapshot();
   }
 
   /** Starts a run from the initial snapshot, or from a snapshot that `snapshotAfter` returned. Returns the main Lua stack. */
-  start(memory: MemorySnapshot = this.#initialSnapshot): LuaStack {
-    for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);
-    this.#lua.stackRestore(this.#stackStart);
+  start(snapshot: MemorySnapshot = this.#initialSnapshot): LuaStack {
+    for (const { start, bytes } of snapshot) this.#memory.bytes.set(bytes, start);
+    this.#lua.stackRestore(this.#cStackStart);
     this.#beginSlice();
     this.#isFirstSlice = true;
-    return this.main;
+    return this.mainStack;
   }
 
-  /** Starts or resumes the function on the stack of `thread`. Returns `paused` if it yielded, 0 on success, or a Lua error code. */
+  /** Starts or resumes the function on the stack of `threadStack`. Returns `paused` if it yielded, 0 on success, or a Lua error code. */
   resume(): 'paused' | number {
     // `start` has already read the CPU time for the first time slice. Do not repeat that system call.
     if (!this.#isFirstSlice) this.#beginSlice();
@@ -255,7 +255,7 @@ export class LuaMachine {
       this.#memory.bytes.readUInt16LE(state + nestedCallsOffset) >
       this.#memory.bytes.readUInt16LE(state + nestedCallsOffset + 2)
     ) {
-      this.#pauseAfter(instructionsUntilNextTry);
+      this.#pauseAfter(pauseRetryInstructions);
       return;
     }
     this.#lua.lua_sethook(state, 0, 0, 0);
@@ -267,8 +267,8 @@ export class LuaMachine {
     const imports: Imports = {};
     // Replace all file, clock and environment imports with stubs that return -1 ("not permitted"). The Lua libraries that need these
     // imports are not loaded.
-    for (const { module: from, name } of WebAssembly.Module.imports(module)) {
-      (imports[from] ??= {})[name] = () => -1;
+    for (const { module: moduleName, name } of WebAssembly.Module.imports(module)) {
+      (imports[moduleName] ??= {})[name] = () => -1;
     }
     Object.assign(imports['env'] ?? {}, {
       [timeCheckImport]: () => {
@@ -293,9 +293,9 @@ export class LuaMachine {
       _emscripten_throw_longjmp: () => {
         throw longJump;
       },
-      emscripten_memcpy_js: (to: number, from: number, length: number) => {
+      emscripten_memcpy_js: (to: number, moduleName: number, length: number) => {
         if (length >= largeCopyBytes) this.#checkTime();
-        this.#memory.bytes.copyWithin(to, from, from + length);
+        this.#memory.bytes.copyWithin(to, moduleName, moduleName + length);
       },
       emscripten_resize_heap: (bytes: number) => {
         if (bytes > clientLimits.scriptMemoryBytesMax) return 0;

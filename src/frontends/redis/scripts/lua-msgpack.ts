@@ -146,8 +146,8 @@ function packNumber(value: number): Uint8Array {
   return packWithCode(0xd3, 8, (view) => view.setBigInt64(1, BigInt(value)));
 }
 
-function packWithCode(code: number, bytes: number, write: (view: DataView) => void): Uint8Array {
-  const result = new Uint8Array(1 + bytes);
+function packWithCode(code: number, byteCount: number, write: (view: DataView) => void): Uint8Array {
+  const result = new Uint8Array(1 + byteCount);
   result[0] = code;
   write(new DataView(result.buffer));
   return result;
@@ -167,7 +167,7 @@ function take(reader: Reader, length: number): Buffer {
 /** Decodes the next value and pushes it onto the Lua stack. */
 function unpack(stack: LuaStack, reader: Reader): void {
   const code = take(reader, 1).readUInt8();
-  const readLength = (bytes: number): number => take(reader, bytes).readUIntBE(0, bytes);
+  const readUint = (bytes: number): number => take(reader, bytes).readUIntBE(0, bytes);
   if (code < 0x80) return stack.push(code);
   if (code < 0x90) return unpackMap(stack, reader, code & 0x0f);
   if (code < 0xa0) return unpackList(stack, reader, code & 0x0f);
@@ -186,7 +186,7 @@ function unpack(stack: LuaStack, reader: Reader): void {
     case 0xcc:
     case 0xcd:
     case 0xce:
-      return stack.push(readLength(2 ** (code - 0xcc)));
+      return stack.push(readUint(2 ** (code - 0xcc)));
     case 0xcf:
       return stack.push(Number(take(reader, 8).readBigUInt64BE()));
     case 0xd0:
@@ -199,17 +199,17 @@ function unpack(stack: LuaStack, reader: Reader): void {
     case 0xc4:
     case 0xc5:
     case 0xc6:
-      return stack.push(take(reader, readLength(2 ** (code - 0xc4))));
+      return stack.push(take(reader, readUint(2 ** (code - 0xc4))));
     case 0xd9:
     case 0xda:
     case 0xdb:
-      return stack.push(take(reader, readLength(2 ** (code - 0xd9))));
+      return stack.push(take(reader, readUint(2 ** (code - 0xd9))));
     case 0xdc:
     case 0xdd:
-      return unpackList(stack, reader, readLength(2 ** (code - 0xdb)));
+      return unpackList(stack, reader, readUint(2 ** (code - 0xdb)));
     case 0xde:
     case 0xdf:
-      return unpackMap(stack, reader, readLength(2 ** (code - 0xdd)));
+      return unpackMap(stack, reader, readUint(2 ** (code - 0xdd)));
     default:
       throw new LuaError('Bad data format in input.');
   }

@@ -177,14 +177,14 @@ function tableToReply(stack: LuaStack, protocol: ProtocolVersion, meter: Operati
   if (aggregate !== undefined) return aggregate;
 
   // The first nil ends an array.
-  const items = new ReplyBuilder('array', meter);
+  const builder = new ReplyBuilder('array', meter);
   for (let position = 1; ; position++) {
     stack.getItem(-1, position);
     if (stack.typeAt(-1) === 'nil') break;
-    items.add(popReply(stack, protocol, meter));
+    builder.add(popReply(stack, protocol, meter));
   }
   stack.pop();
-  return items.finish();
+  return builder.finish();
 }
 
 /** Reads a field of the table on top of the stack. Returns undefined unless the field has the given type. */
@@ -209,13 +209,13 @@ function tableToAggregate(
   meter: OperationMeter | undefined,
 ): Reply {
   stack.reserve();
-  const items = new ReplyBuilder(shape, meter);
+  const builder = new ReplyBuilder(shape, meter);
   stack.push(undefined);
   while (stack.next(-2)) {
     const value = shape === 'map' ? toReply(stack, protocol, meter) : undefined;
     stack.pop();
-    items.add(toReply(stack, protocol, meter));
-    if (value !== undefined) items.add(value);
+    builder.add(toReply(stack, protocol, meter));
+    if (value !== undefined) builder.add(value);
   }
-  return items.finish();
+  return builder.finish();
 }

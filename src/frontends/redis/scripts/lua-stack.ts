@@ -228,9 +228,9 @@ export class LuaStack {
     this.#api.lua_pushlightuserdata(this.#state, 0);
   }
 
-  pushTable(items = 0): void {
+  pushTable(itemCount = 0): void {
     this.reserve();
-    this.#api.lua_createtable(this.#state, items, 0);
+    this.#api.lua_createtable(this.#state, itemCount, 0);
   }
 
   /** Pops the top value into the stack slot at `index`. */

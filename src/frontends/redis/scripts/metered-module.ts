@@ -25,9 +25,9 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
   const sections: { readonly id: number; readonly start: number; readonly end: number }[] = [];
   while (reader.offset < module.length) {
     const id = reader.byte();
-    const bytes = reader.readUnsigned();
-    sections.push({ id, start: reader.offset, end: reader.offset + bytes });
-    reader.offset += bytes;
+    const size = reader.readUnsigned();
+    sections.push({ id, start: reader.offset, end: reader.offset + size });
+    reader.offset += size;
   }
   const openSection = (id: number): Reader => {
     const section = sections.find((candidate) => candidate.id === id);
@@ -106,11 +106,11 @@ function instrumentCode(reader: Reader, checkCode: Uint8Array): Uint8Array {
   const count = reader.readUnsigned();
   const parts: Uint8Array[] = [Uint8Array.from(encodeLeb128(count))];
   for (let remaining = count; remaining > 0; remaining--) {
-    const bytes = reader.readUnsigned();
-    const end = reader.offset + bytes;
+    const size = reader.readUnsigned();
+    const end = reader.offset + size;
     const body: Uint8Array[] = [];
     let copiedEnd = reader.offset;
-    for (let groups = reader.readUnsigned(); groups > 0; groups--) {
+    for (let localGroups = reader.readUnsigned(); localGroups > 0; localGroups--) {
       reader.readUnsigned();
       reader.byte();
     }
@@ -192,9 +192,9 @@ class Reader {
   }
 
   text(): string {
-    const bytes = this.readUnsigned();
-    this.offset += bytes;
-    return Buffer.from(this.bytes.subarray(this.offset - bytes, this.offset)).toString();
+    const length = this.readUnsigned();
+    this.offset += length;
+    return Buffer.from(this.bytes.subarray(this.offset - length, this.offset)).toString();
   }
 }
 

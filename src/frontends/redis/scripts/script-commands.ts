@@ -19,7 +19,7 @@ import {
 import type { Session } from '../session.ts';
 import { parseScriptHeader } from './script-header.ts';
 import { ScriptCache } from './script-cache.ts';
-import { findScripts, deleteScripts, storeScript } from './stored-scripts.ts';
+import { readScripts, deleteScripts, storeScript } from './stored-scripts.ts';
 import { createScriptCall, splitKeysAndArgs, createScriptHandler } from './script-calls.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
@@ -149,7 +149,7 @@ function createScriptSubcommands(
 
 /** Adds stored scripts to the cache. Resolves to whether they could be read. */
 async function fetchScripts(session: Session, cache: ScriptCache, shas: readonly string[]): Promise<boolean> {
-  const sources = await findScripts(session.server, shas);
+  const sources = await readScripts(session.server, shas);
   for (const source of sources ?? []) cache.add(source);
   return sources !== undefined;
 }

@@ -72,7 +72,7 @@ export class ScriptMachine {
   }
 
   /** Throws `CommandError` if the text is not valid Lua. */
-  check(script: ScriptSource): void {
+  checkSyntax(script: ScriptSource): void {
     translateErrors(() => loadScript(this.lua.start(), script));
   }
 
@@ -90,12 +90,12 @@ export class ScriptMachine {
   }
 
   /** Takes a memory snapshot with the script loaded but not started. Returns undefined if the snapshot would be too large. */
-  snapshot(bytecode: Buffer): MemorySnapshot | undefined {
+  takeSnapshot(bytecode: Buffer): MemorySnapshot | undefined {
     return translateErrors(() => this.lua.snapshotAfter(() => this.#load(bytecode)));
   }
 
   #load(bytecode: Buffer): void {
-    if (this.lua.thread.load(bytecode, '') !== 0) throw outOfMemoryError();
+    if (this.lua.threadStack.load(bytecode, '') !== 0) throw outOfMemoryError();
   }
 
   /** Runs a script. Throws `CommandError` if the script was aborted. */
@@ -131,14 +131,14 @@ export class ScriptMachine {
   }
 
   #toResultReply(code: number, { sha }: Script, meter: OperationMeter | undefined): Reply {
-    const { thread: scriptThread } = this.lua;
+    const { threadStack: scriptThread } = this.lua;
     if (code === outOfMemoryCode) throw outOfMemoryError();
     if (code === 0) {
       scriptThread.top = 1;
       return popReply(scriptThread, this.#protocol, meter);
     }
     if (code === yieldCode) scriptThread.push('attempt to yield outside a coroutine');
-    const stack = this.lua.main;
+    const stack = this.lua.mainStack;
     stack.pushCopy(errorHandlerIndex);
     stack.pushCopy(threadIndex);
     scriptThread.moveTo(stack);
@@ -148,8 +148,8 @@ export class ScriptMachine {
 
   #createHostFunctions(): Readonly<Record<string, HostFunction>> {
     return {
-      'redis.call': (stack) => this.#call(stack, true),
-      'redis.pcall': (stack) => this.#call(stack, false),
+      'redis.call': (stack) => this.#redisCall(stack, true),
+      'redis.pcall': (stack) => this.#redisCall(stack, false),
       'redis.setresp': (stack) => {
         const version = stack.numberAt(1);
         if (version !== 2 && version !== 3) throw new LuaError('RESP version must be 2 or 3.');
@@ -168,7 +168,7 @@ export class ScriptMachine {
     };
   }
 
-  #call(stack: LuaStack, shouldRaise: boolean): number {
+  #redisCall(stack: LuaStack, shouldRaise: boolean): number {
     let reply: Reply;
     try {
       reply = this.#runCommand(popArgs(stack));
@@ -210,8 +210,8 @@ export class ScriptMachine {
     }
     if (handle.operation.isMonitored === true) handle.outbox.addMonitorLine({ command, args });
     const { keyless, onKey, event, keyIndex } = command;
-    if (handle.operation.ensureOrdered !== undefined && !isSafeToRunEarly(handle, command, args))
-      handle.operation.ensureOrdered();
+    if (handle.operation.checkWriteOrder !== undefined && !isSafeToRunEarly(handle, command, args))
+      handle.operation.checkWriteOrder();
     if (keyless !== undefined) return keyless(handle, args);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.

@@ -36,8 +36,8 @@ export class ScriptRunner {
   readonly idleMachines: ScriptMachine[] = [];
   /** The bytecode of each script that has run. */
   readonly #bytecodeCache = new WeakMap<Script, Buffer>();
-  /** The memory snapshots of scripts, least recently run first. `run` is the sequence number of the script's last run. */
-  readonly #snapshots = new Map<Script, { readonly memory: MemorySnapshot; readonly run: number }>();
+  /** The memory snapshots of scripts, least recently run first. `runNumber` is the sequence number of the script's last run. */
+  readonly #snapshots = new Map<Script, { readonly memory: MemorySnapshot; readonly runNumber: number }>();
   #runCount = 0;
   readonly #runningScripts = new Set<RunningScript>();
   /** The calls that have been killed. If a consensus retry runs such a call again, the call fails again. */
@@ -54,7 +54,7 @@ export class ScriptRunner {
 
   /** Throws `CommandError` if the text is not valid Lua. */
   checkSyntax(script: ScriptSource): void {
-    this.#withMachine((machine) => machine.check(script));
+    this.#withMachine((machine) => machine.checkSyntax(script));
   }
 
   /**
@@ -62,12 +62,12 @@ export class ScriptRunner {
    * aborted.
    */
   *run(call: ScriptCall, handle: KeyHandle): Sliced<Reply> {
-    const machine = this.#acquire();
+    const machine = this.#acquireMachine();
     const runningScript = { call, startedAtMs: operationClock.monotonicMs() };
     this.#runningScripts.add(runningScript);
     let script: LoadableScript | undefined;
     try {
-      script = this.#getLoadable(call.script, machine);
+      script = this.#getLoadableScript(call.script, machine);
       if (this.#killedCalls.has(call)) throw killedError();
       const work = machine.run(call, handle, script);
       for (;;) {
@@ -81,7 +81,7 @@ export class ScriptRunner {
       throw error instanceof CommandError && script !== undefined ? new OperationAbortedError(error) : error;
     } finally {
       this.#runningScripts.delete(runningScript);
-      this.#release(machine);
+      this.#releaseMachine(machine);
     }
   }
 
@@ -101,8 +101,8 @@ export class ScriptRunner {
    * Returns the script in loadable form. A script that runs repeatedly gets a memory snapshot, because loading its bytecode takes several
    * times as long as running a short script.
    */
-  #getLoadable(script: Script, machine: ScriptMachine): LoadableScript {
-    const run = this.#runCount++;
+  #getLoadableScript(script: Script, machine: ScriptMachine): LoadableScript {
+    const runNumber = this.#runCount++;
     const bytecode = this.#bytecodeCache.get(script);
     if (bytecode === undefined) {
       const bytecode = machine.compile(script);
@@ -110,35 +110,35 @@ export class ScriptRunner {
       return { bytecode };
     }
     const cached = this.#snapshots.get(script);
-    if (cached === undefined && !this.#tryFreeSnapshotSlot(run)) return { bytecode };
-    const memory = cached?.memory ?? machine.snapshot(bytecode);
+    if (cached === undefined && !this.#tryFreeSnapshotSlot(runNumber)) return { bytecode };
+    const memory = cached?.memory ?? machine.takeSnapshot(bytecode);
     if (memory === undefined) return { bytecode };
     this.#snapshots.delete(script);
-    this.#snapshots.set(script, { memory, run });
+    this.#snapshots.set(script, { memory, runNumber });
     return { bytecode, memory };
   }
 
-  #tryFreeSnapshotSlot(run: number): boolean {
+  #tryFreeSnapshotSlot(runNumber: number): boolean {
     const [oldest] = this.#snapshots.size < clientLimits.scriptSnapshotsMax ? [] : this.#snapshots;
     if (oldest === undefined) return true;
-    if (run - oldest[1].run < clientLimits.scriptEvictionAgeRuns) return false;
+    if (runNumber - oldest[1].runNumber < clientLimits.scriptEvictionAgeRuns) return false;
     return this.#snapshots.delete(oldest[0]);
   }
 
   #withMachine<Result>(action: (machine: ScriptMachine) => Result): Result {
-    const machine = this.#acquire();
+    const machine = this.#acquireMachine();
     try {
       return action(machine);
     } finally {
-      this.#release(machine);
+      this.#releaseMachine(machine);
     }
   }
 
-  #acquire(): ScriptMachine {
+  #acquireMachine(): ScriptMachine {
     return this.idleMachines.pop() ?? new ScriptMachine(this.#lookupCommand);
   }
 
-  #release(machine: ScriptMachine): void {
+  #releaseMachine(machine: ScriptMachine): void {
     if (!machine.lua.hasGrown && this.idleMachines.length < idleMachinesMax) this.idleMachines.push(machine);
   }
 }

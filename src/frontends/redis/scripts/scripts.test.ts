@@ -100,7 +100,7 @@ test('a script does the same when it runs again, whatever ran before', () => {
 
 test('scripts stay loaded, and a rarely run script does not displace them', (context) => {
   const run = scriptsOn(new ScriptRunner(lookupCommand));
-  const keep = context.mock.method(ScriptMachine.prototype, 'snapshot');
+  const keep = context.mock.method(ScriptMachine.prototype, 'takeSnapshot');
   const sources = Array.from(
     { length: clientLimits.scriptSnapshotsMax + 1 },
     (_, index) => `return ${index}`,

@@ -15,18 +15,18 @@ export interface EarlierWrites {
 /** The reply of a discarded run. It never reaches a client. */
 const mustWaitMessage = 'ERR the script has to wait for the earlier writes of its connection';
 
-/** `run` runs the script as one operation. The script must call `ensureOrdered` before a command that is not independent. */
+/** `run` runs the script as one operation. The script must call `checkWriteOrder` before a command that is not independent. */
 export async function runSpeculatively(
   earlierWrites: EarlierWrites,
-  run: (ensureOrdered?: () => void) => Promise<Reply>,
+  run: (checkWriteOrder?: () => void) => Promise<Reply>,
 ): Promise<Reply> {
   const state = { isDiscarded: false };
-  const ensureOrdered = (): void => {
+  const checkWriteOrder = (): void => {
     if (!earlierWrites.isPending()) return;
     state.isDiscarded = true;
     throw new OperationAbortedError(new CommandError(mustWaitMessage));
   };
-  const reply = await run(ensureOrdered);
+  const reply = await run(checkWriteOrder);
   // Only the store's answer proves that no other run of the operation took effect.
   if (!state.isDiscarded || reply.kind !== 'error' || reply.text !== mustWaitMessage) return reply;
   await earlierWrites.wait();

@@ -6,7 +6,7 @@ import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.t
 import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 import type { DatabaseContext } from '../session.ts';
 import { ScriptCache } from './script-cache.ts';
-import { findScripts, deleteScripts, storeScript } from './stored-scripts.ts';
+import { readScripts, deleteScripts, storeScript } from './stored-scripts.ts';
 
 const script = new ScriptCache().add(Buffer.from('return ARGV[1]'));
 const always = (): boolean => true;
@@ -33,12 +33,12 @@ test('a script that was loaded at one node is found at every node, also after a 
   withSimCluster({}, async (stage) => {
     const server = serversOf(stage);
     await storeScript(server(1), script, always);
-    assert.deepEqual(await findScripts(server(2), ['0', script.sha]), [script.source]);
+    assert.deepEqual(await readScripts(server(2), ['0', script.sha]), [script.source]);
     crash(stage, [1, 2, 3]);
     await start(stage, [1, 2, 3]);
-    assert.deepEqual(await findScripts(server(3), [script.sha]), [script.source]);
+    assert.deepEqual(await readScripts(server(3), [script.sha]), [script.source]);
     assert.deepEqual(await deleteScripts(server(1)), { kind: 'simple', text: 'OK' });
-    assert.deepEqual(await findScripts(server(2), [script.sha]), []);
+    assert.deepEqual(await readScripts(server(2), [script.sha]), []);
   }));
 
 test('a script that was loaded without a quorum is stored once the replicas are back', () =>
@@ -46,7 +46,7 @@ test('a script that was loaded without a quorum is stored once the replicas are 
     const server = serversOf(stage);
     crash(stage, [2, 3]);
     await storeScript(server(1), script, always);
-    assert.equal(await findScripts(server(1), [script.sha]), undefined);
+    assert.equal(await readScripts(server(1), [script.sha]), undefined);
     await start(stage, [2, 3]);
-    assert.deepEqual(await findScripts(server(2), [script.sha]), [script.source]);
+    assert.deepEqual(await readScripts(server(2), [script.sha]), [script.source]);
   }));

@@ -33,12 +33,12 @@ export async function storeScript(
   shouldRetry: () => boolean,
 ): Promise<void> {
   if (source.length > clientLimits.storedScriptBytesMax) return;
-  if ((await findScripts(server, [sha]))?.length === 1) return;
+  if ((await readScripts(server, [sha]))?.length === 1) return;
   const reply = await runOnScriptsKey(server, 'update', (handle) => {
-    const fields = handle.as('hash') ?? new Hash();
-    if (fields.has(sha)) return okReply;
-    if (fields.size >= clientLimits.scriptsCachedMax) fields.delete(pickRandom(handle, fields.elements)[0]);
-    handle.put(fields.set(sha, argToText(source)));
+    const hash = handle.as('hash') ?? new Hash();
+    if (hash.has(sha)) return okReply;
+    if (hash.size >= clientLimits.scriptsCachedMax) hash.delete(pickRandom(handle, hash.elements)[0]);
+    handle.put(hash.set(sha, argToText(source)));
     return okReply;
   });
   if (reply.kind !== 'error' || !/^(?:TRYAGAIN|BUSY|UNKNOWN) /.test(reply.text)) return;
@@ -48,13 +48,13 @@ export async function storeScript(
 }
 
 /** Reads the source of each stored script in `shas`. Resolves to undefined if the read fails. */
-export async function findScripts(
+export async function readScripts(
   server: DatabaseContext,
   shas: readonly string[],
 ): Promise<readonly Buffer[] | undefined> {
   const reply = await runOnScriptsKey(server, 'dry run', (handle) => {
-    const fields = handle.as('hash');
-    return arrayReply(shas.map((sha) => elementReply(fields?.get(sha))));
+    const hash = handle.as('hash');
+    return arrayReply(shas.map((sha) => elementReply(hash?.get(sha))));
   });
   if (reply.kind !== 'array') return undefined;
   return reply.items.flatMap((item) => (item.kind === 'text' ? [Buffer.from(item.text, 'latin1')] : []));

@@ -19,7 +19,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import { createDispatcher } from '../command/subcommands.ts';
-import { info, role, sentinelCommand } from './port-queries.ts';
+import { infoReply, roleReply, sentinelCommand } from './port-queries.ts';
 import type { SentinelSession } from './sentinel-session.ts';
 
 interface PortCommand {
@@ -47,8 +47,8 @@ const clientCommand = createDispatcher<SentinelSession, Reply>(
 
 const commands = new Map<string, PortCommand>([
   ['sentinel', { argsMin: 1, run: sentinelCommand }],
-  ['info', { run: info }],
-  ['role', { argsMax: 0, run: role }],
+  ['info', { run: infoReply }],
+  ['role', { argsMax: 0, run: roleReply }],
   ['ping', { argsMax: 1, allowsSubscriber: true, run: ping }],
   ['hello', { allowsUnauthenticated: true, run: hello }],
   ['auth', { argsMin: 1, allowsUnauthenticated: true, run: auth }],

@@ -6,7 +6,7 @@
 import { isNodeId } from '../../../core/config.ts';
 import { redisVersion } from '../admin/info.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { toClusterId, memberClusterId, withReachableHost } from '../cluster/member-address.ts';
+import { toRedisNodeId, redisNodeIdOf, withReachableHost } from '../cluster/member-address.ts';
 import { toKeyword, type Args } from '../command/command-args.ts';
 import { arrayReply, CommandError, okReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 import { createDispatcher } from '../command/subcommands.ts';
@@ -43,11 +43,11 @@ export const sentinelCommand = createDispatcher<SentinelSession, Reply>(
   },
 );
 
-export function role({ server }: SentinelSession): Reply {
+export function roleReply({ server }: SentinelSession): Reply {
   return arrayReply([textReply('sentinel'), arrayReply(server.sentinel.masterNames.map(textReply))]);
 }
 
-export function info(session: SentinelSession, args: Args): Reply {
+export function infoReply(session: SentinelSession, args: Args): Reply {
   const { server } = session;
   const requestedSections = args.slice(1).map(toKeyword);
   const includesAll =
@@ -99,16 +99,16 @@ function mastersReply(session: SentinelSession): Reply {
   const { sentinel } = session.server;
   const masterNode = sentinel.resolveMaster(session);
   if (masterNode === undefined) return arrayReply([]);
-  return arrayReply(sentinel.masterNames.map((name) => masterReply(session, masterNode, textReply(name))));
+  return arrayReply(sentinel.masterNames.map((name) => describeMaster(session, masterNode, textReply(name))));
 }
 
 function master(session: SentinelSession, args: Args): Reply {
   const masterNode = resolveMaster(session, args);
   if (masterNode === undefined) throw masterDownError();
-  return masterReply(session, masterNode, textReply(args[2]?.toString() ?? ''));
+  return describeMaster(session, masterNode, textReply(args[2]?.toString() ?? ''));
 }
 
-function masterReply(session: SentinelSession, masterNode: ClusterMember, name: Reply): Reply {
+function describeMaster(session: SentinelSession, masterNode: ClusterMember, name: Reply): Reply {
   const { server } = session;
   return instanceReply(name, {
     ...addressFields(session, masterNode),
@@ -153,7 +153,7 @@ function sentinelsReply(session: SentinelSession, args: Args): Reply {
   resolveMaster(session, args);
   return arrayReply(
     listOtherSentinels(server).map((member) =>
-      instanceReply(textReply(memberClusterId(member)), {
+      instanceReply(textReply(redisNodeIdOf(member)), {
         ...addressFields(session, member),
         flags: sentinelFlags(server.node, member),
         'down-after-milliseconds': server.downAfterMs,
@@ -225,5 +225,5 @@ function listOtherSentinels({ node, members }: SentinelServer): readonly Cluster
 /** All workers of a node share its Sentinel port, and so report the same id. */
 function localSentinelId({ node, members }: SentinelServer): string {
   const localMember = members.find(({ ids }) => ids.includes(node.id));
-  return localMember === undefined ? toClusterId(node.id) : memberClusterId(localMember);
+  return localMember === undefined ? toRedisNodeId(node.id) : redisNodeIdOf(localMember);
 }

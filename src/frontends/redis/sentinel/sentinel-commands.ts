@@ -5,7 +5,7 @@
  */
 
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { memberClusterId } from '../cluster/member-address.ts';
+import { redisNodeIdOf } from '../cluster/member-address.ts';
 import type { Command } from '../command/command.ts';
 import type { Args } from '../command/command-args.ts';
 import { arrayReply, textReply, type Reply } from '../protocol/reply.ts';
@@ -32,13 +32,13 @@ function masters(session: Session): Reply {
   const { sentinel } = session.server;
   const masterNode = sentinel.resolveMaster(session);
   if (masterNode === undefined) return arrayReply([]);
-  return arrayReply(sentinel.masterNames.map((name) => masterReply(session, masterNode, textReply(name))));
+  return arrayReply(sentinel.masterNames.map((name) => describeMaster(session, masterNode, textReply(name))));
 }
 
 function master(session: Session, args: Args): Reply {
   const masterNode = resolveMaster(session, args);
   if (masterNode === undefined) throw masterDownError();
-  return masterReply(session, masterNode, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
+  return describeMaster(session, masterNode, { kind: 'bulk', value: args[2] ?? Buffer.alloc(0) });
 }
 
 function masterAddress(session: Session, args: Args): Reply {
@@ -51,7 +51,7 @@ function sentinels(session: Session, args: Args): Reply {
   const otherMembers = server.members.filter(({ ids }) => !ids.includes(node.id));
   return arrayReply(
     otherMembers.map((member) =>
-      instanceReply(textReply(memberClusterId(member)), {
+      instanceReply(textReply(redisNodeIdOf(member)), {
         ...addressFields(session, member),
         flags: sentinelFlags(node, member),
       }),
@@ -69,7 +69,7 @@ function resolveMaster(session: Session, args: Args): ClusterMember | undefined 
   return session.server.sentinel.resolveMaster(session, args[2]?.toString('latin1'));
 }
 
-function masterReply(session: Session, masterNode: ClusterMember, name: Reply): Reply {
+function describeMaster(session: Session, masterNode: ClusterMember, name: Reply): Reply {
   const { length } = session.server.members;
   return instanceReply(name, {
     ...addressFields(session, masterNode),

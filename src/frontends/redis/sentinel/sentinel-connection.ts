@@ -98,7 +98,7 @@ export class SentinelConnection implements ClientSocket {
       if (this.#socket.writableNeedDrain)
         return this.#waitFor((resume) => this.#socket.once('drain', resume));
       if (servedCount === requestsPerTickMax) return this.#waitFor(setImmediate);
-      const args = this.#takeRequest();
+      const args = this.#parseRequest();
       if (args === undefined) return this.#awaitInput();
       // A malicious web page can make a browser send HTTP to this port.
       if (['post', 'host:'].includes(toKeyword(args[0]))) return this.#disconnect('http_on_redis');
@@ -107,7 +107,7 @@ export class SentinelConnection implements ClientSocket {
   }
 
   /** Returns the next complete request. Ends the connection if the input is invalid or too large. */
-  #takeRequest(): Args | undefined {
+  #parseRequest(): Args | undefined {
     try {
       const args = this.#parser.next();
       const waitingBytes = args === undefined ? this.#parser.bufferedBytes : 0;

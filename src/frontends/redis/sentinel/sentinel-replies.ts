@@ -5,7 +5,7 @@
 
 import type { StatusApi } from '../../../replica/node-api.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { memberClusterId, withReachableHost, type ClientAddresses } from '../cluster/member-address.ts';
+import { redisNodeIdOf, withReachableHost, type ClientAddresses } from '../cluster/member-address.ts';
 import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../protocol/reply.ts';
 
 export type InstanceFields = Readonly<Record<string, string | number>>;
@@ -20,7 +20,7 @@ export function instanceReply(name: Reply, fields: InstanceFields): Reply {
 
 export function addressFields(client: ClientAddresses, member: ClusterMember): InstanceFields {
   const { host, port } = withReachableHost(member, client);
-  return { ip: host, port, runid: memberClusterId(member) };
+  return { ip: host, port, runid: redisNodeIdOf(member) };
 }
 
 /** The reply to `GET-MASTER-ADDR-BY-NAME`. */

@@ -28,7 +28,7 @@ interface Server {
 }
 
 /** The port whose clients are served. The client port also carries data, and has no events about replicas. */
-type Port =
+type PortRole =
   | { readonly kind: 'client' }
   | { readonly kind: 'sentinel'; readonly masterNames: readonly string[] };
 
@@ -43,7 +43,7 @@ const safeNamePattern = /^[!-~]{1,128}$/;
 
 export class Sentinel {
   readonly #server: Server;
-  readonly #port: Port;
+  readonly #portRole: PortRole;
   /** The master names that clients have queried, oldest first. */
   readonly #queriedNames = new Set<string>();
   readonly #sentinelClients = new WeakSet<SentinelClient>();
@@ -53,16 +53,16 @@ export class Sentinel {
   /** The replicas as last announced. */
   #replicas: readonly ClusterMember[] = [];
 
-  constructor(server: Server, port: Port = { kind: 'client' }) {
+  constructor(server: Server, portRole: PortRole = { kind: 'client' }) {
     this.#server = server;
-    this.#port = port;
+    this.#portRole = portRole;
     server.node.master.follow({
       onMasterChange: (id) => {
         this.#onMasterChange(id);
         this.#announceReplicas();
       },
       onHealthChange: () => this.#announceReplicas(),
-      ...(port.kind === 'client' && { onStepDown: () => this.#disconnectClients() }),
+      ...(portRole.kind === 'client' && { onStepDown: () => this.#disconnectClients() }),
     });
   }
 
@@ -76,7 +76,7 @@ export class Sentinel {
 
   /** The names that `SENTINEL MASTERS` lists. */
   get masterNames(): readonly string[] {
-    const configuredNames = this.#port.kind === 'sentinel' ? this.#port.masterNames : [];
+    const configuredNames = this.#portRole.kind === 'sentinel' ? this.#portRole.masterNames : [];
     return [...new Set(['mymaster', this.#server.node.master.clusterName, ...configuredNames])];
   }
 
@@ -113,7 +113,7 @@ export class Sentinel {
 
   /** Tells subscribers which replicas have been added or removed, so that clients that read from replicas query the list again. */
   #announceReplicas(): void {
-    if (this.#port.kind !== 'sentinel' || this.#lastMaster?.isCurrent !== true) return;
+    if (this.#portRole.kind !== 'sentinel' || this.#lastMaster?.isCurrent !== true) return;
     const master = this.#lastMaster.member;
     const [previous, current] = [this.#replicas, this.listReplicas(master)];
     this.#replicas = current;

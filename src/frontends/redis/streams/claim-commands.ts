@@ -122,10 +122,10 @@ function xpendingReply(handle: KeyHandle, args: Args): Reply {
     entries.push(...(minIdleMs > 0 ? idleEntries : batch).slice(0, count - entries.length));
   }
   const names = resolveConsumerNames(group, entries);
-  return toArrayReply(entries, ({ id, consumer: number, deliveredMs, deliveries }) =>
+  return toArrayReply(entries, ({ id, consumer: consumerNumber, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
-      elementReply(names.get(number) ?? ''),
+      elementReply(names.get(consumerNumber) ?? ''),
       integerReply(Math.max(0, handle.nowMs - deliveredMs)),
       integerReply(deliveries),
     ]),
@@ -141,8 +141,8 @@ function pendingSummaryReply(group: ConsumerGroup): Reply {
   );
   const consumers = group.consumers
     .map(({ name, number }) => [name, group.pendingCount(number)] as const)
-    .filter(([, pending]) => pending > 0)
-    .map(([name, pending]) => arrayReply([elementReply(name), textReply(String(pending))]));
+    .filter(([, pendingCount]) => pendingCount > 0)
+    .map(([name, pendingCount]) => arrayReply([elementReply(name), textReply(String(pendingCount))]));
   return arrayReply([integerReply(count), ...boundIds.map(idReply), arrayReply(consumers)]);
 }
 
@@ -158,7 +158,7 @@ interface ClaimOptions {
 function claim(handle: KeyHandle, args: Args): Reply {
   const context = findGroup(handle, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
-  const minIdleMs = parseNumber(args[4], 'Invalid min-idle-time argument for XCLAIM');
+  const minIdleMs = parseIntegerArg(args[4], 'Invalid min-idle-time argument for XCLAIM');
   const ids: StreamId[] = [];
   for (const arg of args.slice(5)) {
     const id = parseStreamId(arg.toString('latin1'));
@@ -214,7 +214,7 @@ function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
     const option = toKeyword(args[index]);
     const value = args[index + 1];
     const parseValue = (): number =>
-      parseNumber(value, `Invalid ${option.toUpperCase()} option argument for XCLAIM`);
+      parseIntegerArg(value, `Invalid ${option.toUpperCase()} option argument for XCLAIM`);
     if (option === 'force') isForced = true;
     else if (option === 'justid') isJustId = true;
     else if (value !== undefined && /^(?:idle|time|retrycount|lastid)$/.test(option)) {
@@ -280,7 +280,7 @@ class Claimer {
 }
 
 function autoClaim(handle: KeyHandle, args: Args): Reply {
-  const minIdleMs = parseNumber(args[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
+  const minIdleMs = parseIntegerArg(args[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
   const start = parseRangeStart(args[5]);
   let [count, isJustId] = [defaultClaimCount, false];
   for (let index = 6; index < args.length; index++) {
@@ -344,7 +344,7 @@ function* iteratePending(
 /** The maximum `COUNT` that Redis accepts. */
 const claimCountMax = (2n ** 63n - 1n) / 16n;
 
-function parseNumber(arg: Buffer | undefined, message: string): number {
+function parseIntegerArg(arg: Buffer | undefined, message: string): number {
   const number = tryParseInt64(arg);
   if (number === undefined) throw new CommandError(`ERR ${message}`);
   return Number(number);

@@ -135,9 +135,9 @@ export function resolveConsumerNames(
   pending: readonly PendingEntry[],
 ): ReadonlyMap<number, BinaryText> {
   return new Map(
-    [...new Set(pending.map(({ consumer }) => consumer))].map((number) => [
-      number,
-      group.getConsumerName(number),
+    [...new Set(pending.map(({ consumer }) => consumer))].map((consumerNumber) => [
+      consumerNumber,
+      group.getConsumerName(consumerNumber),
     ]),
   );
 }

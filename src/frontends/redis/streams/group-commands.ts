@@ -19,13 +19,13 @@ import {
   okReply,
   type Reply,
 } from '../protocol/reply.ts';
-import { defineSubcommandsOnKey, subcommandArityError } from '../command/subcommands.ts';
+import { defineKeySubcommands, subcommandArityError } from '../command/subcommands.ts';
 import { resolveConsumerNames } from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { parseIdArg, parseIdOrMinMax } from './id-args.ts';
 
 export const groupCommands: readonly Command[] = [
-  defineSubcommandsOnKey(
+  defineKeySubcommands(
     'xgroup CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | ' +
       'DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
     'stream write 5.0.0',
@@ -34,7 +34,7 @@ export const groupCommands: readonly Command[] = [
       'create setid destroy createconsumer delconsumer'.split(' ').map((name) => [name, runXgroup]),
     ),
   ),
-  defineSubcommandsOnKey(
+  defineKeySubcommands(
     'xinfo STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
     'stream readonly 5.0.0',
     'Describes a stream, its consumer groups, or the consumers of a group.',
@@ -220,10 +220,10 @@ function pendingReply(group: ConsumerGroup, count: number, consumer?: number): R
   const pending = group.pending({ start, end: Math.min(end, start + count) });
   const names: ReadonlyMap<number, BinaryText> =
     consumer === undefined ? resolveConsumerNames(group, pending) : new Map();
-  return toArrayReply(pending, ({ id, consumer: number, deliveredMs, deliveries }) =>
+  return toArrayReply(pending, ({ id, consumer: consumerNumber, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
-      ...(consumer === undefined ? [elementReply(names.get(number) ?? '')] : []),
+      ...(consumer === undefined ? [elementReply(names.get(consumerNumber) ?? '')] : []),
       integerReply(deliveredMs),
       integerReply(deliveries),
     ]),

@@ -1,7 +1,7 @@
 /** Parses the arguments of `XREAD` and `XREADGROUP`. */
 
 import { clientLimits } from '../../client-limits.ts';
-import type { CommandKeys } from '../command/command.ts';
+import type { KeySpec } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
@@ -31,7 +31,7 @@ export interface GroupReadOptions extends ReadOptions {
 }
 
 /** Locates the keys in the arguments. After `STREAMS` come the keys, and then one id per key. */
-export const streamKeys: CommandKeys = {
+export const streamKeySpec: KeySpec = {
   first: 0,
   last: 0,
   step: 0,

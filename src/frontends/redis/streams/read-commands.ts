@@ -20,21 +20,21 @@ import {
 } from './deliveries.ts';
 import { entryReply } from './entry-replies.ts';
 import { parseIdArg } from './id-args.ts';
-import { parseXreadgroup, parseXread, streamKeys, type GroupReadOptions } from './read-args.ts';
+import { parseXreadgroup, parseXread, streamKeySpec, type GroupReadOptions } from './read-args.ts';
 
 export const streamReadCommands: readonly Command[] = [
   defineCommand(
     'xread [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     'stream readonly 5.0.0 blocking',
     'Returns the entries after the given id in each stream. Use `$` for new entries only, or `+` for the last entry. With BLOCK, waits for entries.',
-    { arity: -4, keys: streamKeys, blocking: createReadRequest },
+    { arity: -4, keys: streamKeySpec, blocking: createReadRequest },
   ),
   defineCommand(
     'xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
     'stream write 5.0.0 blocking',
     'With `>`, delivers entries that no consumer of the group has read; they stay pending until XACK. ' +
       'With an id, returns the pending entries of this consumer after that id.',
-    { arity: -7, keys: streamKeys, blocking: createGroupReadRequest },
+    { arity: -7, keys: streamKeySpec, blocking: createGroupReadRequest },
   ),
 ];
 

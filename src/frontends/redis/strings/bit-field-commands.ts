@@ -70,8 +70,8 @@ function parseOperations(args: Args): readonly Operation[] {
   return operations;
 }
 
-function parseField(type: Buffer | undefined, offset: Buffer | undefined): Field {
-  const [, sign, width = ''] = /^([iu])(\d{1,2})$/.exec(type?.toString('latin1') ?? '') ?? [];
+function parseField(encodingArg: Buffer | undefined, offset: Buffer | undefined): Field {
+  const [, sign, width = ''] = /^([iu])(\d{1,2})$/.exec(encodingArg?.toString('latin1') ?? '') ?? [];
   const bits = Number(width);
   if (sign === undefined || bits < 1 || bits > (sign === 'i' ? 64 : 63)) {
     throw new CommandError(

@@ -101,9 +101,9 @@ export function hasValue(handle: KeyHandle, value: Buffer): boolean {
   return current !== undefined && value.equals(current.bytes);
 }
 
-function parseSetOptions(args: Args, first = 3): SetOptions {
+function parseSetOptions(args: Args, startIndex = 3): SetOptions {
   const options: SetOptions = { returnsOldValue: false, keepsExpiry: false };
-  for (let index = first; index < args.length; index++) {
+  for (let index = startIndex; index < args.length; index++) {
     const name = toKeyword(args[index]);
     // An option may be repeated, and the last occurrence wins.
     const hasOtherExpiry = options.keepsExpiry || (options.expiry?.option ?? name) !== name;

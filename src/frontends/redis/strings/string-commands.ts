@@ -135,14 +135,14 @@ function getAndExpire(handle: KeyHandle, args: Args): Reply {
     amount = args[++index];
     if (amount === undefined) throw syntaxError();
   }
-  const value = stringReply(handle);
-  if (value.kind === 'null') return value;
+  const reply = stringReply(handle);
+  if (reply.kind === 'null') return reply;
   if (isExpiryOption(option)) {
     handle.expireAt(parsePositiveExpiryMs(option, amount, { time: handle.time, command: 'getex' }));
   } else if (option === 'persist') {
     handle.withEvent('persist', () => handle.expireAt(0));
   }
-  return value;
+  return reply;
 }
 
 function deleteIf(handle: KeyHandle, args: Args): Reply {

@@ -315,9 +315,9 @@ export class ClientTracking implements KeyChangeListener {
     });
   }
 
-  /** Delivers an invalidation to the connection with id `to`. Returns false if that connection is not on this node. */
-  #deliverLocally(to: number, names: readonly Buffer[] | undefined): boolean {
-    const target = [...this.#server.sessions].find(({ id }) => id === to);
+  /** Delivers an invalidation to the connection with id `clientId`. Returns false if that connection is not on this node. */
+  #deliverLocally(clientId: number, names: readonly Buffer[] | undefined): boolean {
+    const target = [...this.#server.sessions].find(({ id }) => id === clientId);
     if (target?.protocol === 3) target.push(invalidationReply(names));
     // RESP2 has no push type, so the invalidation is sent as a pub/sub message, and only to a subscribed connection.
     else if (target !== undefined && target.subscriptions.total > 0) {

@@ -94,10 +94,10 @@ class SmallReservation extends Reservation {
   readonly #session: Session;
   #isExhausted = false;
 
-  constructor(session: Session, updates: number) {
+  constructor(session: Session, updateCount: number) {
     super(new ReplyAccount(session.server.replyBudget), alwaysNext);
     this.#session = session;
-    this.pendingCount = updates;
+    this.pendingCount = updateCount;
   }
 
   override tryGrow(bytes: number): boolean {

@@ -29,7 +29,7 @@ export interface RoutedUpdate {
   readonly calls: readonly Call[];
   /** Present only for a transaction. */
   readonly watched?: readonly WatchedKey[];
-  readonly earlier?: EarlierWrites | undefined;
+  readonly earlierWrites?: EarlierWrites | undefined;
   /** Runs the update on this worker. */
   readonly runHere: () => Reply | Promise<Reply>;
 }
@@ -63,7 +63,7 @@ const argumentHeapBytes = 100;
 interface Route {
   readonly mapKey: string;
   readonly recordKey: Uint8Array;
-  inFlight: number;
+  inFlightCount: number;
   /** The message that carries the running updates; undefined if they were started on this worker. */
   message: Message | undefined;
   readonly waiting: QueuedUpdate[];
@@ -106,7 +106,7 @@ class UpdateRouter {
     const route = this.#routes.get(mapKey) ?? {
       mapKey,
       recordKey,
-      inFlight: 0,
+      inFlightCount: 0,
       message: undefined,
       waiting: [],
     };
@@ -119,18 +119,18 @@ class UpdateRouter {
   #startWaiting(route: Route): void {
     const targetWorker = this.#mayForward() ? this.#workers.workerFor(route.recordKey) : undefined;
     for (let entry = route.waiting[0]; entry !== undefined; entry = route.waiting[0]) {
-      const portable = targetWorker === undefined ? undefined : this.#makePortable(entry);
-      const worker = portable && targetWorker;
+      const forwardable = targetWorker === undefined ? undefined : this.#toForwardable(entry);
+      const worker = forwardable && targetWorker;
       const canJoin =
         worker === undefined
           ? route.message === undefined
           : route.message !== undefined && route.message === this.#openMessages.get(worker);
-      if (route.inFlight > 0 && !canJoin) return;
+      if (route.inFlightCount > 0 && !canJoin) return;
       route.waiting.shift();
-      route.inFlight++;
+      route.inFlightCount++;
       route.message = worker === undefined ? undefined : this.#openMessage(worker);
-      if (route.message === undefined || portable === undefined) void this.#runHere(entry);
-      else this.#add(route.message, entry, portable);
+      if (route.message === undefined || forwardable === undefined) void this.#runHere(entry);
+      else this.#add(route.message, entry, forwardable);
     }
   }
 
@@ -145,12 +145,12 @@ class UpdateRouter {
   }
 
   /** Returns the calls in a form that another worker can run, and their size. Returns undefined if the update must run here. */
-  #makePortable({
+  #toForwardable({
     update: { calls, keys },
     route,
   }: QueuedUpdate): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
     if (!keys.every((key) => equalBytes(recordKeyOf(this.#session, key), route.recordKey))) return undefined;
-    const portable: Call[] = [];
+    const forwardable: Call[] = [];
     let bytes = 0;
     for (const { command, args: commandArgs } of calls) {
       // Such a command is about this connection or process, or publishes a message that must not overtake the connection's others.
@@ -160,9 +160,9 @@ class UpdateRouter {
       const args = command.withSource === undefined ? commandArgs : command.withSource(commandArgs);
       if (args === undefined) return undefined;
       for (const { length } of args) bytes += length + argumentHeapBytes;
-      portable.push({ command, args });
+      forwardable.push({ command, args });
     }
-    return bytes > forwardedBytesMax ? undefined : { calls: portable, bytes };
+    return bytes > forwardedBytesMax ? undefined : { calls: forwardable, bytes };
   }
 
   #openMessage(worker: NodeId): Message {
@@ -210,42 +210,42 @@ class UpdateRouter {
     const { keyspaceEvents } = session.server;
     const { header, parts } = encodeOperations(session, updates);
     const early = updates.flatMap(({ entry }, index) =>
-      entry.update.earlier?.isPending() === true ? [index] : [],
+      entry.update.earlierWrites?.isPending() === true ? [index] : [],
     );
     const events = keyspaceEvents.isEnabled ? keyspaceEvents.flags : '';
     const content = encodeForwarded<UpdatesHeader>({ header: { ...header, events, early }, parts });
-    const answer = await this.#workers.send(worker, {
+    const response = await this.#workers.send(worker, {
       service: updatesService,
       content,
       updateCount: updates.length,
       client: session,
       signal: this.#disconnectSignal,
     });
-    if (answer.kind === 'declined') return [];
-    if (answer.kind === 'unknown')
-      return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${answer.message}`));
+    if (response.kind === 'declined') return [];
+    if (response.kind === 'unknown')
+      return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${response.message}`));
     const {
       header: { acknowledged, results },
-      parts: encoded,
-    } = decodeForwarded<ResultsHeader>(answer.content);
+      parts: encodedReplies,
+    } = decodeForwarded<ResultsHeader>(response.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
     if (acknowledged !== undefined) session.recordAckCount(acknowledged);
-    const declined = results.filter((result) => result === 'declined').length;
-    if (declined > 0) session.server.observer.count('redis.updates_handed_back', declined);
+    const declinedCount = results.filter((result) => result === 'declined').length;
+    if (declinedCount > 0) session.server.observer.count('redis.updates_handed_back', declinedCount);
     let partIndex = 0;
     return results.map((result) => {
-      if (result === 'reply') return toEncodedReply(encoded[partIndex++] ?? new Uint8Array(0));
+      if (result === 'reply') return toEncodedReply(encodedReplies[partIndex++] ?? new Uint8Array(0));
       return typeof result === 'number'
-        ? arrayReply(encoded.slice(partIndex, (partIndex += result)).map(toEncodedReply))
+        ? arrayReply(encodedReplies.slice(partIndex, (partIndex += result)).map(toEncodedReply))
         : result;
     });
   }
 
   /** Runs a discarded script again, once the earlier writes of its connection have finished. No other update of its key has started. */
   async #rerunAfterWrites({ update, route }: QueuedUpdate): Promise<Reply> {
-    await update.earlier?.wait();
-    return await this.run(route.recordKey, { ...update, earlier: undefined });
+    await update.earlierWrites?.wait();
+    return await this.run(route.recordKey, { ...update, earlierWrites: undefined });
   }
 
   async #runHere({ update, route, resolve, reject }: QueuedUpdate): Promise<void> {
@@ -259,7 +259,7 @@ class UpdateRouter {
   }
 
   #finish(route: Route): void {
-    if (--route.inFlight > 0) return;
+    if (--route.inFlightCount > 0) return;
     if (route.waiting.length > 0) this.#startWaiting(route);
     else this.#routes.delete(route.mapKey);
   }
