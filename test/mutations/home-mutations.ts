@@ -74,8 +74,8 @@ export const homeMutations: readonly Mutation[] = [
     name: 'home-answer-waits-until-shown',
     guarantee: 'a client reads nothing older nearby than what it was answered',
     file: 'src/frontends/forwarding/read-your-writes.ts',
-    find: 'if (changesByRecord.size === 0) return;',
-    replace: 'if (changesByRecord.size >= 0) return;',
+    find: 'if (writeByRecord.size === 0) return;',
+    replace: 'if (writeByRecord.size >= 0) return;',
     tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
   },
   {

@@ -40,10 +40,10 @@ export interface AuditedAction {
 export class Access {
   #users: Users | undefined;
   isAuthDisabled: boolean;
-  readonly #listeners = new Set<() => void>();
+  readonly #usersListeners = new Set<() => void>();
   readonly #observer: Observer;
   readonly #now: () => number;
-  readonly #passwords: PasswordChecker;
+  readonly #passwordChecker: PasswordChecker;
   /**
    * For each kind of refusal, the time of its last log entry and the number of occurrences since then. Ordered by that time, oldest first.
    */
@@ -54,7 +54,7 @@ export class Access {
     this.isAuthDisabled = users === undefined;
     this.#observer = observer;
     this.#now = now;
-    this.#passwords = new PasswordChecker(now);
+    this.#passwordChecker = new PasswordChecker(now);
   }
 
   /** The current users. They are replaced when the users file changes. */
@@ -65,13 +65,13 @@ export class Access {
   set users(users: Users | undefined) {
     this.#users = users;
     this.isAuthDisabled = users === undefined;
-    for (const listener of this.#listeners) listener();
+    for (const listener of this.#usersListeners) listener();
   }
 
   /** Registers a callback that runs whenever the users change. Returns a function that unregisters it. */
   onUsersChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    this.#usersListeners.add(listener);
+    return () => void this.#usersListeners.delete(listener);
   }
 
   /** Creates an `Access` with a different set of users, and the same log and clock. */
@@ -81,7 +81,7 @@ export class Access {
 
   /** Authenticates a client: synchronously if the result is cached, otherwise after a password check. Logs failures. */
   login(users: Users, credentials: Credentials, address: string): LoginResult | Promise<LoginResult> {
-    const login = this.#passwords.login(users, credentials, address);
+    const login = this.#passwordChecker.login(users, credentials, address);
     const logFailure = (result: LoginResult): LoginResult => {
       if (result.kind !== 'authenticated') {
         this.recordRefusal({

@@ -8,8 +8,8 @@
 export class CheckQueue {
   readonly #concurrencyMax: number;
   /** The queued checks for each address. The first entry is the next address to be served. */
-  readonly #waiting = new Map<string, (() => Promise<void>)[]>();
-  #running = 0;
+  readonly #waitingBySource = new Map<string, (() => Promise<void>)[]>();
+  #runningCount = 0;
 
   constructor(concurrencyMax: number) {
     this.#concurrencyMax = concurrencyMax;
@@ -18,23 +18,23 @@ export class CheckQueue {
   /** Queues `check`, and resolves or rejects with its result. */
   run(source: string, check: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
-      const checks = this.#waiting.get(source) ?? [];
+      const checks = this.#waitingBySource.get(source) ?? [];
       checks.push(() => check().then(resolve, reject));
-      this.#waiting.set(source, checks);
+      this.#waitingBySource.set(source, checks);
       this.#startNext();
     });
   }
 
   #startNext(): void {
-    const [first] = this.#waiting;
-    if (first === undefined || this.#running >= this.#concurrencyMax) return;
+    const [first] = this.#waitingBySource;
+    if (first === undefined || this.#runningCount >= this.#concurrencyMax) return;
     const [source, checks] = first;
     const check = checks.shift();
-    this.#waiting.delete(source);
-    if (checks.length > 0) this.#waiting.set(source, checks);
-    this.#running++;
+    this.#waitingBySource.delete(source);
+    if (checks.length > 0) this.#waitingBySource.set(source, checks);
+    this.#runningCount++;
     void check?.().then(() => {
-      this.#running--;
+      this.#runningCount--;
       this.#startNext();
     });
   }

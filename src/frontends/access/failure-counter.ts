@@ -3,15 +3,15 @@
 import { isIPv6 } from 'node:net';
 import { clientLimits } from '../client-limits.ts';
 
-interface Failures {
-  readonly sinceMs: number;
+interface FailureWindow {
+  readonly startMs: number;
   count: number;
 }
 
 export class FailureCounter {
   readonly #now: () => number;
   /** The failures of each address or IPv6 network (see `toRateLimitSource`), oldest first. */
-  readonly #bySource = new Map<string, Failures>();
+  readonly #bySource = new Map<string, FailureWindow>();
 
   constructor(now: () => number) {
     this.#now = now;
@@ -21,7 +21,7 @@ export class FailureCounter {
   remainingBlockMs(address: string): number {
     const failures = this.#findInWindow(toRateLimitSource(address));
     if (failures === undefined || failures.count < clientLimits.loginFailuresMax) return 0;
-    return failures.sinceMs + clientLimits.loginWindowMs - this.#now();
+    return failures.startMs + clientLimits.loginWindowMs - this.#now();
   }
 
   add(address: string): void {
@@ -35,13 +35,13 @@ export class FailureCounter {
       const [oldest = ''] = this.#bySource.keys();
       this.#bySource.delete(oldest);
     }
-    this.#bySource.set(source, { sinceMs: this.#now(), count: 1 });
+    this.#bySource.set(source, { startMs: this.#now(), count: 1 });
   }
 
-  #findInWindow(source: string): Failures | undefined {
+  #findInWindow(source: string): FailureWindow | undefined {
     const failures = this.#bySource.get(source);
     if (failures === undefined) return undefined;
-    if (this.#now() - failures.sinceMs < clientLimits.loginWindowMs) return failures;
+    if (this.#now() - failures.startMs < clientLimits.loginWindowMs) return failures;
     this.#bySource.delete(source);
     return undefined;
   }
@@ -53,14 +53,14 @@ export class FailureCounter {
  */
 export function toRateLimitSource(address: string): string {
   if (!isIPv6(address)) return address;
-  const mapped = /^::ffff:(\d+(?:\.\d+){3})$/i.exec(address)?.[1];
-  if (mapped !== undefined) return mapped;
+  const mappedIpv4 = /^::ffff:(\d+(?:\.\d+){3})$/i.exec(address)?.[1];
+  if (mappedIpv4 !== undefined) return mappedIpv4;
   const [head = '', tail] = address.replace(/%.*$/, '').split('::');
   const groups = head === '' ? [] : head.split(':');
   // Expand `::`, since the zero groups that it abbreviates may be among the first four groups.
   const tailGroups = tail === undefined || tail === '' ? [] : tail.split(':');
-  const zeros = tail === undefined ? 0 : 8 - groups.length - tailGroups.length;
-  return [...groups, ...new Array<string>(zeros).fill('0'), ...tailGroups]
+  const zeroCount = tail === undefined ? 0 : 8 - groups.length - tailGroups.length;
+  return [...groups, ...new Array<string>(zeroCount).fill('0'), ...tailGroups]
     .slice(0, 4)
     .map((group) => group.toLowerCase().replace(/^0+(?=.)/, ''))
     .join(':');

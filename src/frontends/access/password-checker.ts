@@ -75,11 +75,11 @@ export class PasswordChecker {
         ? { kind: 'authenticated', user }
         : undefined;
     };
-    const blockedResult = (): LoginResult | undefined => {
+    const checkBlocked = (): LoginResult | undefined => {
       const waitMs = this.#failures.remainingBlockMs(address);
       return waitMs > 0 ? { kind: 'blocked', waitMs } : undefined;
     };
-    const earlyResult = findCached() ?? blockedResult();
+    const earlyResult = findCached() ?? checkBlocked();
     if (earlyResult !== undefined) return earlyResult;
 
     const source = toRateLimitSource(address);
@@ -90,7 +90,7 @@ export class PasswordChecker {
       check = this.#queue
         .run(source, async () => {
           // While this check waited, the same password may have been checked for another address, or this address may have been blocked.
-          if ((findCached() ?? blockedResult()) !== undefined) return;
+          if ((findCached() ?? checkBlocked()) !== undefined) return;
           const isValid = (await verifyPassword(secret, hash)) && user !== undefined;
           cacheDigest(isValid ? this.#validDigests : this.#invalidDigests, digest);
           if (!isValid) this.#failures.add(address);
@@ -98,7 +98,7 @@ export class PasswordChecker {
         .finally(() => this.#pendingChecks.delete(checkId));
       this.#pendingChecks.set(checkId, check);
     }
-    return check.then(() => findCached() ?? blockedResult() ?? { kind: 'busy' });
+    return check.then(() => findCached() ?? checkBlocked() ?? { kind: 'busy' });
   }
 }
 

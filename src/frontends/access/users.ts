@@ -96,7 +96,7 @@ export class User {
 export class Users {
   readonly entries: readonly UserEntry[];
   readonly #byName: ReadonlyMap<string, User>;
-  readonly #byToken: ReadonlyMap<string, User>;
+  readonly #byTokenHash: ReadonlyMap<string, User>;
   /** The user for unauthenticated clients; undefined if authentication is required. */
   readonly anonymous: User | undefined;
 
@@ -104,7 +104,9 @@ export class Users {
     this.entries = entries;
     const users = entries.map((entry) => new User(entry));
     this.#byName = new Map(users.map((user) => [user.name, user]));
-    this.#byToken = new Map(users.flatMap((user) => (user.token === undefined ? [] : [[user.token, user]])));
+    this.#byTokenHash = new Map(
+      users.flatMap((user) => (user.token === undefined ? [] : [[user.token, user]])),
+    );
     const user = this.findByName(defaultUser);
     this.anonymous = user?.isAnonymous === true ? user : undefined;
   }
@@ -114,7 +116,7 @@ export class Users {
   }
 
   findByTokenHash(hash: string): User | undefined {
-    return this.#byToken.get(hash);
+    return this.#byTokenHash.get(hash);
   }
 
   /**

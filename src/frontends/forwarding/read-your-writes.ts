@@ -26,30 +26,30 @@ export interface WrittenKey {
 /** Resolves once local reads return these versions or later ones, or after the timeout. */
 export async function waitUntilVisible(
   { node, after }: Pick<NodeAccess, 'node' | 'after'>,
-  changes: readonly WrittenKey[],
+  writes: readonly WrittenKey[],
 ): Promise<void> {
   /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
-  const changesByRecord = new Map<string, WrittenKey>();
-  for (const change of changes) {
-    const recordKey = keyToString(keyBytes(node.groupOf(change.key) ?? change.key));
-    if (changesByRecord.get(recordKey)?.isDeleted !== false) changesByRecord.set(recordKey, change);
+  const writeByRecord = new Map<string, WrittenKey>();
+  for (const write of writes) {
+    const recordKey = keyToString(keyBytes(node.groupOf(write.key) ?? write.key));
+    if (writeByRecord.get(recordKey)?.isDeleted !== false) writeByRecord.set(recordKey, write);
   }
-  if (changesByRecord.size === 0) return;
+  if (writeByRecord.size === 0) return;
   let isDone = false;
   const cleanups: (() => void)[] = [];
   await new Promise<void>((resolve) => {
-    const pending = new Set(changesByRecord.values());
+    const pending = new Set(writeByRecord.values());
     cleanups.push(after(clientLimits.readYourWritesMsMax, resolve));
-    for (const change of changesByRecord.values()) {
+    for (const write of writeByRecord.values()) {
       let isWatched = false;
       const checkVisible = async (): Promise<void> => {
-        const read = await node.get({ key: change.key });
-        if (read.kind === 'unavailable' || isVisible(read, change)) pending.delete(change);
+        const outcome = await node.get({ key: write.key });
+        if (outcome.kind === 'unavailable' || isVisible(outcome, write)) pending.delete(write);
         if (pending.size === 0) resolve();
-        if (isDone || isWatched || !pending.has(change)) return;
+        if (isDone || isWatched || !pending.has(write)) return;
         isWatched = true;
         cleanups.push(
-          node.watch(change.key, newestVersionOf(read), () => void checkVisible().catch(() => resolve())),
+          node.watch(write.key, newestVersionOf(outcome), () => void checkVisible().catch(() => resolve())),
         );
       };
       checkVisible().catch(() => resolve());
@@ -59,8 +59,8 @@ export async function waitUntilVisible(
   for (const cleanup of cleanups) cleanup();
 }
 
-function isVisible(read: ReadOutcome, { dot, isDeleted }: WrittenKey): boolean {
-  if (isDeleted && read.kind === 'missing') return true;
-  const localDot = newestVersionOf(read)?.dot;
+function isVisible(outcome: ReadOutcome, { dot, isDeleted }: WrittenKey): boolean {
+  if (isDeleted && outcome.kind === 'missing') return true;
+  const localDot = newestVersionOf(outcome)?.dot;
   return localDot !== undefined && dot !== undefined && compareDots(localDot, dot) >= 0;
 }

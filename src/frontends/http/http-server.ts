@@ -20,7 +20,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { buildCorsHeaders, buildPreflightHeaders } from './access/cors.ts';
-import type { BackupSnapshotStore } from './admin/backup-routes.ts';
+import type { BackupCopyStore } from './admin/backup-routes.ts';
 import type { PeerHttpClient } from './monitoring/cluster-routes.ts';
 import type { PipelineLimits } from './connection/client-connection.ts';
 import type { ClientReply } from './connection/client-reply.ts';
@@ -72,7 +72,7 @@ export interface HttpFrontendConfig {
   /** Collects trace spans for key requests; tracing is off by default. */
   readonly tracing?: Tracing | undefined;
   /** Manages the node's backup copies. Without this option there are no backup routes. */
-  readonly backupSnapshots?: BackupSnapshotStore;
+  readonly backupSnapshots?: BackupCopyStore;
   /** The history of recent requests, shared with the other frontends. */
   readonly history?: RequestHistory;
   /** Runs Redis commands; without this option there are no Redis routes. */
@@ -124,38 +124,38 @@ export function createHttpFrontend(options: {
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = createNodeAccess(node, wallNow);
   const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
-  answerForwardedRequests(store, keyHandler, replyBudget);
+  routeForwardedRequests(store, keyHandler, replyBudget);
   const router = new Router({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
-  function serve(reply: ClientReply): void {
-    const framingError = checkFraming(reply.req);
-    if (framingError !== undefined) return reply.refuseAndClose(framingError);
-    if (reply.hasUnsupportedExpect) {
-      return reply.refuse({
+  function serve(exchange: ClientReply): void {
+    const framingError = checkFraming(exchange.req);
+    if (framingError !== undefined) return exchange.refuseAndClose(framingError);
+    if (exchange.hasUnsupportedExpect) {
+      return exchange.refuse({
         code: 'EXPECTATION_FAILED',
         message: 'unsupported Expect header: only 100-continue is supported',
       });
     }
-    const { method = '' } = reply.req;
-    if (!knownMethods.has(method)) return reply.refuse(unknownMethodError(method));
+    const { method = '' } = exchange.req;
+    if (!knownMethods.has(method)) return exchange.refuse(unknownMethodError(method));
     // `OPTIONS *` asks for the capabilities of the server as a whole (RFC 9110, §9.3.7).
-    if (method === 'OPTIONS' && reply.req.url === '*')
-      return reply.send(204, ['Allow', serverMethods.join(', ')]);
-    const target = parseTargetOrRefuse(reply, reply.req.url ?? '');
+    if (method === 'OPTIONS' && exchange.req.url === '*')
+      return exchange.send(204, ['Allow', serverMethods.join(', ')]);
+    const target = parseTargetOrRefuse(exchange, exchange.req.url ?? '');
     if (target === undefined) return;
-    if (!admitBrowser(reply, target, config)) return;
+    if (!admitBrowser(exchange, target, config)) return;
     const isKeyRequest = isKeyPath(target.path);
     const serveAs = (user?: User): void => {
-      reply.user = user;
-      if (isKeyRequest) keyHandler.handle(withPermissionRecheck(reply, target, access), target);
-      else router.handle(reply, target);
+      exchange.user = user;
+      if (isKeyRequest) keyHandler.handle(withPermissionRecheck(exchange, target, access), target);
+      else router.handle(exchange, target);
     };
     const { users } = access;
     if (users === undefined) return serveAs();
     const permission = isKeyRequest
       ? permissionForKey(method)
       : router.requiredPermission(method, target.path);
-    admitRequest(access, users, { exchange: reply, target, permission, serve: serveAs });
+    admitRequest(access, users, { exchange, target, permission, serve: serveAs });
   }
 
   function serveFastPath(exchange: KeyRequestContext, url: string): void {
@@ -204,22 +204,22 @@ export function createHttpFrontend(options: {
  * Handles console redirects, CORS and the cross-origin guard. Returns false if it has already replied, with a redirect, a preflight
  * response or an error.
  */
-function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpFrontendConfig): boolean {
-  const { method = '', headers } = reply.req;
+function admitBrowser(exchange: ClientReply, { path }: RequestTarget, config: HttpFrontendConfig): boolean {
+  const { method = '', headers } = exchange.req;
   if (isConsolePath(path)) {
-    const redirect = method === 'GET' ? consoleRedirect(path, headers.accept) : undefined;
-    if (redirect !== undefined) reply.send(302, redirect);
-    return redirect === undefined;
+    const redirectHeaders = method === 'GET' ? consoleRedirect(path, headers.accept) : undefined;
+    if (redirectHeaders !== undefined) exchange.send(302, redirectHeaders);
+    return redirectHeaders === undefined;
   }
-  reply.corsHeaders = buildCorsHeaders(headers, config.allowedOrigins);
-  if (reply.corsHeaders !== undefined) {
+  exchange.corsHeaders = buildCorsHeaders(headers, config.allowedOrigins);
+  if (exchange.corsHeaders !== undefined) {
     // Reply before authentication, because a preflight request carries no credentials.
-    const preflight = buildPreflightHeaders(method, headers);
-    if (preflight !== undefined) reply.send(204, preflight);
-    return preflight === undefined;
+    const preflightHeaders = buildPreflightHeaders(method, headers);
+    if (preflightHeaders !== undefined) exchange.send(204, preflightHeaders);
+    return preflightHeaders === undefined;
   }
   const error = checkCrossOrigin(headers, config.loopbackNames);
-  if (error !== undefined) refuseNotApplied(reply, error);
+  if (error !== undefined) refuseNotApplied(exchange, error);
   return error === undefined;
 }
 
@@ -246,7 +246,7 @@ function withDefaults(
   };
 }
 
-function answerForwardedRequests(store: NodeAccess, keyHandler: KeyHandler, budget: ReplyBudget): void {
+function routeForwardedRequests(store: NodeAccess, keyHandler: KeyHandler, budget: ReplyBudget): void {
   serveForwardedRequests(store.node, budget, (exchange, target) => {
     if (isKeyPath(target.path)) keyHandler.handleLocally(exchange, target);
     else void serveForwardedTransaction(store, exchange);

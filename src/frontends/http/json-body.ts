@@ -52,7 +52,7 @@ export async function scanJson(bytes: Uint8Array, valuesMax: number): Promise<Js
  */
 export function parseJson(bytes: Uint8Array, quoteOffsets: JsonScanResult['inexactOffsets'] = []): unknown {
   try {
-    const text = utf8.decode(quoteOffsets.length === 0 ? bytes : withQuotesAt(bytes, quoteOffsets));
+    const text = utf8Decoder.decode(quoteOffsets.length === 0 ? bytes : withQuotesAt(bytes, quoteOffsets));
     return text === '' ? null : JSON.parse(text);
   } catch (cause) {
     // Invalid UTF-8 is rejected too, because replacing the invalid bytes could turn one key into another.
@@ -60,11 +60,11 @@ export function parseJson(bytes: Uint8Array, quoteOffsets: JsonScanResult['inexa
   }
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true });
+const utf8Decoder = new TextDecoder('utf-8', { fatal: true });
 const [quote, backslash, comma, colon, minus, plus, dot] = Buffer.from('"\\,:-+.');
 const [openArray, closeArray, openObject, closeObject] = Buffer.from('[]{}');
 /** A double preserves any decimal number of up to fifteen significant digits. */
-const exactDigits = 15;
+const exactDigitsMax = 15;
 
 class JsonScanner implements JsonScanResult {
   valueCount = 1;
@@ -115,7 +115,7 @@ class JsonScanner implements JsonScanResult {
       if (byte === 0x45 || byte === 0x65) hasExponent = true;
       else if (!isDigit(byte) && byte !== minus && byte !== plus && byte !== dot) break;
     }
-    const mayLosePrecision = hasExponent || end - start > exactDigits;
+    const mayLosePrecision = hasExponent || end - start > exactDigitsMax;
     // Bound the list's size for malformed input. In valid JSON, the count of numbers never exceeds `valueCount`.
     const hasCapacity = this.inexactOffsets.length < 2 * this.valueCount;
     if (mayLosePrecision && hasCapacity && isInexact(bytes.toString('latin1', start, end)))

@@ -38,7 +38,7 @@ export function pubsubRoutes(
   { messages, valueBytesMax }: PubSubRoutesOptions,
 ): readonly Route[] {
   return [
-    routeWithBytes('POST /messages', 'user', valueBytesMax, async ({ query, body, reply: { user } }) => {
+    routeWithBytes('POST /messages', 'user', valueBytesMax, async ({ query, body, exchange: { user } }) => {
       const { channels, patterns } = parseSubscriptions(query);
       const [channel, ...others] = channels;
       if (channel === undefined || others.length > 0 || patterns.length > 0) {
@@ -47,14 +47,14 @@ export function pubsubRoutes(
       if (user?.mayUseChannel(channel) === false) throw channelDeniedError;
       return json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
     }),
-    route('GET /messages', 'user', ({ query, reply }) => {
+    route('GET /messages', 'user', ({ query, exchange }) => {
       const subscriptions = parseSubscriptions(query);
       if (subscriptions.channels.length + subscriptions.patterns.length === 0) {
         throw badRequest(
           'specify a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
         );
       }
-      streams.open(reply, subscriptions);
+      streams.open(exchange, subscriptions);
       return undefined;
     }),
   ];
@@ -87,25 +87,25 @@ export class PubSubStreams {
 
   /** Opens an event stream subscribed to the given channels and patterns. Throws `PERMISSION_DENIED` or `OVERLOADED`. */
   open(
-    reply: ClientReply,
+    exchange: ClientReply,
     names: Subscriptions,
     { preamble, encodeEvent: encoder }: StreamFormat = jsonFormat,
   ): void {
-    if (!this.#isPermitted(reply, names)) throw channelDeniedError;
+    if (!this.#isPermitted(exchange, names)) throw channelDeniedError;
     const { messages, streams } = this.#options;
     const { channels, patterns } = names;
     const subscriber: Subscriber = {
       receive: (message, pattern) => {
-        if (this.#isPermitted(reply, names))
-          streams.send(reply, this.#encodeCached(encoder, message, pattern));
-        else reply.destroy();
+        if (this.#isPermitted(exchange, names))
+          streams.send(exchange, this.#encodeCached(encoder, message, pattern));
+        else exchange.destroy();
       },
     };
     const unsubscribe = (): void => {
       for (const channel of channels) messages.unsubscribe('channels', channel, subscriber);
       for (const pattern of patterns) messages.unsubscribe('patterns', pattern, subscriber);
     };
-    streams.open(reply, { names: channels, patterns }, preamble, () => {
+    streams.open(exchange, { names: channels, patterns }, preamble, () => {
       try {
         for (const channel of channels) messages.subscribe('channels', channel, subscriber);
         for (const pattern of patterns) messages.subscribe('patterns', pattern, subscriber);
@@ -115,8 +115,8 @@ export class PubSubStreams {
       }
       // Clients treat the response headers as confirmation, so delay the headers until the subscriptions are active.
       const subscribed = messages.whenSubscribed();
-      if (subscribed !== undefined) reply.req.socket.cork();
-      void subscribed?.then(() => reply.req.socket.uncork());
+      if (subscribed !== undefined) exchange.req.socket.cork();
+      void subscribed?.then(() => exchange.req.socket.uncork());
       return unsubscribe;
     });
   }
@@ -135,10 +135,10 @@ export class PubSubStreams {
   }
 
   /** Whether the client's current permissions allow it to subscribe to these channels and patterns. */
-  #isPermitted(reply: ClientReply, { channels, patterns }: Subscriptions): boolean {
+  #isPermitted(exchange: ClientReply, { channels, patterns }: Subscriptions): boolean {
     const { users } = this.#options.access;
     if (users === undefined) return true;
-    const user = reply.user && users.findCurrent(reply.user);
+    const user = exchange.user && users.findCurrent(exchange.user);
     return (
       user !== undefined &&
       channels.every((channel) => user.mayUseChannel(channel)) &&

@@ -18,7 +18,7 @@ interface RouteRequest<Body = undefined> {
   readonly query: string;
   readonly body: Body;
   /** The underlying HTTP exchange, which gives access to the request headers and the authenticated user. */
-  readonly reply: ClientReply;
+  readonly exchange: ClientReply;
 }
 
 export interface RouteResponse {

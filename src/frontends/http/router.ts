@@ -11,7 +11,7 @@ import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { backupRoutes, type BackupSnapshotStore } from './admin/backup-routes.ts';
+import { backupRoutes, type BackupCopyStore } from './admin/backup-routes.ts';
 import { validateInput } from './validate-input.ts';
 import type { FrontendLoad } from './kv/key-request-context.ts';
 import type { ClientReply } from './connection/client-reply.ts';
@@ -67,7 +67,7 @@ export interface RouterOptions {
   readonly componentCounters: () => Readonly<Record<string, number>>;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
   readonly peerClient: PeerHttpClient;
-  readonly backupSnapshots: BackupSnapshotStore | undefined;
+  readonly backupSnapshots: BackupCopyStore | undefined;
   readonly joinConfig: JoinConfig;
   readonly history: RequestHistory;
   /** Runs Redis commands; undefined if the node has no Redis frontend. */
@@ -102,7 +102,7 @@ export class Router {
     const recentLoad = (this.#recentLoad = new RecentLoad(node));
     const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
     const pubsubOptions = { ...options, streams, messages: node.messages };
-    const messageStreams = new PubSubStreams(pubsubOptions);
+    const pubsubStreams = new PubSubStreams(pubsubOptions);
     const routes = [
       ...statusRoutes(options),
       ...clusterRoutes({ ...options, recentLoad }),
@@ -117,10 +117,10 @@ export class Router {
         ? []
         : [
             ...commandsRoutes(redis, valueBytesMax, () => node.wallNow()),
-            ...redisRoutes(redis, messageStreams),
+            ...redisRoutes(redis, pubsubStreams),
           ]),
       transactionRoute(options.store, valueBytesMax),
-      ...pubsubRoutes(messageStreams, pubsubOptions),
+      ...pubsubRoutes(pubsubStreams, pubsubOptions),
       ...keyStreamRoutes({ ...options, streams }),
       ...inspectionRoutes({ local: node.local, valueBytesMax }),
       ...maintenanceRoutes(node),
@@ -162,24 +162,24 @@ export class Router {
   }
 
   /** Handles any request outside `/kv`. */
-  handle(reply: ClientReply, { path, query }: RequestTarget): void {
+  handle(exchange: ClientReply, { path, query }: RequestTarget): void {
     const methods = this.#findRoutes(path);
     if (methods === undefined) {
-      return reply.refuse({ code: 'NOT_FOUND', message: 'not found; keys are under /kv/' });
+      return exchange.refuse({ code: 'NOT_FOUND', message: 'not found; keys are under /kv/' });
     }
-    const method = reply.req.method ?? '';
+    const method = exchange.req.method ?? '';
     const route = methods.get(method);
     if (route === undefined) {
       const allowHeader = [...methods.keys(), 'OPTIONS'].join(', ');
-      if (method === 'OPTIONS') return reply.send(204, ['Allow', allowHeader]);
-      return reply.refuse(
+      if (method === 'OPTIONS') return exchange.send(204, ['Allow', allowHeader]);
+      return exchange.refuse(
         { code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowHeader}` },
         ['Allow', allowHeader],
       );
     }
     const releases: Release[] = [];
-    this.#serve(route, reply, { path, query }, releases)
-      .catch((error: unknown) => reply.refuse(this.#toErrorReply(error)))
+    this.#serve(route, exchange, { path, query }, releases)
+      .catch((error: unknown) => exchange.refuse(this.#toErrorReply(error)))
       .finally(() => {
         for (const release of releases) release();
       });
@@ -189,38 +189,43 @@ export class Router {
    * Reads the body and runs the handler. Each memory reservation adds its release function to `releases`. The caller runs those functions when
    * the request ends.
    */
-  async #serve(route: Route, reply: ClientReply, target: RequestTarget, releases: Release[]): Promise<void> {
+  async #serve(
+    route: Route,
+    exchange: ClientReply,
+    target: RequestTarget,
+    releases: Release[],
+  ): Promise<void> {
     let body: unknown;
     try {
-      body = await this.#parseBody(route, reply, releases);
+      body = await this.#parseBody(route, exchange, releases);
     } catch (error) {
       const errorReply = this.#toErrorReply(error);
       // A 4xx status already implies that the request had no effect. A 5xx reply must state that explicitly.
       return httpStatusOf(errorReply.code).status < 500
-        ? reply.refuse(errorReply)
-        : refuseNotApplied(reply, errorReply);
+        ? exchange.refuse(errorReply)
+        : refuseNotApplied(exchange, errorReply);
     }
     if (isAudited(route)) {
       // Member ids and addresses are safe to log; other bodies may contain keys.
       const bodyText = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
-      const [user, address] = [reply.user?.name, reply.remoteAddress];
+      const [user, address] = [exchange.user?.name, exchange.remoteAddress];
       this.#options.access.audit({ user, address, action: `${route.name}${bodyText.slice(0, 500)}` });
     }
-    const handle = async (meter?: ReadMeter): Promise<RouteResponse | undefined> => {
+    const runHandler = async (meter?: ReadMeter): Promise<RouteResponse | undefined> => {
       if (meter !== undefined) await nextSlice();
-      const response = await route.handle({ ...target, body, reply });
+      const response = await route.handle({ ...target, body, exchange });
       meter?.reserveOrThrow(response?.body?.length ?? 0);
       return response;
     };
     const response = await (listingRoutes.has(route.name)
-      ? runMeteredRead(reply.reservation, handle)
-      : handle());
-    if (response !== undefined) send(reply, response);
+      ? runMeteredRead(exchange.reservation, runHandler)
+      : runHandler());
+    if (response !== undefined) sendResponse(exchange, response);
   }
 
-  async #parseBody(route: Route, reply: ClientReply, releases: Release[]): Promise<unknown> {
+  async #parseBody(route: Route, exchange: ClientReply, releases: Release[]): Promise<unknown> {
     if (route.body === undefined) return undefined;
-    const bytes = await this.#readBody(reply, route, releases);
+    const bytes = await this.#readBody(exchange, route, releases);
     if (route.body === 'bytes') return bytes;
     const { hasCommands = false } = route;
     const valuesMax = hasCommands ? jsonLimits.commandValuesMax : jsonLimits.valuesMax;
@@ -231,10 +236,10 @@ export class Router {
     return hasCommands ? parseJson(bytes, inexactOffsets) : validateInput(route.body, parseJson(bytes));
   }
 
-  async #readBody(reply: ClientReply, route: Route, releases: Release[]): Promise<Uint8Array> {
+  async #readBody(exchange: ClientReply, route: Route, releases: Release[]): Promise<Uint8Array> {
     const { load, bodyBytesInFlightMax } = this.#options;
     const { bodyBytesMax = clientLimits.inspectionBodyBytesMax } = route;
-    const reader = reply.receiveBody(load, { bodyBytesMax, bodyBytesInFlightMax });
+    const reader = exchange.receiveBody(load, { bodyBytesMax, bodyBytesInFlightMax });
     releases.push(() => reader.release());
     const body = await reader.read();
     if (body === undefined) throw badRequest('the client disconnected');
@@ -253,13 +258,13 @@ function isAudited({ name }: Route): boolean {
   return /^(POST|DELETE) \/(debug|cluster)\//.test(name);
 }
 
-function send(reply: ClientReply, response: RouteResponse): void {
+function sendResponse(exchange: ClientReply, response: RouteResponse): void {
   const { status = 200, type = 'text/plain; charset=utf-8', body = '', headers = [] } = response;
   const bytes = typeof body === 'string' ? Buffer.from(body) : body;
   const contentHeaders = status === 204 ? [] : ['Content-Type', type, 'Content-Length', bytes.length];
-  reply.send(
+  exchange.send(
     status,
     [...contentHeaders, 'Cache-Control', 'no-store', ...headers],
-    reply.req.method === 'HEAD' || status === 204 ? undefined : bytes,
+    exchange.req.method === 'HEAD' || status === 204 ? undefined : bytes,
   );
 }

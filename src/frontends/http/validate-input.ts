@@ -4,7 +4,7 @@ import * as z from 'zod';
 import { badRequest } from '../../core/errors.ts';
 
 /** The schema for a request that takes no fields. The body may be absent, `null` or `{}`. */
-export const emptyBody = z.strictObject({}).nullable();
+export const emptyBodySchema = z.strictObject({}).nullable();
 
 /** A schema for an integer from `min` to `max`. */
 export function integerSchema(min: number, max: number = Number.MAX_SAFE_INTEGER): z.ZodNumber {

@@ -15,8 +15,8 @@ export interface ProcessMemory {
 export function readProcessMemory(): ProcessMemory {
   // Without a limit, Node reports 0, undefined or 2^64, depending on its version.
   const cgroupBytes = process.constrainedMemory() || Infinity;
-  const workers = Math.max(1, Number(process.env[workerCountVariable]) || 1);
-  return { heapBytes: heapLimitBytes(), totalBytes: cgroupBytes / workers };
+  const workerCount = Math.max(1, Number(process.env[workerCountVariable]) || 1);
+  return { heapBytes: heapLimitBytes(), totalBytes: cgroupBytes / workerCount };
 }
 
 /**

@@ -88,10 +88,10 @@ export class ReplyBudget {
 
   /** Whether a request that holds `heldBytes` of the main pool may take `bytes` more now. Only a holder may pass the waiters. */
   hasMainCapacity(bytes: number, heldBytes: number): boolean {
-    return (heldBytes > 0 || this.#waiters.length === 0) && this.#fits(bytes, heldBytes);
+    return (heldBytes > 0 || this.#waiters.length === 0) && this.#fitsMainPool(bytes, heldBytes);
   }
 
-  #fits(bytes: number, heldBytes: number): boolean {
+  #fitsMainPool(bytes: number, heldBytes: number): boolean {
     return this.#mainBytes + bytes <= this.#mainBytesMax || this.#mainBytes === heldBytes;
   }
 
@@ -121,7 +121,7 @@ export class ReplyBudget {
   }
 
   #grantWaiters(): void {
-    for (let next = this.#waiters[0]; next && this.#fits(next.bytes, 0); next = this.#waiters[0]) {
+    for (let next = this.#waiters[0]; next && this.#fitsMainPool(next.bytes, 0); next = this.#waiters[0]) {
       this.#waiters.shift();
       next.onGranted();
     }

@@ -101,16 +101,16 @@ export class Reservation {
     if (account.isClosed) return false;
     const { isNext } = this.#replyOrder;
     if (isNext && bytes <= replySmallBytesMax) return this.#adjust(0, extraBytes);
-    if (isNext && this.upfrontBytes === 0 && this.#takeMain(extraBytes)) return true;
+    if (isNext && this.upfrontBytes === 0 && this.#tryTakeMain(extraBytes)) return true;
     if (extraBytes <= account.spareFreeBytes) return this.#adjust(0, extraBytes);
     return (
       isNext &&
       this.upfrontBytes > 0 &&
-      this.#takeMain(Math.max(extraBytes, this.upfrontBytes - this.#mainBytes))
+      this.#tryTakeMain(Math.max(extraBytes, this.upfrontBytes - this.#mainBytes))
     );
   }
 
-  #takeMain(bytes: number): boolean {
+  #tryTakeMain(bytes: number): boolean {
     const { budget, mainBytes } = this.account;
     const isWithinShare = mainBytes === this.#mainBytes || mainBytes + bytes <= budget.connectionBytesMax;
     return isWithinShare && budget.hasMainCapacity(bytes, this.#mainBytes) && this.#adjust(bytes, 0);

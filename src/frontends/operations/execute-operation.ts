@@ -217,12 +217,12 @@ function readEach(
 ): Promise<readonly ReadOutcome[]> {
   const { client, options } = operation;
   const reads = new Array<ReadOutcome>(keys.length);
-  let remaining = keys.length;
+  let pendingCount = keys.length;
   return new Promise((resolve, onThrown) => {
     for (const [index, key] of keys.entries()) {
       const read = createRead(node.partitioner, { key, client, ...options }, (outcome) => {
         reads[index] = operation.onRead?.(outcome) ?? outcome;
-        if (--remaining === 0) resolve(reads);
+        if (--pendingCount === 0) resolve(reads);
       });
       batcher.read(Object.assign(read, { onThrown }));
     }
@@ -239,7 +239,7 @@ function writeEach(
   mutations: readonly KeyMutation[],
   findRead: (key: Uint8Array) => ReadOutcome | undefined,
 ): Promise<UpdateOutcome<never> | undefined> {
-  let remaining = mutations.length;
+  let pendingCount = mutations.length;
   let failure: UpdateOutcome<never> | undefined;
   return new Promise((resolve) => {
     // The write had already been passed to the node when the exception was thrown, so its outcome is unknown.
@@ -250,7 +250,7 @@ function writeEach(
         operation.onWritten?.(outcome, index);
         if (outcome.kind === 'unknown' && failure?.kind !== 'unknown') failure = { ...outcome, attempts: [] };
         if (outcome.kind === 'refused') failure ??= outcome;
-        if (--remaining === 0) resolve(failure);
+        if (--pendingCount === 0) resolve(failure);
       };
       const write = createPlainWrite(
         node.partitioner,
@@ -278,10 +278,10 @@ function createPlainWrite(
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? mutation;
   assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
-  const [{ value, contentType }, { expiresAtMs }, originalDot] = [content, mutation, version?.dot];
+  const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];
   return createWrite(
     partitioner,
-    { key, client, context, value, contentType, expiresAtMs, originalVersion: originalDot },
+    { key, client, context, value, contentType, expiresAtMs, originalVersion },
     onOutcome,
   );
 }

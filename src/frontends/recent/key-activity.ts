@@ -49,7 +49,7 @@ export class KeyActivity {
   readonly #tokenHighs = new Uint32Array(slotCount);
   readonly #tokenLows = new Uint32Array(slotCount);
   readonly #writeTimesMs = new Float64Array(slotCount);
-  readonly #clients: string[] = Array.from({ length: slotCount }, () => '');
+  readonly #clientNames: string[] = Array.from({ length: slotCount }, () => '');
   readonly #watchedKeys = new Map<string, WatchedKey>();
 
   constructor(wallNow: () => number) {
@@ -67,7 +67,7 @@ export class KeyActivity {
     this.#tokenHighs[slot] = high;
     this.#tokenLows[slot] = low;
     this.#writeTimesMs[slot] = this.#wallNow();
-    this.#clients[slot] = client;
+    this.#clientNames[slot] = client;
   }
 
   /** The last client that wrote the key through this node; undefined if unknown. */
@@ -75,7 +75,7 @@ export class KeyActivity {
     const slot = low & (slotCount - 1);
     const atMs = this.#writeTimesMs[slot] ?? 0;
     if (atMs === 0 || this.#tokenHighs[slot] !== high || this.#tokenLows[slot] !== low) return undefined;
-    return { client: this.#clients[slot] ?? '', atMs };
+    return { client: this.#clientNames[slot] ?? '', atMs };
   }
 
   /** Records a write and its command, if the key is open in the console. */

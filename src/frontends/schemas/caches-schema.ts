@@ -17,11 +17,14 @@ import { parseSize, sizeFormatHint } from '../../core/text/format-size.ts';
 const error = `must be an object that maps each key prefix to ${sizeFormatHint}; for example, {"cache:":"2 GB"}`;
 
 const sizeSchema = z.union([z.number(), z.string()], { error }).transform((size, context): number => {
-  const number = typeof size === 'string' ? parseAmbiguousNumber(size) : undefined;
+  const ambiguousNumber = typeof size === 'string' ? parseAmbiguousNumber(size) : undefined;
   // The dot may be a decimal point or a thousands separator. Read `1.500 GB` as 1.5 GB, but reject `2.000 GB` and `1.500` (bytes) as
   // ambiguous.
-  if (number !== undefined && (Number.isInteger(number.decimal) || !/[kmgt]/i.test(String(size)))) {
-    context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(number)}` });
+  if (
+    ambiguousNumber !== undefined &&
+    (Number.isInteger(ambiguousNumber.decimal) || !/[kmgt]/i.test(String(size)))
+  ) {
+    context.addIssue({ code: 'custom', message: `must be ${describeAmbiguity(ambiguousNumber)}` });
     return z.NEVER;
   }
   const bytes = typeof size === 'number' ? size : parseSize(size);

@@ -23,10 +23,10 @@ export function checkCrossOrigin(
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   loopbackNames: readonly string[] | undefined,
 ): ErrorReply | undefined {
-  const { host = '', origin, 'sec-fetch-site': site } = headers;
-  if (site !== undefined) {
+  const { host = '', origin, 'sec-fetch-site': fetchSite } = headers;
+  if (fetchSite !== undefined) {
     // `none` means that the user typed the URL. Browsers also send `none` for prefetches, which any page can trigger: see `mayBeForged`.
-    if (site === 'same-origin' || site === 'none') return undefined;
+    if (fetchSite === 'same-origin' || fetchSite === 'none') return undefined;
     return crossOriginError(
       `cross-origin request refused: to allow it, add the page's origin to "allowedOrigins" in nodes.json`,
     );
@@ -37,8 +37,9 @@ export function checkCrossOrigin(
     );
   }
   if (loopbackNames === undefined || !mayBeBrowser(headers)) return undefined;
-  const name = parseHostName(`http://${host}`);
-  if (name === undefined || isLoopbackName(name) || loopbackNames.includes(name)) return undefined;
+  const hostName = parseHostName(`http://${host}`);
+  if (hostName === undefined || isLoopbackName(hostName) || loopbackNames.includes(hostName))
+    return undefined;
   return crossOriginError(
     `this node listens only on loopback, and does not recognise the host name ${quoted(host)}; use localhost`,
   );
@@ -60,12 +61,12 @@ export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
  */
 export function mayBeForged(method: string | undefined, headers: IncomingHttpHeaders): boolean {
   if (method !== 'GET' && method !== 'HEAD') return false;
-  const { 'user-agent': agent = '', 'sec-purpose': purpose } = headers;
+  const { 'user-agent': userAgent = '', 'sec-purpose': purpose } = headers;
   // Deno's `fetch` is not a browser, although it sends `Accept-Language`.
-  if (agent.startsWith('Deno/')) return false;
+  if (userAgent.startsWith('Deno/')) return false;
   // Headless browsers may omit `Accept-Language`, so also look for a browser engine in `User-Agent`. Matching "Mozilla" would wrongly
   // include PowerShell.
-  return mayBeBrowser(headers) || purpose !== undefined || /Gecko|AppleWebKit|Trident/.test(agent);
+  return mayBeBrowser(headers) || purpose !== undefined || /Gecko|AppleWebKit|Trident/.test(userAgent);
 }
 
 /** Whether a host name, without brackets, refers to loopback. */

@@ -7,7 +7,7 @@ import { createAccess, createUsers } from '../../../../test/support/access/known
 import { startHarness, type Harness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { murmurHash, formatToken } from '../../../core/ring/token.ts';
 import { permissionForKey } from '../../access/permission.ts';
-import type { BackupSnapshotStore } from '../admin/backup-routes.ts';
+import type { BackupCopyStore } from '../admin/backup-routes.ts';
 
 const permissions = {
   alice: { read: ['shared/'], write: ['cart/', 'Ä'] },
@@ -20,7 +20,7 @@ function basic(name: string, secret = `${name}-token`): string {
 
 type SendRequest = (method: string, target: string, authorization?: string) => Promise<Reply>;
 
-const noCopies: BackupSnapshotStore = {
+const noCopies: BackupCopyStore = {
   create: () => Promise.resolve({ name: '', folder: '', files: [] }),
   read: () => Promise.resolve(new Uint8Array(0)),
   remove: () => Promise.resolve(),

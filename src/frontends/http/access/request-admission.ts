@@ -53,7 +53,7 @@ export function admitRequest(
     const reason = `${method} ${routePermission === undefined ? '(unknown route)' : path} without permission`;
     access.recordRefusal({ user: user?.name, address: remoteAddress, reason });
     // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
-    if (user === undefined || user === users.anonymous) return refuseNotApplied(exchange, loginRequired);
+    if (user === undefined || user === users.anonymous) return refuseNotApplied(exchange, loginRequiredError);
     refuseNotApplied(exchange, {
       code: 'PERMISSION_DENIED',
       message: `${user.name} ${deniedMessages[permission]}`,
@@ -113,7 +113,7 @@ const deniedMessages: Readonly<Record<Permission, string>> = {
   admin: 'needs the admin permission for this request',
 };
 
-const loginRequired: ErrorReply = {
+const loginRequiredError: ErrorReply = {
   code: 'LOGIN_REQUIRED',
   message: 'authentication required: send a name and password (Basic), or a token (Bearer)',
 };
@@ -159,6 +159,6 @@ function parseCredentials(authorization: string): Credentials | undefined {
   if (scheme.toLowerCase() === 'bearer') return { name: undefined, secret: value };
   if (scheme.toLowerCase() !== 'basic') return undefined;
   const text = decodeSecret(Buffer.from(value, 'base64'));
-  const colon = text.indexOf(':');
-  return colon < 0 ? undefined : { name: text.slice(0, colon), secret: text.slice(colon + 1) };
+  const colonIndex = text.indexOf(':');
+  return colonIndex < 0 ? undefined : { name: text.slice(0, colonIndex), secret: text.slice(colonIndex + 1) };
 }

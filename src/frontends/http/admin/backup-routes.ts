@@ -15,51 +15,51 @@ import * as z from 'zod';
 import { toCliRecord } from '../../../core/ring/cluster-record-json.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { supportsCoordinatedBackup } from '../../../replica/transactions/ledger-freeze.ts';
-import { validateInput, emptyBody } from '../validate-input.ts';
+import { validateInput, emptyBodySchema } from '../validate-input.ts';
 import { ConsistentCut, cutRequests } from './consistent-cut.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
 import { jobJson } from './maintenance-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 
-interface BackupSnapshot {
+interface BackupCopy {
   readonly name: string;
   readonly folder: string;
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
-interface FinishedCopy extends BackupSnapshot {
+interface FinishedCopy extends BackupCopy {
   /** True if the node had lost data when the copy began, so that the copy may lack acknowledged writes. */
   readonly isRebuilding: boolean;
 }
 
 /** Manages the backup copies in the node's data directory. */
-export interface BackupSnapshotStore {
-  create(copyTo: (path: string) => Promise<void>): Promise<BackupSnapshot>;
+export interface BackupCopyStore {
+  create(copyTo: (path: string) => Promise<void>): Promise<BackupCopy>;
   read(name: string, path: string, from: number): Promise<Uint8Array>;
   remove(name: string): Promise<void>;
   recordBackup(wallMs: number): Promise<void>;
 }
 
-const cutBody = z.strictObject({ to: z.enum(cutRequests) });
-const cutQuery = z.object({
+const cutBodySchema = z.strictObject({ to: z.enum(cutRequests) });
+const cutQuerySchema = z.object({
   hold_ms: z
     .string()
     .regex(/^[0-9]{1,9}$/)
     .transform(Number)
     .optional(),
 });
-const copyQuery = z.strictObject({ copy: z.string() });
-const fileQuery = z.strictObject({
+const copyQuerySchema = z.strictObject({ copy: z.string() });
+const fileQuerySchema = z.strictObject({
   copy: z.string(),
   path: z.string(),
   from: z.string().regex(/^[0-9]{1,15}$/),
 });
 
-export function backupRoutes(node: NodeApi, snapshots: BackupSnapshotStore): readonly Route[] {
+export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonly Route[] {
   const job = new MaintenanceJob<FinishedCopy>('backup copy');
   const { operator } = node;
   const consistentCut = supportsCoordinatedBackup(operator) ? new ConsistentCut(operator) : undefined;
-  const snapshotJson = ({ name, folder, files, isRebuilding }: FinishedCopy): Record<string, unknown> => ({
+  const copyJson = ({ name, folder, files, isRebuilding }: FinishedCopy): Record<string, unknown> => ({
     copy: name,
     folder,
     files,
@@ -70,31 +70,31 @@ export function backupRoutes(node: NodeApi, snapshots: BackupSnapshotStore): rea
     record: toCliRecord(node.members.record),
   });
   return [
-    route('GET /debug/backup', 'admin', () => json(jobJson(job, snapshotJson))),
-    routeWithBody('POST /debug/backup', 'admin', emptyBody, ({ query }) => {
+    route('GET /debug/backup', 'admin', () => json(jobJson(job, copyJson))),
+    routeWithBody('POST /debug/backup', 'admin', emptyBodySchema, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
       const { lossReason } = node.storage();
       job.start(async () => ({
-        ...(await snapshots.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
+        ...(await copyStore.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
         isRebuilding: lossReason !== false && lossReason !== 'fresh',
       }));
-      return json(jobJson(job, snapshotJson), 202);
+      return json(jobJson(job, copyJson), 202);
     }),
-    routeWithBody('POST /debug/backup/moment', 'admin', cutBody, async ({ body: { to }, query }) => {
-      const { hold_ms: holdMs } = validateInput(cutQuery, parseQuery(query));
-      return json({ is: (await consistentCut?.handle(to, holdMs)) === true });
+    routeWithBody('POST /debug/backup/moment', 'admin', cutBodySchema, async ({ body: { to }, query }) => {
+      const { hold_ms: holdMs } = validateInput(cutQuerySchema, parseQuery(query));
+      return json({ is: (await consistentCut?.handleRequest(to, holdMs)) === true });
     }),
-    routeWithBody('POST /debug/backup/done', 'admin', emptyBody, async () => {
-      await snapshots.recordBackup(Date.now());
+    routeWithBody('POST /debug/backup/done', 'admin', emptyBodySchema, async () => {
+      await copyStore.recordBackup(Date.now());
       return { status: 204 };
     }),
     route('DELETE /debug/backup', 'admin', async ({ query }) => {
-      await snapshots.remove(validateInput(copyQuery, parseQuery(query)).copy);
+      await copyStore.remove(validateInput(copyQuerySchema, parseQuery(query)).copy);
       return { status: 204 };
     }),
     route('GET /debug/backup/file', 'admin', async ({ query }) => {
-      const { copy, path, from } = validateInput(fileQuery, parseQuery(query));
-      return { type: 'application/octet-stream', body: await snapshots.read(copy, path, Number(from)) };
+      const { copy, path, from } = validateInput(fileQuerySchema, parseQuery(query));
+      return { type: 'application/octet-stream', body: await copyStore.read(copy, path, Number(from)) };
     }),
   ];
 }

@@ -17,7 +17,7 @@ export async function setCacheLimits(node: NodeApi, limits: readonly CacheLimit[
  * replication.
  */
 export function cachesJson(node: NodeApi): object {
-  const { caches = [], goneKeys = 0, evictedBytes = 0 } = node.caches?.status() ?? {};
+  const { caches = [], goneKeys: evictedKeys = 0, evictedBytes = 0 } = node.caches?.status() ?? {};
   return {
     caches: caches.map(({ prefix, bytes, usedBytes, cutoffMs }) => ({
       prefix,
@@ -25,7 +25,7 @@ export function cachesJson(node: NodeApi): object {
       used_bytes: usedBytes ?? null,
       gone_before_ms: cutoffMs === 0 ? null : cutoffMs,
     })),
-    evicted_keys: goneKeys,
+    evicted_keys: evictedKeys,
     evicted_bytes: evictedBytes,
   };
 }

@@ -36,13 +36,13 @@ export class ConsistentCut {
   /** Copies the store, and then waits for the other nodes. */
   async copyTo(path: string): Promise<void> {
     this.#isFinishRequested = false;
-    await this.#operator.backup(path, (mark) => this.#waitForFinish(mark));
+    await this.#operator.backup(path, (markLogEnd) => this.#waitForFinish(markLogEnd));
   }
 
   /** Waits for `finish`. Rejects if the backup command stops sending requests. */
-  async #waitForFinish(mark: () => void): Promise<void> {
+  async #waitForFinish(markLogEnd: () => void): Promise<void> {
     if (this.#isFinishRequested) return;
-    this.#markLogEnd = mark;
+    this.#markLogEnd = markLogEnd;
     try {
       await new Promise<void>((resolve, reject) => {
         const timeoutError = new StoreError(
@@ -59,7 +59,10 @@ export class ConsistentCut {
     }
   }
 
-  async handle(request: CutRequest, holdMs: number = clientLimits.commitPauseMsDefault): Promise<boolean> {
+  async handleRequest(
+    request: CutRequest,
+    holdMs: number = clientLimits.commitPauseMsDefault,
+  ): Promise<boolean> {
     this.#idleTimer?.refresh();
     switch (request) {
       case 'meet':

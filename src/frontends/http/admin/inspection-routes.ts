@@ -16,12 +16,12 @@ import { versionMetadataJson, recordJson } from './inspection-json.ts';
 import { decodeBase64, keyFieldsSchema, toPropertyName, parseKeyFields } from '../../values/json-key.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
-const wallMs = integerSchema(0, 2 ** 48 - 1);
-const recordBody = z.strictObject({
+const wallMsSchema = integerSchema(0, 2 ** 48 - 1);
+const recordSchema = z.strictObject({
   ...keyFieldsSchema,
   // Clients of the original Go demo send null as the value of a deleted key.
   value: z.string().nullable().exactOptional(),
-  ts: wallMs,
+  ts: wallMsSchema,
   counter: integerSchema(0, 0xffff).exactOptional(),
   writer_id: z.string(),
   deleted: z.boolean().exactOptional(),
@@ -30,10 +30,10 @@ const recordBody = z.strictObject({
     .max(255)
     .regex(/^[\x20-\x7e]*$/)
     .exactOptional(),
-  expires_at_ms: wallMs.exactOptional(),
+  expires_at_ms: wallMsSchema.exactOptional(),
 });
-const putBody = z.strictObject({ record: recordBody, hint_for: z.string().exactOptional() });
-const keysBody = z
+const putSchema = z.strictObject({ record: recordSchema, hint_for: z.string().exactOptional() });
+const keysSchema = z
   .strictObject({
     after: z.string().exactOptional(),
     limit: integerSchema(1, clientLimits.keysPageMax).exactOptional(),
@@ -56,14 +56,14 @@ export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): r
     routeWithBody(
       'POST /internal/put',
       'admin',
-      putBody,
+      putSchema,
       async ({ body }) => {
         const { changed } = await local.put(toInspectionRecord(body.record, valueBytesMax), body.hint_for);
         return json({ ok: true, changed });
       },
       putBytesMax,
     ),
-    routeWithBody('POST /internal/keys', 'admin', keysBody, async ({ body }) => {
+    routeWithBody('POST /internal/keys', 'admin', keysSchema, async ({ body }) => {
       const { after, limit = clientLimits.keysPageMax } = body ?? {};
       const page = await local.keys({ after: after === undefined ? undefined : toCursor(after), limit });
       // An object without a prototype treats `__proto__` as a key like any other.
@@ -75,7 +75,7 @@ export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): r
   ];
 }
 
-function toInspectionRecord(fields: z.infer<typeof recordBody>, valueBytesMax: number): InspectionRecord {
+function toInspectionRecord(fields: z.infer<typeof recordSchema>, valueBytesMax: number): InspectionRecord {
   const { ts, counter = 0, writer_id, deleted = false, content_type, expires_at_ms } = fields;
   const value = decodeBase64(fields.value ?? '', 'record.value');
   if (value.length > valueBytesMax) {

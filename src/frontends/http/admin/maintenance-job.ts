@@ -19,7 +19,7 @@ export class MaintenanceJob<Report> {
   }
 
   /** The sequence number of the latest task since the node started; 0 if none has run. */
-  get number(): number {
+  get runNumber(): number {
     return this.#runNumber;
   }
 

@@ -12,16 +12,16 @@ import { badRequest } from '../../../core/errors.ts';
 import type { RepairReport } from '../../../replica/repair/anti-entropy-status.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ScrubReport } from '../../../storage/store.ts';
-import { emptyBody, integerSchema } from '../validate-input.ts';
+import { emptyBodySchema, integerSchema } from '../validate-input.ts';
 import { parseKeyFields, keyFieldsSchema } from '../../values/json-key.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 import type { ScrubStatus } from '../../../replica/repair/scrub-loop.ts';
 
-const repairBody = z
+const repairSchema = z
   .strictObject({ partition: integerSchema(0).exactOptional(), ...keyFieldsSchema })
   .nullable();
-type RepairFields = NonNullable<z.infer<typeof repairBody>>;
+type RepairFields = NonNullable<z.infer<typeof repairSchema>>;
 
 export function maintenanceRoutes(node: NodeApi): readonly Route[] {
   const repairJob = new MaintenanceJob<RepairReport>('repair');
@@ -30,19 +30,19 @@ export function maintenanceRoutes(node: NodeApi): readonly Route[] {
   const logBytes = ({ logBytes: bytes }: { readonly logBytes: number }) => ({ wal_bytes: bytes });
   return [
     route('GET /debug/repair', 'admin', () => json(jobJson(repairJob, repairJson))),
-    routeWithBody('POST /debug/repair', 'admin', repairBody, ({ body }) => {
+    routeWithBody('POST /debug/repair', 'admin', repairSchema, ({ body }) => {
       const partition = resolvePartition(node, body ?? {});
       const partitions = partition === undefined ? undefined : [partition];
       repairJob.start((onProgress) => node.operator.repair({ partitions, onProgress }));
       return json(jobJson(repairJob, repairJson), 202);
     }),
     route('GET /debug/scrub', 'admin', () => json(jobJson(scrubJob, scrubReportJson))),
-    routeWithBody('POST /debug/scrub', 'admin', emptyBody, () => {
+    routeWithBody('POST /debug/scrub', 'admin', emptyBodySchema, () => {
       scrubJob.start((onProgress) => node.operator.scrub(onProgress));
       return json(jobJson(scrubJob, scrubReportJson), 202);
     }),
     route('GET /debug/compact', 'admin', () => json(jobJson(compactJob, logBytes))),
-    routeWithBody('POST /debug/compact', 'admin', emptyBody, () => {
+    routeWithBody('POST /debug/compact', 'admin', emptyBodySchema, () => {
       compactJob.start(async () => {
         await node.operator.compact();
         return { logBytes: node.storage().logBytes };
@@ -59,9 +59,9 @@ function resolvePartition(node: NodeApi, fields: RepairFields): number | undefin
     throw badRequest('give a partition or a key, not both');
   }
   if (hasKey) return node.placementOf(parseKeyFields(keyFields)).partition;
-  const { partitions } = node.ring();
-  if (partition !== undefined && partition >= partitions) {
-    throw badRequest(`partition must be below ${partitions}`);
+  const { partitions: partitionCount } = node.ring();
+  if (partition !== undefined && partition >= partitionCount) {
+    throw badRequest(`partition must be below ${partitionCount}`);
   }
   return partition;
 }
@@ -70,8 +70,8 @@ export function jobJson<Report>(
   job: MaintenanceJob<Report>,
   reportJson: (report: Report) => Record<string, unknown>,
 ): Record<string, unknown> {
-  const { number, state, error, report } = job;
-  return { number, state, error, ...(report === undefined ? {} : reportJson(report)) };
+  const { runNumber, state, error, report } = job;
+  return { number: runNumber, state, error, ...(report === undefined ? {} : reportJson(report)) };
 }
 
 /** The progress of a repair as JSON, with one entry per peer replica. */

@@ -29,7 +29,7 @@ import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../../
 import { cachesSchema } from '../../schemas/caches-schema.ts';
 import { siblingListSchema, siblingsToJson } from '../../schemas/siblings-schema.ts';
 import { setCacheLimits } from './cache-settings.ts';
-import { emptyBody, integerSchema } from '../validate-input.ts';
+import { emptyBodySchema, integerSchema } from '../validate-input.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { toErrorReply, httpStatusOf } from '../connection/error-reply.ts';
 import {
@@ -62,7 +62,7 @@ const address = z
   .max(300)
   .regex(/^(\[[0-9A-Fa-f:.]+\]|[^\s:/?#@[\]]+):[0-9]{1,5}$/);
 
-const joinBody = z.strictObject({
+const joinSchema = z.strictObject({
   members: z
     .array(
       z.strictObject({
@@ -89,12 +89,12 @@ const stagedChangeSchema = z
     zone,
   })
   .refine((fields) => Object.keys(fields).length > 1, 'must have a field besides id');
-const stagedChangesBody = z.strictObject({
+const stageSchema = z.strictObject({
   wishes: z.array(stagedChangeSchema).min(1).max(limits.membersMax),
 });
 type StagedChangeFields = z.infer<typeof stagedChangeSchema>;
 
-const settingsBody = z
+const settingsSchema = z
   .strictObject({
     siblings: siblingListSchema.exactOptional(),
     groups: z.array(z.string()).exactOptional(),
@@ -103,8 +103,8 @@ const settingsBody = z
     accept_loss: z.boolean().exactOptional(),
   })
   .refine((fields) => Object.keys(fields).length > 0, 'must contain at least one setting');
-const applyBody = z.strictObject({ version: integerSchema(1), accept_loss: z.boolean().exactOptional() });
-const forceRemoveBody = z.strictObject({
+const applySchema = z.strictObject({ version: integerSchema(1), accept_loss: z.boolean().exactOptional() });
+const forceRemoveSchema = z.strictObject({
   members: z.array(id).min(1).max(limits.membersMax),
   accept_loss: z.boolean().exactOptional(),
 });
@@ -120,10 +120,10 @@ export function membersRoutes({
   return [
     route('GET /cluster', 'monitor', async () => json(clusterJson(node.id, members, await members.status()))),
     route('GET /cluster/plan', 'admin', () => json(planJson(node))),
-    routeWithBody('POST /cluster/members', 'admin', joinBody, ({ body, reply }) =>
-      replyToChange(reply, async () => {
-        checkClusterId(members.record, reply.requestHeaders[clusterIdHeader]);
-        checkLevel(members.record, reply);
+    routeWithBody('POST /cluster/members', 'admin', joinSchema, ({ body, exchange }) =>
+      replyToChange(exchange, async () => {
+        checkClusterId(members.record, exchange.requestHeaders[clusterIdHeader]);
+        checkLevel(members.record, exchange);
         checkJoinRequirements(joinConfig, body);
         const isDown = (name: string): boolean => node.peers().some((peer) => peer.id === name && !peer.up);
         const record = await members.join(resolveJoiningMembers(members.record, body.members, isDown));
@@ -135,8 +135,8 @@ export function membersRoutes({
         };
       }),
     ),
-    routeWithBody('POST /cluster/wishes', 'admin', stagedChangesBody, ({ body: { wishes }, reply }) =>
-      replyToChange(reply, async () => {
+    routeWithBody('POST /cluster/wishes', 'admin', stageSchema, ({ body: { wishes }, exchange }) =>
+      replyToChange(exchange, async () => {
         const hasDeparture = wishes.some(
           ({ go, replaced_by: successor }) => go !== undefined || successor !== undefined,
         );
@@ -144,26 +144,26 @@ export function membersRoutes({
         return versionJson(await members.wish(expandStagedChanges(members.record, wishes, status)));
       }),
     ),
-    routeWithBody('POST /cluster/apply', 'admin', applyBody, ({ body, reply }) => {
+    routeWithBody('POST /cluster/apply', 'admin', applySchema, ({ body, exchange }) => {
       const { version, accept_loss: acceptLoss = false } = body;
-      return replyToChange(reply, async () => versionJson(await members.apply({ version, acceptLoss })));
+      return replyToChange(exchange, async () => versionJson(await members.apply({ version, acceptLoss })));
     }),
-    routeWithBody('POST /cluster/give-up', 'admin', forceRemoveBody, ({ body, reply }) =>
-      replyToChange(reply, async () => {
+    routeWithBody('POST /cluster/give-up', 'admin', forceRemoveSchema, ({ body, exchange }) =>
+      replyToChange(exchange, async () => {
         const lostIds = body.members.flatMap((name) => findWorkers(members.record, name));
         if (body.accept_loss !== true) checkNoDataLoss(members.record, lostIds, node.ring().quorum);
         return versionJson(await members.forceRemove(lostIds));
       }),
     ),
-    routeWithBody('POST /cluster/cancel', 'admin', emptyBody, ({ reply }) =>
-      replyToChange(reply, async () => versionJson(await members.cancel())),
+    routeWithBody('POST /cluster/cancel', 'admin', emptyBodySchema, ({ exchange }) =>
+      replyToChange(exchange, async () => versionJson(await members.cancel())),
     ),
     routeWithBody(
       'POST /cluster/settings',
       'admin',
-      settingsBody,
-      ({ body: { caches, homes, accept_loss: acceptLoss = false, ...clusterSettings }, reply }) =>
-        replyToChange(reply, async () => {
+      settingsSchema,
+      ({ body: { caches, homes, accept_loss: acceptLoss = false, ...clusterSettings }, exchange }) =>
+        replyToChange(exchange, async () => {
           if (Object.keys(clusterSettings).length > 0) await members.set(clusterSettings);
           if (homes !== undefined)
             await members.regions.moveKeys(new Map(Object.entries(homes)), { acceptLoss });
@@ -172,8 +172,8 @@ export function membersRoutes({
           return { ...versionJson(record), ...settingsJson(members), ...cacheStatus };
         }),
     ),
-    routeWithBody('POST /cluster/upgrade', 'admin', emptyBody, ({ reply }) =>
-      replyToChange(reply, async () => {
+    routeWithBody('POST /cluster/upgrade', 'admin', emptyBodySchema, ({ exchange }) =>
+      replyToChange(exchange, async () => {
         const { version, level } = await members.upgrade();
         return { version, level };
       }),
@@ -186,8 +186,8 @@ export function membersRoutes({
  * older releases reject unknown body fields. A node that sends no header predates compatibility levels, and is assumed to be at
  * `firstLevel`.
  */
-function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
-  const maxLevel = Number(reply.requestHeaders[supportedLevelHeader] ?? firstLevel);
+function checkLevel({ level }: ClusterRecord, exchange: ClientReply): void {
+  const maxLevel = Number(exchange.requestHeaders[supportedLevelHeader] ?? firstLevel);
   if (maxLevel >= level) return;
   throw badRequest(
     `the new node runs an earlier version, which supports up to compatibility level ${maxLevel}, but this cluster is at level ${level}: ` +
@@ -196,7 +196,7 @@ function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
 }
 
 /** Throws `BAD_REQUEST` if a new node lacks the certificate or nodes file that this cluster needs. */
-function checkJoinRequirements(config: JoinConfig, fields: z.infer<typeof joinBody>): void {
+function checkJoinRequirements(config: JoinConfig, fields: z.infer<typeof joinSchema>): void {
   if (config.needsCertificate && fields.has_certificate !== true) {
     throw badRequest(
       'the nodes of this cluster use TLS with each other: give the new node its certificate first ' +
@@ -215,7 +215,7 @@ function checkJoinRequirements(config: JoinConfig, fields: z.infer<typeof joinBo
  * Runs a cluster change and replies with 202. Replies with 409 if the cluster was changed concurrently or another change is in progress.
  */
 export async function replyToChange(
-  reply: ClientReply,
+  exchange: ClientReply,
   change: () => Promise<object>,
 ): Promise<RouteResponse | undefined> {
   try {
@@ -224,7 +224,7 @@ export async function replyToChange(
     if (!(error instanceof StoreError)) throw error;
     const { status } = httpStatusOf(error.code);
     const replyStatus = error.code === 'CONDITION_FAILED' ? 409 : error.code === 'ID_IN_USE' ? 400 : status;
-    reply.refuse({ ...toErrorReply(error), status: replyStatus });
+    exchange.refuse({ ...toErrorReply(error), status: replyStatus });
     return undefined;
   }
 }
@@ -239,8 +239,8 @@ function checkNoDataLoss(
   quorum: QuorumSettings,
 ): void {
   const atRiskPartitions = replicaSets.flatMap((replicas, partition) => {
-    const remaining = replicas.filter((replica) => !lostIds.includes(replica)).length;
-    return remaining < requiredSourceCount(replicas.length, quorum) ? [partition] : [];
+    const remainingCount = replicas.filter((replica) => !lostIds.includes(replica)).length;
+    return remainingCount < requiredSourceCount(replicas.length, quorum) ? [partition] : [];
   });
   if (atRiskPartitions.length === 0) return;
   throw badRequest(
@@ -259,10 +259,10 @@ function versionJson({ version }: ClusterRecord): { readonly version: number } {
 function expandStagedChanges(
   record: ClusterRecord,
   changes: readonly StagedChangeFields[],
-  status: readonly MemberStatus[],
+  statuses: readonly MemberStatus[],
 ): ReadonlyMap<NodeId, StagedChange> {
   const isAlive = (id: string): boolean =>
-    status.some(({ member, isUp, reachableBy }) => member.id === id && (isUp || reachableBy.length > 0));
+    statuses.some(({ member, isUp, reachableBy }) => member.id === id && (isUp || reachableBy.length > 0));
   return new Map(
     changes.flatMap(({ id: name, replaced_by: successor, go, ...attributes }) => {
       const workers = findWorkers(record, name);
@@ -298,16 +298,16 @@ function expandStagedChanges(
   );
 }
 
-function findWorkers({ members, removed = [] }: ClusterRecord, name: string): readonly NodeId[] {
-  const match = members.find((member) => member.id === name);
+function findWorkers({ members, removed = [] }: ClusterRecord, nodeId: string): readonly NodeId[] {
+  const match = members.find((member) => member.id === nodeId);
   if (match?.node !== undefined && match.node !== match.id) {
     throw badRequest(
-      `${name} is a worker of ${match.node}: specify ${match.node} instead, since its workers join and leave together`,
+      `${nodeId} is a worker of ${match.node}: specify ${match.node} instead, since its workers join and leave together`,
     );
   }
   // Include removed members, since an operator can still declare them permanently lost (`/cluster/give-up`).
-  const workers = [...members, ...removed].filter((member) => member.id === name || member.node === name);
-  return workers.length === 0 ? [name as NodeId] : workers.map((member) => member.id);
+  const workers = [...members, ...removed].filter((member) => member.id === nodeId || member.node === nodeId);
+  return workers.length === 0 ? [nodeId as NodeId] : workers.map((member) => member.id);
 }
 
 function removedJson({ member, isUp, silentMs, recordsToHandOver }: RemovedMember): object {
@@ -323,7 +323,7 @@ function removedJson({ member, isUp, silentMs, recordsToHandOver }: RemovedMembe
 function clusterJson(
   self: NodeId,
   members: Pick<MembersApi, 'record' | 'removed' | 'settings'>,
-  status: readonly MemberStatus[],
+  statuses: readonly MemberStatus[],
 ): object {
   const { record } = members;
   const { version, level, owners: replicaSets, next } = record;
@@ -332,7 +332,7 @@ function clusterJson(
     cluster_id: record.id ?? null,
     level,
     changing: next !== undefined,
-    members: status.map(
+    members: statuses.map(
       ({
         member,
         partitionCount,
@@ -450,9 +450,8 @@ function planJson(node: NodeApi): object {
 
 /** The average size in bytes of a partition on this node's disk; undefined if the node owns no partition. */
 function averagePartitionBytes(node: NodeApi): number | undefined {
-  const ownedPartitions =
-    node.ring().partitionsPerNode.find((replica) => replica.id === node.id)?.partitions ?? 0;
-  return ownedPartitions === 0 ? undefined : node.storage().liveBytes / ownedPartitions;
+  const ownedCount = node.ring().partitionsPerNode.find((replica) => replica.id === node.id)?.partitions ?? 0;
+  return ownedCount === 0 ? undefined : node.storage().liveBytes / ownedCount;
 }
 
 /**

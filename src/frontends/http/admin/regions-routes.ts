@@ -14,7 +14,7 @@ import { replyToChange } from './members-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 
 const name = z.string().refine(isNodeId, 'must consist of 1 to 64 letters, digits, _ or -');
-const stringList = z.array(z.string());
+const stringsSchema = z.array(z.string());
 const nodes = z
   .array(
     z.strictObject({
@@ -43,21 +43,21 @@ export const offerFields = {
         prefix: z.string(),
         redis: z.enum(['refuse', 'newest']),
         sinceMs: integerSchema(0).exactOptional(),
-        groups: stringList.exactOptional(),
+        groups: stringsSchema.exactOptional(),
       }),
     ),
-    groups: stringList,
-    wholeGroups: stringList,
+    groups: stringsSchema,
+    wholeGroups: stringsSchema,
   }),
 } as const;
 
-const addRegionBody = z.strictObject({
+const addRegionSchema = z.strictObject({
   here: name,
   home: name,
   is_empty: z.boolean(),
   other: z.strictObject({ name, ...offerFields }),
 });
-const removeRegionBody = z.strictObject({ name, accept_loss: z.boolean().exactOptional() });
+const removeRegionSchema = z.strictObject({ name, accept_loss: z.boolean().exactOptional() });
 
 export function regionsRoutes(node: NodeApi): readonly Route[] {
   const { regions } = node.members;
@@ -67,8 +67,8 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
       const offer: RegionOffer = regions.offer();
       return json({ here, home, others: regions.status().map(remoteRegionJson), offer });
     }),
-    routeWithBody('POST /cluster/regions', 'admin', addRegionBody, ({ body, reply }) =>
-      replyToChange(reply, async () => {
+    routeWithBody('POST /cluster/regions', 'admin', addRegionSchema, ({ body, exchange }) =>
+      replyToChange(exchange, async () => {
         const { is_empty: isEmpty, ...link } = body;
         if ((node.caches?.settings.caches.length ?? 0) > 0) {
           throw badRequest(
@@ -79,8 +79,8 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
         return { version };
       }),
     ),
-    routeWithBody('POST /cluster/regions/remove', 'admin', removeRegionBody, ({ body, reply }) =>
-      replyToChange(reply, async () => {
+    routeWithBody('POST /cluster/regions/remove', 'admin', removeRegionSchema, ({ body, exchange }) =>
+      replyToChange(exchange, async () => {
         const { version } = await regions.remove({ name: body.name, acceptLoss: body.accept_loss === true });
         return { version };
       }),

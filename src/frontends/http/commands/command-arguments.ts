@@ -24,14 +24,14 @@ export async function parseCommands(
   for (const command of commands) {
     if (!Array.isArray(command) || command.length === 0)
       parsed.push('a command must be an array with its name and arguments');
-    else if (command.length > clientLimits.redisArgumentsMax) parsed.push(tooManyArguments);
+    else if (command.length > clientLimits.redisArgumentsMax) parsed.push(tooManyArgsMessage);
     else parsed.push(await parseArguments(command, codec, slices));
     if (slices.isExpired) await slices.next();
   }
   return parsed;
 }
 
-const tooManyArguments = `a command may have at most ${clientLimits.redisArgumentsMax} arguments`;
+const tooManyArgsMessage = `a command may have at most ${clientLimits.redisArgumentsMax} arguments`;
 
 async function parseArguments(
   command: readonly unknown[],

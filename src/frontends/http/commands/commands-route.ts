@@ -21,18 +21,18 @@ import {
 } from './redis-reply-json.ts';
 import { json, jsonType, route, routeWithCommands, type Route } from '../route.ts';
 
-function bodySchema<Command extends z.ZodType>(command: Command) {
+function createBodySchema<Command extends z.ZodType>(commandSchema: Command) {
   return z.strictObject({
-    commands: z.array(command).min(1).max(1_000),
+    commands: z.array(commandSchema).min(1).max(1_000),
     /** Whether to run the commands as one transaction, like `MULTI` … `EXEC`. */
     together: z.boolean().exactOptional(),
   });
 }
 
-const documentedSchema = bodySchema(
+const documentedSchema = createBodySchema(
   z.array(z.union([z.string(), z.number(), z.strictObject({ base64: z.string() })])).min(1),
 );
-const validationSchema = bodySchema(z.unknown());
+const validationSchema = createBodySchema(z.unknown());
 
 const argumentCodec: ArgumentCodec = {
   expectedTypes: 'a string, a number or {"base64":"…"}',
@@ -52,16 +52,16 @@ export function commandsRoutes(
     'POST /commands',
     documentedSchema,
     bodyBytesMax,
-    async ({ body, reply }) => {
+    async ({ body, exchange }) => {
       const { commands, together: isTransaction = false } = validateInput(validationSchema, body);
       const calls = (await parseCommands(commands, argumentCodec)).map((command, index) => {
         if (typeof command === 'string') throw badRequest(`commands.${index}: ${command}`);
         return command;
       });
       // Do not run the commands after the client's deadline, since it may already have retried through another node.
-      if (wallNow() > (reply.clientDeadlineMs ?? Infinity))
+      if (wallNow() > (exchange.clientDeadlineMs ?? Infinity))
         throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
-      const { user, remoteAddress: address, reservation } = reply;
+      const { user, remoteAddress: address, reservation } = exchange;
       const replies = await redis.run({ calls, isTransaction, user, address, reservation });
       return {
         type: jsonType,

@@ -44,8 +44,8 @@ import {
 
 type Args = readonly Buffer[];
 
-const command = z.array(z.union([z.string(), z.number(), z.boolean()])).min(1);
-const commands = z.array(command).min(1);
+const commandSchema = z.array(z.union([z.string(), z.number(), z.boolean()])).min(1);
+const commandsSchema = z.array(commandSchema).min(1);
 
 const argumentCodec: ArgumentCodec = {
   expectedTypes: 'a string, a number or a boolean',
@@ -55,12 +55,12 @@ const argumentCodec: ArgumentCodec = {
 const bodyBytesMax = clientLimits.redisRequestBytesMax;
 
 export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readonly Route[] {
-  const run = async (
-    reply: ClientReply,
+  const runCalls = async (
+    exchange: ClientReply,
     calls: readonly Args[],
     options: Partial<Pick<GatewayRequest, 'isTransaction' | 'isReadOnly'>> = {},
   ): Promise<ResultReader> => {
-    const { user, remoteAddress: address, requestHeaders, reservation } = reply;
+    const { user, remoteAddress: address, requestHeaders, reservation } = exchange;
     const replies = await redis.run({
       calls,
       isTransaction: false,
@@ -72,34 +72,34 @@ export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readon
     });
     return new ResultReader(replies, requestHeaders['upstash-encoding'] === 'base64' ? base64Json : textJson);
   };
-  const runPathCommand = async ({ path, query, body, reply }: PathRequest): Promise<RouteResponse> => {
+  const runPathCommand = async ({ path, query, body, exchange }: PathRequest): Promise<RouteResponse> => {
     const bodyArg =
       body === undefined || body.length === 0 ? [] : [Buffer.from(body.buffer, body.byteOffset, body.length)];
     const args = [...parsePathArgs(path, '/redis/'), ...bodyArg, ...parseQueryArgs(query)];
     const isReadOnly =
-      mayBeForged(reply.method, reply.requestHeaders) && !hasExplicitToken(reply, { path, query });
-    return await buildSingleResponse(await run(reply, [args], { isReadOnly }));
+      mayBeForged(exchange.method, exchange.requestHeaders) && !hasExplicitToken(exchange, { path, query });
+    return await buildSingleResponse(await runCalls(exchange, [args], { isReadOnly }));
   };
-  const subscribe = (kind: 'channels' | 'patterns', { path, reply }: PathRequest): undefined => {
+  const subscribe = (kind: 'channels' | 'patterns', { path, exchange }: PathRequest): undefined => {
     const names = parsePathArgs(path, kind === 'channels' ? '/redis/subscribe/' : '/redis/psubscribe/');
-    streams.open(reply, { channels: [], patterns: [], [kind]: names }, upstashStreamFormat(kind, names));
+    streams.open(exchange, { channels: [], patterns: [], [kind]: names }, upstashStreamFormat(kind, names));
   };
   return [
-    routeWithCommands('POST /redis', command, bodyBytesMax, async ({ body, reply }) => {
+    routeWithCommands('POST /redis', commandSchema, bodyBytesMax, async ({ body, exchange }) => {
       const calls = requireAllValid(await parseCommands([requireArray(body)], argumentCodec));
-      return await buildSingleResponse(await run(reply, calls));
+      return await buildSingleResponse(await runCalls(exchange, calls));
     }),
-    routeWithCommands('POST /redis/pipeline', commands, bodyBytesMax, async ({ body, reply }) => {
+    routeWithCommands('POST /redis/pipeline', commandsSchema, bodyBytesMax, async ({ body, exchange }) => {
       const parsed = await parseCommands(requireCommandList(body), argumentCodec);
-      const results = await run(
-        reply,
+      const results = await runCalls(
+        exchange,
         parsed.filter((args) => typeof args !== 'string'),
       );
       return await buildResponse(200, arrayJson(results.resultsFor(parsed)));
     }),
-    routeWithCommands('POST /redis/multi-exec', commands, bodyBytesMax, async ({ body, reply }) => {
+    routeWithCommands('POST /redis/multi-exec', commandsSchema, bodyBytesMax, async ({ body, exchange }) => {
       const calls = requireAllValid(await parseCommands(requireCommandList(body), argumentCodec));
-      const results = await run(reply, calls, { isTransaction: true });
+      const results = await runCalls(exchange, calls, { isTransaction: true });
       // A refused transaction returns a single error instead of one reply per command.
       if (results.isError) return await buildSingleResponse(results);
       results.enterArray();
@@ -119,7 +119,7 @@ interface PathRequest {
   readonly path: string;
   readonly query: string;
   readonly body: Uint8Array | undefined;
-  readonly reply: ClientReply;
+  readonly exchange: ClientReply;
 }
 
 function requireArray(body: unknown): readonly unknown[] {

@@ -64,7 +64,7 @@ export class BodyReader implements PendingBody {
   /** Whether this reader allocated the buffer. False while the buffer is still the parser's first chunk. */
   #isOwnBuffer = false;
   #length = 0;
-  #settled = false;
+  #isSettled = false;
   #resolve: (body: Uint8Array | undefined) => void = () => {};
   #reject: (error: StoreError) => void = () => {};
 
@@ -105,7 +105,7 @@ export class BodyReader implements PendingBody {
   }
 
   readonly #onData = (chunk: Uint8Array): void => {
-    if (this.#settled) return;
+    if (this.#isSettled) return;
     const length = this.#length + chunk.length;
     if (length > this.#limits.bodyBytesMax) return this.fail(tooLargeError(this.#limits.bodyBytesMax));
     if (this.#length === 0) {
@@ -120,21 +120,21 @@ export class BodyReader implements PendingBody {
   };
 
   readonly #onEnd = (): void => {
-    if (this.#settled) return;
+    if (this.#isSettled) return;
     this.#settle();
     const isFull = this.#length === this.#buffer.length;
     this.#resolve(isFull ? this.#buffer : this.#buffer.subarray(0, this.#length));
   };
 
   readonly #onClose = (): void => {
-    if (this.#settled) return;
+    if (this.#isSettled) return;
     this.#settle();
     this.#resolve(undefined);
   };
 
   /** Marks the read as finished. The listeners stay attached: removing them is slower than letting them fire and return early. */
   #settle(): void {
-    this.#settled = true;
+    this.#isSettled = true;
     this.#reply.clientConnection?.setPendingBody(undefined);
   }
 

@@ -97,15 +97,15 @@ export class ClientConnection implements ReplyConnection {
   readonly #socket: Socket;
   readonly #context: ConnectionContext;
   #queue: ClientReply[] = [];
-  #running = 0;
+  #runningCount = 0;
   /** Whether a request other than GET or HEAD is running. If so, no other request may start. */
   #isWriteRunning = false;
-  #unflushed = 0;
+  #unflushedCount = 0;
   #unflushedBytes = 0;
   #pendingBody: PendingBody | undefined;
   #failure: ErrorReply | undefined;
-  #pumping = false;
-  #paused = false;
+  #isPumping = false;
+  #isPaused = false;
   #isReadStalled = false;
   #ignoresRequests = false;
   #isClosed = false;
@@ -118,25 +118,27 @@ export class ClientConnection implements ReplyConnection {
     this.#stallTimer = new ReadStallTimer(socket, context);
     // The parser resumes the socket when a message ends or the output drains. Pause it again while requests are held.
     socket.on('resume', () => {
-      if (this.#paused) socket.pause();
+      if (this.#isPaused) socket.pause();
     });
     socket.on('close', () => this.#onSocketClosed());
   }
 
   /** Whether the connection has failed, so that no further request can be read from it. */
-  get failed(): boolean {
+  get hasFailed(): boolean {
     return this.#failure !== undefined;
   }
 
   get idleSinceMs(): number | undefined {
-    return this.#running + this.#unflushed + this.#queue.length === 0 ? this.#lastUsedMs : undefined;
+    return this.#runningCount + this.#unflushedCount + this.#queue.length === 0
+      ? this.#lastUsedMs
+      : undefined;
   }
 
   get lingerMs(): number {
     return this.#context.limits.lingerMs;
   }
 
-  get stopping(): boolean {
+  get isStopping(): boolean {
     return this.#context.load.stopping;
   }
 
@@ -165,9 +167,9 @@ export class ClientConnection implements ReplyConnection {
     if (bodyBytes > unreservedBytesMax || reply.activeReservation !== undefined)
       reply.reservation.resize(bodyBytes);
     if (bodyBytes > replySmallBytesMax) this.#stallTimer.start();
-    this.#running--;
+    this.#runningCount--;
     this.#isWriteRunning = false;
-    this.#unflushed++;
+    this.#unflushedCount++;
     this.#unflushedBytes += reply.outputBytes;
     this.#context.load.requests--;
     this.#context.load.outputBytes += reply.outputBytes;
@@ -179,12 +181,12 @@ export class ClientConnection implements ReplyConnection {
     const { load } = this.#context;
     reply.activeReservation?.release();
     if (reply.phase === 'answered') {
-      this.#unflushed--;
+      this.#unflushedCount--;
       this.#unflushedBytes -= reply.outputBytes;
       load.outputBytes -= reply.outputBytes;
     } else if (reply.phase !== 'closed') {
       if (reply.phase === 'running') {
-        this.#running--;
+        this.#runningCount--;
         this.#isWriteRunning = false;
       }
       load.requests--;
@@ -198,17 +200,17 @@ export class ClientConnection implements ReplyConnection {
 
   /** Starts the held requests that may run now. Called after every reply. */
   pump(): void {
-    if (this.#pumping) return;
-    this.#pumping = true;
+    if (this.#isPumping) return;
+    this.#isPumping = true;
     for (;;) {
       const next = this.#queue[0];
       if (next === undefined || !this.#canStart(next)) break;
       this.#queue.shift();
       this.#start(next);
     }
-    this.#pumping = false;
+    this.#isPumping = false;
     this.#updateBackpressure();
-    if (this.#running + this.#unflushed + this.#queue.length === 0) this.#onIdle();
+    if (this.#runningCount + this.#unflushedCount + this.#queue.length === 0) this.#onIdle();
   }
 
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
@@ -223,7 +225,7 @@ export class ClientConnection implements ReplyConnection {
     this.#failure = error;
     if (this.#pendingBody !== undefined) failIncomplete(this.#pendingBody, error);
     this.#updateBackpressure();
-    if (this.#running + this.#unflushed + this.#queue.length === 0) this.#onIdle();
+    if (this.#runningCount + this.#unflushedCount + this.#queue.length === 0) this.#onIdle();
   }
 
   /** Drops the held requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
@@ -238,12 +240,12 @@ export class ClientConnection implements ReplyConnection {
   onTimeout(): void {
     if (this.#pendingBody?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
-    } else if (this.#unflushed > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
+    } else if (this.#unflushedCount > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
       if (this.#isReadStalled || this.#stallTimer.expireOrRearm()) this.#disconnect('not_reading');
-    } else if (this.#running > 0) {
+    } else if (this.#runningCount > 0) {
       // The client is waiting for this node's reply, so restart the timeout.
       this.#socket.setTimeout(this.#context.limits.stallMs);
-    } else if (this.#unflushed > 0) {
+    } else if (this.#unflushedCount > 0) {
       this.#disconnect('not_reading');
     } else {
       this.#socket.destroy();
@@ -252,7 +254,7 @@ export class ClientConnection implements ReplyConnection {
 
   /** Called on node shutdown. Closes the connection now if it is idle; otherwise it closes after the last reply. */
   stop(): void {
-    if (this.#running + this.#unflushed + this.#queue.length === 0) this.#socket.destroySoon();
+    if (this.#runningCount + this.#unflushedCount + this.#queue.length === 0) this.#socket.destroySoon();
   }
 
   destroy(): void {
@@ -261,17 +263,20 @@ export class ClientConnection implements ReplyConnection {
 
   #canStart(reply: ClientReply): boolean {
     const { limits } = this.#context;
-    if (this.#isWriteRunning || this.#running + this.#unflushed >= limits.pipelineMax) return false;
-    if (this.#running > 0 && (!isRead(reply) || this.#context.isSaturated())) return false;
-    const reserved = (this.#running + 1) * limits.replyBytesMax;
-    return this.#unflushedBytes + reserved <= limits.outputBytesMax || this.#running + this.#unflushed === 0;
+    if (this.#isWriteRunning || this.#runningCount + this.#unflushedCount >= limits.pipelineMax) return false;
+    if (this.#runningCount > 0 && (!isRead(reply) || this.#context.isSaturated())) return false;
+    const reservedBytes = (this.#runningCount + 1) * limits.replyBytesMax;
+    return (
+      this.#unflushedBytes + reservedBytes <= limits.outputBytesMax ||
+      this.#runningCount + this.#unflushedCount === 0
+    );
   }
 
   #start(reply: ClientReply): void {
     const { limits, load, serve } = this.#context;
     reply.phase = 'running';
     reply.startedAtMs = performance.now();
-    this.#running++;
+    this.#runningCount++;
     this.#isWriteRunning = !isRead(reply);
     if (load.stopping) {
       refuseNotApplied(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
@@ -285,13 +290,13 @@ export class ClientConnection implements ReplyConnection {
   #updateBackpressure(): void {
     if (this.#socket.destroyed) return;
     const mustPause = this.#queue.length > 0 || this.#failure !== undefined;
-    if (mustPause !== this.#paused) {
-      this.#paused = mustPause;
+    if (mustPause !== this.#isPaused) {
+      this.#isPaused = mustPause;
       if (mustPause) this.#socket.pause();
       else this.#socket.resume();
     }
     // If requests are held but none is running, they are waiting for the client to read its replies.
-    const isReadStalled = this.#queue.length > 0 && this.#running === 0;
+    const isReadStalled = this.#queue.length > 0 && this.#runningCount === 0;
     if (isReadStalled !== this.#isReadStalled) {
       this.#isReadStalled = isReadStalled;
       const { limits } = this.#context;
@@ -304,7 +309,7 @@ export class ClientConnection implements ReplyConnection {
     const { load } = this.#context;
     this.#isClosed = true;
     this.account.close();
-    load.requests -= this.#running + this.#queue.length;
+    load.requests -= this.#runningCount + this.#queue.length;
     load.outputBytes -= this.#unflushedBytes;
     this.#queue = [];
   }
@@ -313,7 +318,7 @@ export class ClientConnection implements ReplyConnection {
     this.#lastUsedMs = Date.now();
     if (this.#socket.destroyed) return;
     if (this.#failure !== undefined) {
-      this.#paused = false;
+      this.#isPaused = false;
       lingeringClose(this.#socket, this.#failure, this.#context.limits.lingerMs);
     } else if (this.#context.load.stopping) {
       this.#socket.destroySoon();
@@ -357,9 +362,9 @@ export function lingeringClose(socket: Socket, error: ErrorReply | string, linge
 
 function renderRawResponse(error: ErrorReply): string {
   const { status, headers, body } = renderError(error, undefined);
-  let reply = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\n`;
+  let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\n`;
   for (let index = 0; index < headers.length; index += 2) {
-    reply += `${String(headers[index])}: ${String(headers[index + 1])}\r\n`;
+    head += `${String(headers[index])}: ${String(headers[index + 1])}\r\n`;
   }
-  return `${reply}Connection: close\r\n\r\n${body}`;
+  return `${head}Connection: close\r\n\r\n${body}`;
 }

@@ -26,8 +26,8 @@ export type ReplyPhase = 'queued' | 'running' | 'answered' | 'closed';
 /** The connection that a reply belongs to. It limits the number of queued requests and the size of queued replies. */
 export interface ReplyConnection {
   /** Whether the connection has failed, so that no further request can be read from it. */
-  readonly failed: boolean;
-  readonly stopping: boolean;
+  readonly hasFailed: boolean;
+  readonly isStopping: boolean;
   readonly lingerMs: number;
   readonly account: ReplyAccount;
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
@@ -121,7 +121,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
   send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void {
     const connection = this.clientConnection;
     if (this.destroyed || this.headersSent || connection === undefined) return;
-    if (connection.stopping || hasLargeUnreadBody(this.req)) headers.push('Connection', 'close');
+    if (connection.isStopping || hasLargeUnreadBody(this.req)) headers.push('Connection', 'close');
     connection.onReplying(this, body === undefined ? 0 : body.length);
     this.sendHead(status, headers);
     if (body instanceof Uint8Array && body.length <= clientLimits.httpInlineBodyBytesMax) {
@@ -151,7 +151,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
    * delay would reset the connection before the client reads the reply.
    */
   refuse(error: ErrorReply, extraHeaders?: readonly OutgoingHttpHeader[]): void {
-    const mustClose = this.clientConnection?.failed === true || hasLargeUnreadBody(this.req);
+    const mustClose = this.clientConnection?.hasFailed === true || hasLargeUnreadBody(this.req);
     if (mustClose && !this.awaitsContinue) return this.refuseAndClose(error, extraHeaders);
     this.sendError(error, extraHeaders);
   }

@@ -87,7 +87,7 @@ export function renderError(error: ErrorReply, accept: string | undefined, path 
 
 /** The HTTP status of an error code. */
 export function httpStatusOf(code: ErrorCode): HttpStatus {
-  return statuses[code];
+  return statusByCode[code];
 }
 
 /** The details that explain why a write missed its quorum. */
@@ -104,12 +104,12 @@ export function toErrorReply(error: unknown): ErrorReply {
  * Refuses a request that has not started executing. For a write, the reported outcome is `not-applied`. If the write lists earlier attempts
  * in `X-Retry-Of`, the outcome is `unknown` instead, since those attempts may have taken effect.
  */
-export function refuseNotApplied(reply: RefusableRequest, error: ErrorReply): void {
-  const { method, requestHeaders } = reply;
-  if (method === 'GET' || method === 'HEAD') return reply.refuse(error);
+export function refuseNotApplied(request: RefusableRequest, error: ErrorReply): void {
+  const { method, requestHeaders } = request;
+  if (method === 'GET' || method === 'HEAD') return request.refuse(error);
   const retryOf = requestHeaders['x-retry-of'];
-  if (retryOf === undefined) return reply.refuse({ ...error, details: { outcome: 'not-applied' } });
-  reply.refuse({ ...error, details: { outcome: 'unknown' } }, ['X-Retry-Of', String(retryOf)]);
+  if (retryOf === undefined) return request.refuse({ ...error, details: { outcome: 'not-applied' } });
+  request.refuse({ ...error, details: { outcome: 'unknown' } }, ['X-Retry-Of', String(retryOf)]);
 }
 
 /** Whether the `Accept` header prefers JSON to plain text. Returns `fallback` if the header names neither. */
@@ -155,7 +155,7 @@ const longRetrySeconds = 10;
  * 4xx: the request itself is at fault, so retrying it does not help. 503: this node or its quorum is temporarily unavailable. 507: the disk
  * is full.
  */
-const statuses: Readonly<Record<ErrorCode, HttpStatus>> = {
+const statusByCode: Readonly<Record<ErrorCode, HttpStatus>> = {
   BAD_REQUEST: { status: 400 },
   MISSING_KEY: { status: 400 },
   KEY_TOO_LARGE: { status: 414 },

@@ -43,10 +43,10 @@ export class EventStreams {
   readonly #account: ReplyAccount;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(observer: Observer, budget: HeapBudget, replyBudget: ReplyBudget) {
+  constructor(observer: Observer, heapBudget: HeapBudget, replyBudget: ReplyBudget) {
     this.#account = new ReplyAccount(replyBudget);
     this.#observer = observer;
-    this.#heapBudget = budget;
+    this.#heapBudget = heapBudget;
   }
 
   /**

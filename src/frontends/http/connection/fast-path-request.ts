@@ -62,7 +62,7 @@ const allowedHeaders: ReadonlySet<string> = new Set([
   'x-unless-newer-than',
 ]);
 
-const methods = [
+const methodsByPrefix = [
   ['GET /kv/', 'GET'],
   ['PUT /kv/', 'PUT'],
   ['DELETE /kv/', 'DELETE'],
@@ -121,6 +121,6 @@ export class FastPathRequestReader {
 }
 
 function parseMethod(head: string): FastPathRequest['method'] | undefined {
-  for (const [start, method] of methods) if (head.startsWith(start)) return method;
+  for (const [prefix, method] of methodsByPrefix) if (head.startsWith(prefix)) return method;
   return undefined;
 }

@@ -47,7 +47,7 @@ export class FastPathConnection {
   /** Whether a packet has arrived that needs `node:http`. The connection is handed over once the current reply is flushed. */
   #needsHandOver = false;
   /** Whether a reply has been written but not flushed yet. */
-  #flushing = false;
+  #isFlushing = false;
   #bodyBytes = 0;
   /** Whether the client has half-closed the connection, so that no further request will arrive. */
   #isHalfClosed = false;
@@ -69,7 +69,7 @@ export class FastPathConnection {
 
   /** Called on node shutdown. Closes the connection now if it is idle; otherwise it closes after the current reply. */
   stop(): void {
-    if (this.#exchange === undefined && !this.#flushing) this.#socket.destroySoon();
+    if (this.#exchange === undefined && !this.#isFlushing) this.#socket.destroySoon();
   }
 
   get remoteAddress(): string {
@@ -77,7 +77,7 @@ export class FastPathConnection {
   }
 
   get idleSinceMs(): number | undefined {
-    const isIdle = this.#exchange === undefined && !this.#flushing && !this.#needsHandOver;
+    const isIdle = this.#exchange === undefined && !this.#isFlushing && !this.#needsHandOver;
     return isIdle ? this.#lastUsedMs : undefined;
   }
 
@@ -110,7 +110,7 @@ export class FastPathConnection {
       exchange.activeReservation?.release();
       return this.#onFlushed(shouldClose);
     }
-    this.#flushing = true;
+    this.#isFlushing = true;
     exchange.reservation.resize(body.length);
     const queuedBytes = body.length + replyOverheadBytes;
     load.outputBytes += queuedBytes;
@@ -120,7 +120,7 @@ export class FastPathConnection {
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
       exchange.reservation.release();
-      this.#flushing = false;
+      this.#isFlushing = false;
       if (this.#socket.destroyed) return;
       this.#socket.setTimeout(this.#options.keepAliveMs);
       if (!this.#needsHandOver) this.#socket.resume();
@@ -151,7 +151,7 @@ export class FastPathConnection {
     this.#socket.pause();
     this.#socket.unshift(packet);
     this.#needsHandOver = true;
-    if (this.#exchange === undefined && !this.#flushing) this.#handOver();
+    if (this.#exchange === undefined && !this.#isFlushing) this.#handOver();
   };
 
   #run(request: FastPathRequest): void {
@@ -207,7 +207,7 @@ export class FastPathConnection {
   /** Handles a half-close. The client may still be waiting for its reply, so only an idle connection is closed. */
   readonly #onEnd = (): void => {
     this.#isHalfClosed = true;
-    if (this.#exchange === undefined && !this.#flushing) this.#socket.destroySoon();
+    if (this.#exchange === undefined && !this.#isFlushing) this.#socket.destroySoon();
   };
 
   readonly #onError = (): void => {
@@ -215,8 +215,8 @@ export class FastPathConnection {
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#exchange !== undefined || (this.#flushing && !this.#stallTimer.expireOrRearm())) return;
-    if (this.#flushing) this.#options.context.observer.count('http.disconnected.not_reading');
+    if (this.#exchange !== undefined || (this.#isFlushing && !this.#stallTimer.expireOrRearm())) return;
+    if (this.#isFlushing) this.#options.context.observer.count('http.disconnected.not_reading');
     this.#socket.destroy();
   };
 

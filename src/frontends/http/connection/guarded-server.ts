@@ -80,12 +80,12 @@ export function createGuardedServer(
   // Do not limit the number of headers, because `node:http` would silently drop the excess. Their total size is already limited.
   server.maxHeadersCount = 0;
   const connections = new Set<ClientConnection | FastPathConnection>();
-  let onEmpty: (() => void) | undefined;
-  let closed = false;
+  let onAllClosed: (() => void) | undefined;
+  let isClosed = false;
   const connectionsBySocket = new WeakMap<object, ClientConnection>();
 
   server.on('connection', (socket: Socket) => {
-    if (closed) return socket.destroy();
+    if (isClosed) return socket.destroy();
     const connection = new ClientConnection(socket, context);
     connectionsBySocket.set(socket, connection);
     connections.add(connection);
@@ -94,10 +94,10 @@ export function createGuardedServer(
   });
   function unregister(connection: ClientConnection | FastPathConnection): void {
     connections.delete(connection);
-    if (connections.size === 0) onEmpty?.();
+    if (connections.size === 0) onAllClosed?.();
   }
   function acceptSocket(socket: Socket): void {
-    if (closed) {
+    if (isClosed) {
       socket.destroy();
       return;
     }
@@ -154,10 +154,10 @@ export function createGuardedServer(
     const graceTimer = setTimeout(() => {
       for (const connection of connections) connection.destroy();
     }, graceMs);
-    if (connections.size > 0) await new Promise<void>((resolve) => (onEmpty = resolve));
+    if (connections.size > 0) await new Promise<void>((resolve) => (onAllClosed = resolve));
     clearTimeout(idleTimer);
     clearTimeout(graceTimer);
-    closed = true;
+    isClosed = true;
     // Stops the timeout check. The callback ignores the error that `close` reports for a server that never listened.
     server.close(() => {});
   }

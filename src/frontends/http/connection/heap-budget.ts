@@ -33,7 +33,7 @@ export const heapCosts = {
 export class HeapBudget {
   readonly #bytesMax: number;
   readonly #label: string;
-  #bytes = 0;
+  #usedBytes = 0;
 
   /** `label` is a plural noun for error messages, such as "event streams". */
   constructor(bytesMax: number, label: string) {
@@ -53,14 +53,14 @@ export class HeapBudget {
       const message = `this request needs about ${needed} of heap, but this node allows only ${limit} for ${this.#label}; split the request`;
       throw new StoreError('VALUE_TOO_LARGE', message);
     }
-    if (this.#bytes + bytes > this.#bytesMax) {
+    if (this.#usedBytes + bytes > this.#bytesMax) {
       const message = `this node has no memory for more ${this.#label}; retry, or use another node`;
       throw new StoreError('OVERLOADED', message, { retryable: true });
     }
     let reservedBytes = bytes;
-    this.#bytes += reservedBytes;
+    this.#usedBytes += reservedBytes;
     return () => {
-      this.#bytes -= reservedBytes;
+      this.#usedBytes -= reservedBytes;
       reservedBytes = 0;
     };
   }

@@ -11,11 +11,11 @@ import type { IncomingMessage } from 'node:http';
 import type { ErrorReply } from './error-reply.ts';
 
 // The syntax of a `Host` header (RFC 3986, §3.2.2 and §3.2.3). The host is empty if the client has no name for the server.
-const hostAndPort = /^(?:\[[\w:.~!$&'()*+,;=%-]+\]|[\w.~!$&'()*+,;=%-]*)(?::\d*)?$/;
+const hostPattern = /^(?:\[[\w:.~!$&'()*+,;=%-]+\]|[\w.~!$&'()*+,;=%-]*)(?::\d*)?$/;
 
 /** Whether `text` is a valid `Host` header value, with or without a port. */
 export function isValidHost(text: string): boolean {
-  return hostAndPort.test(text);
+  return hostPattern.test(text);
 }
 
 /** Returns the error for a request with invalid or ambiguous framing; undefined if the framing is valid. */

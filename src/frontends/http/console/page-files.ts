@@ -32,8 +32,8 @@ export async function readPageFile(page: Page, name: string): Promise<Uint8Array
 }
 
 async function bundle(page: Page): Promise<Files> {
-  const script = (await import(String(bundlerUrl))) as {
+  const bundler = (await import(String(bundlerUrl))) as {
     readonly bundlePage: (page: Page) => Promise<Files>;
   };
-  return await script.bundlePage(page);
+  return await bundler.bundlePage(page);
 }

@@ -26,16 +26,16 @@ interface KeyInfo {
   readonly elements: number | undefined;
 }
 
-const body = z.strictObject({ keys: z.array(z.strictObject(keyFieldsSchema)).max(200) });
+const bodySchema = z.strictObject({ keys: z.array(z.strictObject(keyFieldsSchema)).max(200) });
 
 export function keyInfoRoute(node: NodeApi): Route {
   return routeWithBody(
     'POST /keys/about',
     'user',
-    body,
-    async ({ body: { keys }, reply: { user, reservation } }) => {
+    bodySchema,
+    async ({ body: { keys }, exchange: { user, reservation } }) => {
       const pendingKeys = keys.map((fields) => parseKeyFields(fields));
-      const describe = async (
+      const describeKey = async (
         key: Uint8Array,
         memory: ReadMemoryBudget,
       ): Promise<KeyInfoPage['keys'][number]> => {
@@ -60,7 +60,7 @@ export function keyInfoRoute(node: NodeApi): Route {
           ...(await readSummaries(
             reservation,
             pendingKeys.splice(0, clientLimits.redisKeyConcurrencyMax),
-            describe,
+            describeKey,
           )),
         );
       return json({ keys: infos } satisfies KeyInfoPage);

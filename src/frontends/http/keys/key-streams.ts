@@ -35,11 +35,11 @@ const bodyBytesMax = 1 << 20;
 const coalesceMs = 10;
 
 const keys = z.array(z.strictObject(keyFieldsSchema)).max(keysMax);
-const watchBody = z.strictObject({
+const watchSchema = z.strictObject({
   keys: keys.default([]),
   prefixes: z.array(z.string()).max(keysMax).default([]),
 });
-const lockBody = z.strictObject({ keys: keys.min(1) });
+const lockSchema = z.strictObject({ keys: keys.min(1) });
 
 interface KeyStreamsOptions {
   readonly node: NodeApi;
@@ -57,15 +57,15 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
     routeWithBody(
       'POST /keys/watch',
       'user',
-      watchBody,
-      async ({ body, reply }) => {
+      watchSchema,
+      async ({ body, exchange }) => {
         const keyList = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
         const prefixes = body.prefixes.map((prefix) => Buffer.from(prefix));
         if (keyList.length + prefixes.length === 0)
           throw badRequest('specify at least one key or prefix to watch');
         const isReadable = (key: Uint8Array): boolean => {
           const { users } = access;
-          const user = reply.user && users?.findCurrent(reply.user);
+          const user = exchange.user && users?.findCurrent(exchange.user);
           return users === undefined || (user !== undefined && (key.length === 0 || user.mayRead(key)));
         };
         const mayReadAll = (): boolean => [...keyList, ...prefixes].every(isReadable);
@@ -75,11 +75,11 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
           throw new StoreError('OVERLOADED', message, { retryable: true });
         }
         const watch = new WatchStream(isReadable, (events) => {
-          if (mayReadAll()) streams.send(reply, events);
-          else reply.destroy();
+          if (mayReadAll()) streams.send(exchange, events);
+          else exchange.destroy();
         });
         streams.open(
-          reply,
+          exchange,
           { names: keyList, patterns: prefixes },
           ': watching\n\n',
           () => () => watch.stop(),
@@ -92,11 +92,11 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
     routeWithBody(
       'POST /keys/turn',
       'user',
-      lockBody,
-      ({ body, reply }) => {
+      lockSchema,
+      ({ body, exchange }) => {
         const keyList = body.keys.map((fields, index) => parseKeyFields(fields, `keys.${index}.`));
-        checkMayWrite(reply.user, keyList);
-        acquireLock(updateQueues, streams, { reply, keyList });
+        checkMayWrite(exchange.user, keyList);
+        acquireLock(updateQueues, streams, { exchange, keyList });
         return undefined;
       },
       bodyBytesMax,
@@ -117,11 +117,11 @@ function checkMayWrite(user: User | undefined, keyList: readonly Uint8Array[]): 
 function acquireLock(
   updateQueues: UpdateQueues,
   streams: EventStreams,
-  { reply, keyList }: { readonly reply: ClientReply; readonly keyList: readonly Uint8Array[] },
+  { exchange, keyList }: { readonly exchange: ClientReply; readonly keyList: readonly Uint8Array[] },
 ): void {
-  streams.open(reply, { names: keyList }, ': in line\n\n', () => {
-    const lock = updateQueues.acquire(keyList.map((name) => keyToString(keyBytes(name))));
-    void lock.acquired.then(() => streams.send(reply, 'data: {}\n\n'));
+  streams.open(exchange, { names: keyList }, ': in line\n\n', () => {
+    const lock = updateQueues.acquire(keyList.map((key) => keyToString(keyBytes(key))));
+    void lock.acquired.then(() => streams.send(exchange, 'data: {}\n\n'));
     return lock.release;
   });
 }

@@ -43,7 +43,7 @@ const scanBatchSize = 1_000;
 const readBatchSize = 50;
 /** Maximum number of top-level branches that a page takes from the index, in addition to the sampled branches. */
 const branchesMax = 1_000;
-const tokenHighCount = 2 ** 32;
+const tokenHighRange = 2 ** 32;
 
 interface TreeQuery {
   readonly from: ScanPosition;
@@ -64,7 +64,7 @@ type TypeReader = (
 ) => Promise<readonly ({ readonly type: DisplayType } | undefined)[]>;
 
 export function keyTreeRoute(node: NodeApi): Route {
-  return route('GET /keys/tree', 'user', async ({ query, reply: { user, reservation } }) => {
+  return route('GET /keys/tree', 'user', async ({ query, exchange: { user, reservation } }) => {
     const treeQuery = parseTreeQuery(query);
     const { from, prefix, pattern, type } = treeQuery;
     const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>
@@ -79,9 +79,9 @@ export function keyTreeRoute(node: NodeApi): Route {
     const deadlineMs = performance.now() + pageMsMax;
     let next: ScanPosition | undefined = from;
     for (
-      let scanned = 0;
-      next !== undefined && scanned < scannedKeysMax && page.keys.length < listedKeysMax;
-      scanned += scanBatchSize
+      let scannedCount = 0;
+      next !== undefined && scannedCount < scannedKeysMax && page.keys.length < listedKeysMax;
+      scannedCount += scanBatchSize
     ) {
       const request: ScanRequest & { isVisible: typeof isVisible } = {
         from: next,
@@ -100,7 +100,7 @@ export function keyTreeRoute(node: NodeApi): Route {
       // A scan of local keys does no asynchronous I/O, so yield to other requests here.
       await yieldToEventLoop();
     }
-    const share = ((next?.high ?? tokenHighCount) - from.high) / tokenHighCount;
+    const share = ((next?.high ?? tokenHighRange) - from.high) / tokenHighRange;
     const isTopLevel =
       treeQuery.isFirstPage && prefix.length === 0 && pattern === undefined && type === undefined;
     const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;
@@ -187,10 +187,10 @@ function parseTreeQuery(query: string): TreeQuery {
   const { cursor, prefix, match, type } = parseQueryFields(query, ['cursor', 'prefix', 'match', 'type']);
   const from = cursor === undefined ? { high: 0, low: 0 } : parseCursor(Buffer.from(cursor).toString());
   if (from === undefined) throw badRequest('the cursor is invalid: pass the cursor of the previous page');
-  const name = type && Buffer.from(type).toString();
-  const displayType = displayTypes.find((known) => known === name);
-  if (name !== undefined && displayType === undefined)
-    throw badRequest(`unknown type ${JSON.stringify(name)}; the types are ${displayTypes.join(', ')}`);
+  const typeName = type && Buffer.from(type).toString();
+  const displayType = displayTypes.find((known) => known === typeName);
+  if (typeName !== undefined && displayType === undefined)
+    throw badRequest(`unknown type ${JSON.stringify(typeName)}; the types are ${displayTypes.join(', ')}`);
   return {
     from,
     isFirstPage: cursor === undefined,

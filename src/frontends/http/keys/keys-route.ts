@@ -28,7 +28,7 @@ interface KeysQuery {
 }
 
 export function keysRoute(node: NodeApi): Route {
-  return route('GET /keys', 'user', async ({ query, reply: { user } }) => {
+  return route('GET /keys', 'user', async ({ query, exchange: { user } }) => {
     const { from, limit, prefix } = parseKeysQuery(query);
     const nowMs = node.wallNow();
     const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>

@@ -32,7 +32,7 @@ import { routeWithBody, type Route } from '../route.ts';
 
 const keysMax = 1_000;
 
-const change = z.strictObject({
+const changeSchema = z.strictObject({
   key: z.string().exactOptional(),
   key_base64: z.string().exactOptional(),
   value: z.string().exactOptional(),
@@ -44,10 +44,10 @@ const change = z.strictObject({
   if_match: z.string().exactOptional(),
   if_absent: z.literal(true).exactOptional(),
 });
-const body = z.strictObject({ changes: z.array(change).min(1).max(keysMax) });
-type ChangeFields = z.infer<typeof change>;
+const bodySchema = z.strictObject({ changes: z.array(changeSchema).min(1).max(keysMax) });
+type ChangeFields = z.infer<typeof changeSchema>;
 
-type TransactionClient = UpdateClient & Pick<KeyRequestContext, 'requestHeaders' | 'send'>;
+type TransactionExchange = UpdateClient & Pick<KeyRequestContext, 'requestHeaders' | 'send'>;
 
 const target = { path: '/keys', query: '' };
 const noBytes = new Uint8Array(0);
@@ -64,23 +64,23 @@ export function transactionRoute(store: NodeAccess, valueBytesMax: number): Rout
   return routeWithBody(
     'POST /keys',
     'user',
-    body,
-    async ({ body: { changes }, reply }) => {
-      const updates = parseUpdates(node, reply, changes);
-      checkPermissions(reply.user, updates);
+    bodySchema,
+    async ({ body: { changes }, exchange }) => {
+      const updates = parseUpdates(node, exchange, changes);
+      checkPermissions(exchange.user, updates);
       const region = findRemoteHome(
         node,
         updates.map(({ key }) => key),
       );
       if (region === undefined) {
-        if (!(await tryOtherWorker(store, reply, updates, changes)))
-          await runTransaction(store, reply, updates);
+        if (!(await tryOtherWorker(store, exchange, updates, changes)))
+          await runTransaction(store, exchange, updates);
       } else {
         const updatedKeys = updates.map(({ key, mutation: { kind } }) => ({
           key,
           isDeleted: kind === 'delete',
         }));
-        await forwardToHome(store, reply, {
+        await forwardToHome(store, exchange, {
           region,
           target,
           changes: updatedKeys,
@@ -96,7 +96,7 @@ export function transactionRoute(store: NodeAccess, valueBytesMax: number): Rout
 /** Resolves to false if the transaction has not been forwarded, and must run here. */
 async function tryOtherWorker(
   store: NodeAccess,
-  reply: Parameters<typeof tryForwardToWorker>[1],
+  exchange: Parameters<typeof tryForwardToWorker>[1],
   updates: readonly KeyUpdate[],
   changes: readonly ChangeFields[],
 ): Promise<boolean> {
@@ -107,7 +107,7 @@ async function tryOtherWorker(
     updates.map(({ key }) => key),
     json.length,
   );
-  return worker !== undefined && (await tryForwardToWorker(store, reply, { worker, target, body: json }));
+  return worker !== undefined && (await tryForwardToWorker(store, exchange, { worker, target, body: json }));
 }
 
 /** Serves a `POST /keys` that another region or worker has forwarded. Never rejects. */
@@ -117,7 +117,7 @@ export async function serveForwardedTransaction(
 ): Promise<void> {
   try {
     const { changes } = validateInput(
-      body,
+      bodySchema,
       JSON.parse(Buffer.from(exchange.bufferedBody ?? noBytes).toString()),
     );
     await runTransaction(store, exchange, parseUpdates(store.node, exchange, changes));
@@ -129,10 +129,10 @@ export async function serveForwardedTransaction(
 /** Validates the request and converts its changes to updates. Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
 function parseUpdates(
   node: NodeApi,
-  reply: TransactionClient,
+  exchange: TransactionExchange,
   changes: readonly ChangeFields[],
 ): readonly KeyUpdate[] {
-  checkWriteHeaders(reply.requestHeaders);
+  checkWriteHeaders(exchange.requestHeaders);
   const updates = changes.map((fields, index) => parseUpdate(fields, `changes.${index}.`, node.wallNow()));
   const distinctKeys = new Set(updates.map(({ key }) => keyToString(keyBytes(key))));
   if (distinctKeys.size < updates.length) throw badRequest('a key appears twice in the transaction');
@@ -141,27 +141,27 @@ function parseUpdates(
 
 async function runTransaction(
   store: NodeAccess,
-  reply: TransactionClient,
+  exchange: TransactionExchange,
   updates: readonly KeyUpdate[],
 ): Promise<void> {
-  const outcome = await runAtomicUpdate(store, reply, {
+  const outcome = await runAtomicUpdate(store, exchange, {
     key: updates[0]?.key ?? noBytes,
     keys: updates.map(({ key }) => key),
-    retryOf: parseRetryOf(reply.requestHeaders),
+    retryOf: parseRetryOf(exchange.requestHeaders),
     decide: (current, time) => {
-      const failed = updates.find(({ key, meetsCondition }) => !meetsCondition(current(key)));
+      const unmetUpdate = updates.find(({ key, meetsCondition }) => !meetsCondition(current(key)));
       return {
-        mutations: failed === undefined ? updates.map((update) => withExpiry(update, time)) : [],
-        result: failed?.key,
+        mutations: unmetUpdate === undefined ? updates.map((update) => withExpiry(update, time)) : [],
+        result: unmetUpdate?.key,
       };
     },
   });
   if (outcome === undefined) return;
-  if (outcome.kind === 'repeated') return reply.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
-  if (outcome.result === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
+  if (outcome.kind === 'repeated') return exchange.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
+  if (outcome.result === undefined) return exchange.send(204, versionHeaders(outcome.dot, outcome));
   const quotedKey = JSON.stringify(Buffer.from(outcome.result).toString());
   const message = `the condition on key ${quotedKey} does not hold, so nothing was changed`;
-  reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
+  exchange.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
 }
 
 function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyMutation {
@@ -207,10 +207,11 @@ function parseMutation(fields: ChangeFields, fieldPrefix: string, nowMs: number)
   if (isDelete === true) return { kind: 'delete' };
   const bytes = encoded === undefined ? value : decodeBase64(encoded, `${fieldPrefix}value_base64`);
   if (bytes === undefined) {
-    const [name] = Object.entries({ content_type: contentType, ttl, expires_at: expiresAt }).flatMap(
+    const [unusedField] = Object.entries({ content_type: contentType, ttl, expires_at: expiresAt }).flatMap(
       ([field, fieldValue]) => (fieldValue === undefined ? [] : [field]),
     );
-    if (name !== undefined) throw badRequest(`${fieldPrefix}${name} requires value or value_base64`);
+    if (unusedField !== undefined)
+      throw badRequest(`${fieldPrefix}${unusedField} requires value or value_base64`);
     return { kind: 'keep' };
   }
   return {

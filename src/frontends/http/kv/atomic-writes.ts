@@ -119,24 +119,24 @@ export function singleKeyOperation<Result>(
 /** Runs an atomic update and sends the reply. */
 export async function writeAtomically(
   store: NodeAccess,
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   write: AtomicWrite,
 ): Promise<void> {
   const operation = singleKeyOperation(write.request, (current, time) => decideWrite(write, current, time));
-  const outcome = await runAtomicUpdate(store, reply, { ...operation, retryOf: write.retryOf });
+  const outcome = await runAtomicUpdate(store, exchange, { ...operation, retryOf: write.retryOf });
   if (outcome?.kind === 'done') {
     const { result, dot } = outcome;
     if (!result.isConditionMet)
-      return sendConditionFailed(reply, result.exists ? dot : undefined, outcome, result.reason);
+      return sendConditionFailed(exchange, result.exists ? dot : undefined, outcome, result.reason);
     const headers = versionHeaders(dot, outcome);
-    return result.sum === undefined ? reply.send(204, headers) : sendNumber(reply, result.sum, headers);
+    return result.sum === undefined ? exchange.send(204, headers) : sendNumber(exchange, result.sum, headers);
   }
   if (outcome === undefined) return;
   const { attempt, stored } = outcome;
   if (write.kind !== 'add')
-    return reply.send(204, ['ETag', formatEntityTag(reportedVersion(attempt, stored, write))]);
+    return exchange.send(204, ['ETag', formatEntityTag(reportedVersion(attempt, stored, write))]);
   const etagHeaders = stored === undefined ? [] : ['ETag', formatEntityTag(stored.dot)];
-  sendNumber(reply, String((stored && tryParseInt64(stored.value)) ?? 0), etagHeaders);
+  sendNumber(exchange, String((stored && tryParseInt64(stored.value)) ?? 0), etagHeaders);
 }
 
 function decideWrite(
@@ -193,7 +193,7 @@ function reportedVersion(
   return isStoredValue ? attempt : { ...attempt, counter: attempt.counter - 1 };
 }
 
-function sendNumber(reply: KeyRequestContext, text: string, headers: readonly OutgoingHttpHeader[]): void {
+function sendNumber(exchange: KeyRequestContext, text: string, headers: readonly OutgoingHttpHeader[]): void {
   const bodyHeaders = [
     'Content-Type',
     numberContentType,
@@ -202,18 +202,18 @@ function sendNumber(reply: KeyRequestContext, text: string, headers: readonly Ou
     'Cache-Control',
     'no-store',
   ];
-  reply.send(200, [...headers, ...bodyHeaders], text);
+  exchange.send(200, [...headers, ...bodyHeaders], text);
 }
 
 export function sendConditionFailed(
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   dot: Dot | undefined,
-  replicas: ReplicaCounts,
+  counts: ReplicaCounts,
   reason = `the key has ${dot === undefined ? 'no value' : `version ${formatDot(dot)}`}`,
 ): void {
   const message = `the condition does not hold: ${reason}`;
   const details = { outcome: 'not-applied' } as const;
-  reply.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, replicas));
+  exchange.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, counts));
 }
 
 /** Returns a predicate that tests whether a value matches one of the header's ETags. Throws `BAD_REQUEST`. */

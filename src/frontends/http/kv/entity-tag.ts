@@ -12,7 +12,7 @@ import { compareDots, formatDot, parseDot, type Dot } from '../../../core/record
 
 /** Matches one tag in a comma-separated list. The tag may be weak or strong, and the quotes are optional because people omit them. */
 const tagPattern = /[ \t]*(?:W\/)?(?:"([^"]*)"[ \t]*|([^ \t",][^",]*)?)(?:,|$)/iy;
-const codingSuffix = /--?(?:gzip|x-gzip|br|zstd|deflate|compress|bzip2)$/;
+const codingSuffixPattern = /--?(?:gzip|x-gzip|br|zstd|deflate|compress|bzip2)$/;
 
 /** Formats a version id as a quoted entity tag, e.g. `"1764000000000-0-n1.k3f9xa"`. */
 export function formatEntityTag(dot: Dot): string {
@@ -23,7 +23,7 @@ export function formatEntityTag(dot: Dot): string {
 export function parseEntityTags(header: string): readonly Dot[] | undefined {
   const dots: Dot[] = [];
   for (const text of splitEntityTags(header) ?? []) {
-    const dot = parseDot(text.replace(codingSuffix, ''));
+    const dot = parseDot(text.replace(codingSuffixPattern, ''));
     if (dot === undefined) return undefined;
     dots.push(dot);
   }
@@ -42,7 +42,8 @@ export function matchesVersion(header: string, dot: Dot): boolean {
   if (header.trim() === '*') return true;
   const tag = formatDot(dot);
   return (
-    splitEntityTags(header)?.some((text) => text === tag || text.replace(codingSuffix, '') === tag) ?? false
+    splitEntityTags(header)?.some((text) => text === tag || text.replace(codingSuffixPattern, '') === tag) ??
+    false
   );
 }
 

@@ -67,12 +67,12 @@ export function findForwardRegion(
 /** Forwards a `/kv` request to the home region. Never rejects. */
 export function forwardKeyRequest(
   store: NodeAccess & BodyBudget,
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   home: HomeTarget,
 ): Promise<void> {
-  return receiveAndWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
-    const change = { key: parseKeyPath(home.target.path), isDeleted: reply.method === 'DELETE' };
-    return forwardToHome(store, reply, { ...home, changes: [change], body });
+  return receiveAndWrite(exchange, hasBody(exchange.requestHeaders) ? store : undefined, (body) => {
+    const write = { key: parseKeyPath(home.target.path), isDeleted: exchange.method === 'DELETE' };
+    return forwardToHome(store, exchange, { ...home, changes: [write], body });
   });
 }
 
@@ -89,22 +89,22 @@ interface HomeRequest extends HomeTarget {
 /** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
 export async function forwardToHome(
   { node, after }: NodeAccess,
-  reply: ForwardableRequest,
-  { region, target, changes, body }: HomeRequest,
+  exchange: ForwardableRequest,
+  { region, target, changes: writes, body }: HomeRequest,
 ): Promise<void> {
-  const { key } = changes[0] ?? { key: noBody };
+  const { key } = writes[0] ?? { key: noBody };
   const result = await node.members.regions.home.send(region, {
     service: httpService,
     key: node.groupOf(key) ?? key,
-    content: encodeRequest(reply, target, body),
+    content: encodeRequest(exchange, target, body),
   });
-  if (result.kind === 'answered' && reply.method !== 'GET' && reply.method !== 'HEAD') {
+  if (result.kind === 'answered' && exchange.method !== 'GET' && exchange.method !== 'HEAD') {
     const { headers } = decodeForwarded<ReplyHead>(result.content).header;
     const dot = parseLatestEntityTag(String(headers[headers.indexOf('ETag') + 1]));
-    const changedKeys = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
-    await waitUntilVisible({ node, after }, changedKeys);
+    const writtenKeys = dot === undefined ? [] : writes.map((write) => ({ ...write, dot }));
+    await waitUntilVisible({ node, after }, writtenKeys);
   }
-  relayReply(reply, result);
+  relayReply(exchange, result);
 }
 
 export function encodeRequest(
@@ -120,25 +120,25 @@ export function encodeRequest(
 }
 
 /** Sends the client the reply to its forwarded request. Throws if the reply is malformed. */
-export function relayReply(reply: ForwardableRequest, result: ForwardOutcome): void {
+export function relayReply(exchange: ForwardableRequest, result: ForwardOutcome): void {
   switch (result.kind) {
     case 'answered': {
       const { header: replyHead, parts } = decodeForwarded<ReplyHead>(result.content);
       const { failure } = replyHead;
       if (failure !== undefined && isErrorCode(failure.error.code))
-        return reply.refuse(failure.error, failure.further);
-      return reply.send(replyHead.status, replyHead.headers, parts[0]);
+        return exchange.refuse(failure.error, failure.further);
+      return exchange.send(replyHead.status, replyHead.headers, parts[0]);
     }
     case 'refused':
-      return refuseNotApplied(reply, result);
+      return refuseNotApplied(exchange, result);
     case 'unknown': {
-      const { 'x-retry-of': retryOf } = reply.requestHeaders;
+      const { 'x-retry-of': retryOf } = exchange.requestHeaders;
       const error: ErrorReply = {
         code: 'QUORUM_NOT_MET',
         message: result.message,
         details: { outcome: 'unknown' },
       };
-      return reply.refuse(error, retryOf === undefined ? [] : ['X-Retry-Of', String(retryOf)]);
+      return exchange.refuse(error, retryOf === undefined ? [] : ['X-Retry-Of', String(retryOf)]);
     }
   }
 }
@@ -147,12 +147,12 @@ export function relayReply(reply: ForwardableRequest, result: ForwardOutcome): v
 export function serveForwardedRequests(
   node: NodeApi,
   budget: ReplyBudget,
-  handle: (exchange: KeyRequestContext, target: RequestTarget) => void,
+  handler: (exchange: KeyRequestContext, target: RequestTarget) => void,
 ): void {
   const serve: ForwardService = (content, client) => {
     const { header, parts } = decodeForwarded<RequestHead>(content);
     return new Promise((resolve) => {
-      handle(
+      handler(
         new ForwardedExchange({ ...header, body: parts[0] ?? noBody, client, budget, resolve }),
         header.target,
       );

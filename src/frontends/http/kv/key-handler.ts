@@ -82,17 +82,21 @@ export class KeyHandler {
   readonly #options: KeyHandlerOptions;
   readonly #node: NodeApi;
   readonly #replicationFactor: number;
-  readonly #siblings: SiblingHandler;
-  readonly #ranges: RangeHandler;
+  readonly #siblingHandler: SiblingHandler;
+  readonly #rangeHandler: RangeHandler;
 
   constructor(options: KeyHandlerOptions) {
     this.#options = options;
     this.#node = options.node;
     this.#replicationFactor = options.node.ring().quorum.n;
-    this.#ranges = new RangeHandler(options);
-    const readSingleValue = (reply: KeyRequestContext, target: RequestTarget): void =>
-      this.#get(reply, target);
-    this.#siblings = new SiblingHandler({ ...options, readSingleValue, replicas: this.#replicationFactor });
+    this.#rangeHandler = new RangeHandler(options);
+    const readSingleValue = (exchange: KeyRequestContext, target: RequestTarget): void =>
+      this.#get(exchange, target);
+    this.#siblingHandler = new SiblingHandler({
+      ...options,
+      readSingleValue,
+      replicaCount: this.#replicationFactor,
+    });
   }
 
   /** Serves a `/kv` request, or forwards it to the key's home region or to another worker. Never throws or rejects. */
@@ -112,48 +116,48 @@ export class KeyHandler {
   }
 
   /** Serves a request on this worker. A forwarded request is never forwarded again. */
-  handleLocally(exchange: KeyRequestContext, target: RequestTarget): void {
+  handleLocally(original: KeyRequestContext, target: RequestTarget): void {
     const { tracing } = this.#options;
-    const tracedExchange = tracing === undefined ? exchange : withTracing(exchange, tracing);
-    const reply =
+    const tracedExchange = tracing === undefined ? original : withTracing(original, tracing);
+    const exchange =
       target.query === '' ? tracedExchange : withCrossRegionAck(tracedExchange, target, this.#node);
-    if (reply === undefined || this.#siblings.tryHandle(reply, target)) return;
-    switch (reply.method) {
+    if (exchange === undefined || this.#siblingHandler.tryHandle(exchange, target)) return;
+    switch (exchange.method) {
       case 'GET':
       case 'HEAD':
-        return this.#get(reply, target);
+        return this.#get(exchange, target);
       case 'PUT':
       case 'DELETE':
       case 'POST':
-        return this.#write(reply, target);
+        return this.#write(exchange, target);
       case 'OPTIONS':
-        return reply.send(204, ['Allow', allowHeader]);
+        return exchange.send(204, ['Allow', allowHeader]);
       default:
-        reply.refuse(
+        exchange.refuse(
           { code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowHeader}` },
           ['Allow', allowHeader],
         );
     }
   }
 
-  #get(reply: KeyRequestContext, target: RequestTarget): void {
+  #get(exchange: KeyRequestContext, target: RequestTarget): void {
     try {
-      const request = this.#parseRequest(reply, target);
-      const waitMs = parseWaitMs(reply.requestHeaders);
-      if (waitMs > 0) return void this.#longPoll(reply, request, waitMs);
-      const firstItem = parseRangeStart(reply.requestHeaders);
-      if (firstItem !== undefined) return void this.#getRange(reply, request, firstItem);
-      this.#options.batcher.read(new BatchedKeyRequest(this.#options, reply, request));
+      const request = this.#parseRequest(exchange, target);
+      const waitMs = parseWaitMs(exchange.requestHeaders);
+      if (waitMs > 0) return void this.#longPoll(exchange, request, waitMs);
+      const firstItem = parseRangeStart(exchange.requestHeaders);
+      if (firstItem !== undefined) return void this.#getRange(exchange, request, firstItem);
+      this.#options.batcher.read(new BatchedKeyRequest(this.#options, exchange, request));
     } catch (error) {
-      reply.refuse(toErrorReply(error));
+      exchange.refuse(toErrorReply(error));
     }
   }
 
-  async #longPoll(reply: KeyRequestContext, request: PutRequest, waitMs: number): Promise<void> {
-    const { 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+  async #longPoll(exchange: KeyRequestContext, request: PutRequest, waitMs: number): Promise<void> {
+    const { 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
     const poll = async (): Promise<PollResult<ReadOutcome | undefined>> => {
       const outcome = await runMeteredRead(
-        reply.reservation,
+        exchange.reservation,
         (memory) => readKey(this.#options, request, memory),
         request.timeoutMs,
       );
@@ -162,7 +166,7 @@ export class KeyHandler {
           const { version } = outcome;
           const hasChanged = ifNoneMatch === undefined || !matchesEntityTags(outcome, ifNoneMatch);
           const { dot, tombstone, expiresAtMs, checksum } = version;
-          const retainedOutcome = hasChanged ? outcome : keepIfSmall(reply, outcome);
+          const retainedOutcome = hasChanged ? outcome : keepIfSmall(exchange, outcome);
           return {
             outcome: retainedOutcome,
             hasChanged,
@@ -178,65 +182,66 @@ export class KeyHandler {
     };
     try {
       const result = await longPoll(this.#node, request, { waitMs, load: this.#options.load, poll });
-      await sendFullValue(this.#options, reply, request, result);
+      await sendFullValue(this.#options, exchange, request, result);
     } catch (error) {
-      reply.refuse(toErrorReply(error));
+      exchange.refuse(toErrorReply(error));
     }
   }
 
   /** Replies with a range of a large collection, or with the whole value of any other key. */
-  async #getRange(reply: KeyRequestContext, request: PutRequest, firstItem: number): Promise<void> {
+  async #getRange(exchange: KeyRequestContext, request: PutRequest, firstItem: number): Promise<void> {
     const { key } = request;
-    const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+    const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
     try {
       const sendRange = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
-        const outcome = this.#ranges.findCached(reply, key) ?? (await readKey(this.#options, request, meter));
+        const outcome =
+          this.#rangeHandler.findCached(exchange, key) ?? (await readKey(this.#options, request, meter));
         const isRanged = outcome.kind === 'found' && outcome.version.isTree === true;
         if (!isRanged || (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch))) return outcome;
         if (ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch)) return outcome;
-        await this.#ranges.send(reply, key, { found: outcome, first: firstItem, meter });
+        await this.#rangeHandler.send(exchange, key, { found: outcome, first: firstItem, meter });
         return undefined;
       };
-      const fullRead = await runMeteredRead(reply.reservation, sendRange, request.timeoutMs);
-      if (fullRead !== undefined) sendRead(reply, fullRead);
+      const fullRead = await runMeteredRead(exchange.reservation, sendRange, request.timeoutMs);
+      if (fullRead !== undefined) sendRead(exchange, fullRead);
     } catch (error) {
-      reply.refuse(toErrorReply(error));
+      exchange.refuse(toErrorReply(error));
     }
   }
 
-  #write(reply: KeyRequestContext, target: RequestTarget): void {
+  #write(exchange: KeyRequestContext, target: RequestTarget): void {
     try {
-      const request = this.#parseRequest(reply, target);
-      const { method, requestHeaders: headers } = reply;
-      if (method === 'POST') return this.#post(reply, request);
+      const request = this.#parseRequest(exchange, target);
+      const { method, requestHeaders: headers } = exchange;
+      if (method === 'POST') return this.#post(exchange, request);
       const kind = method === 'DELETE' ? 'delete' : 'put';
       checkWriteHeaders(headers);
       const contentType = kind === 'put' ? parseContentType(headers) : undefined;
       if (contentType !== undefined) request.contentType = contentType;
       const precondition = parsePrecondition(headers);
       if (precondition !== undefined) checkAtomicOptions(request);
-      const body = kind === 'put' ? reply.bufferedBody : noValue;
+      const body = kind === 'put' ? exchange.bufferedBody : noValue;
       if (body !== undefined && precondition === undefined && request.originalVersion === undefined) {
         request.value = this.#validateValue(body, contentType);
-        return this.#options.batcher.write(new BatchedKeyRequest(this.#options, reply, request));
+        return this.#options.batcher.write(new BatchedKeyRequest(this.#options, exchange, request));
       }
-      void receiveAndWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
+      void receiveAndWrite(exchange, kind === 'put' ? this.#options : undefined, async (value) => {
         if (kind === 'put') request.value = this.#validateValue(value, contentType);
         if (precondition !== undefined)
-          return await writeAtomically(this.#options, reply, { kind, request, ...precondition });
+          return await writeAtomically(this.#options, exchange, { kind, request, ...precondition });
         const { originalVersion } = request;
-        if (originalVersion === undefined) return sendWriteOutcome(reply, await this.#node.put(request));
+        if (originalVersion === undefined) return sendWriteOutcome(exchange, await this.#node.put(request));
         const writer = createRestoreWriter(this.#node, request);
         const outcome = await writeUnlessNewer(writer, request, {
           originalVersion,
           isDelete: kind === 'delete',
         });
-        if (outcome.kind === 'same') reply.send(204, versionHeaders(outcome.dot, outcome));
-        else if (outcome.kind === 'newer') sendConditionFailed(reply, outcome.dot, outcome);
-        else sendWriteOutcome(reply, outcome);
+        if (outcome.kind === 'same') exchange.send(204, versionHeaders(outcome.dot, outcome));
+        else if (outcome.kind === 'newer') sendConditionFailed(exchange, outcome.dot, outcome);
+        else sendWriteOutcome(exchange, outcome);
       });
     } catch (error) {
-      refuseWrite(reply, error, false);
+      refuseWrite(exchange, error, false);
     }
   }
 
@@ -251,14 +256,14 @@ export class KeyHandler {
 
   /** Increments a number, or appends items to a collection. Throws for an invalid request. */
   #post(
-    reply: KeyRequestContext,
+    exchange: KeyRequestContext,
     { add, least: minimum, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
   ): void {
-    const { requestHeaders: headers } = reply;
+    const { requestHeaders: headers } = exchange;
     if (headers['content-range'] !== undefined) {
       const contentType = parseContentType(headers);
-      return void receiveAndWrite(reply, this.#options, (value) =>
-        this.#ranges.append(reply, {
+      return void receiveAndWrite(exchange, this.#options, (value) =>
+        this.#rangeHandler.append(exchange, {
           ...request,
           value: this.#validateValue(value, contentType),
           contentType,
@@ -270,26 +275,26 @@ export class KeyHandler {
       throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
     checkAtomicOptions(request);
     const write = { kind: 'add', request, amount: add, minimum, ...parsePrecondition(headers) } as const;
-    void receiveAndWrite(reply, undefined, () => writeAtomically(this.#options, reply, write));
+    void receiveAndWrite(exchange, undefined, () => writeAtomically(this.#options, exchange, write));
   }
 
   /** Parses the key and options of a request. `value` is left empty; only a PUT needs it, and sets it later. */
   #parseRequest(
-    reply: KeyRequestContext,
+    exchange: KeyRequestContext,
     target: RequestTarget,
   ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
-    const request: Mutable<PutRequest> = { key: parseKeyPath(target.path), value: noValue, client: reply };
+    const request: Mutable<PutRequest> = { key: parseKeyPath(target.path), value: noValue, client: exchange };
     if (target.query !== '') {
       const rules = {
-        replicas: this.#replicationFactor,
-        method: reply.method,
+        replicaCount: this.#replicationFactor,
+        method: exchange.method,
         wallNow: this.#options.wallNow,
       };
       Object.assign(request, parseRequestOptions(target.query, rules));
     }
-    const context = parseCausalContext(reply.requestHeaders);
+    const context = parseCausalContext(exchange.requestHeaders);
     if (context !== undefined) request.context = context;
-    const originalVersion = parseOriginalVersion(reply.requestHeaders);
+    const originalVersion = parseOriginalVersion(exchange.requestHeaders);
     if (originalVersion !== undefined) request.originalVersion = originalVersion;
     return request;
   }
@@ -312,18 +317,18 @@ class BatchedKeyRequest implements BatchedRead, BatchedWrite {
   #hasOutcome = false;
   #meter: ReadMeter | undefined;
 
-  constructor(store: NodeAccess, reply: KeyRequestContext, request: PutRequest) {
+  constructor(store: NodeAccess, exchange: KeyRequestContext, request: PutRequest) {
     this.#store = store;
     this.options = request;
     this.source = request.key;
     this.keyLength = request.key.length;
-    this.token = reply.token = store.node.partitioner.tokenOf(request.key);
-    this.client = reply;
-    this.span = reply.span;
+    this.token = exchange.token = store.node.partitioner.tokenOf(request.key);
+    this.client = exchange;
+    this.span = exchange.span;
     this.value = request.value;
     this.contentType = request.contentType;
     this.expiresAtMs = request.expiresAtMs;
-    this.tombstone = reply.method === 'DELETE';
+    this.tombstone = exchange.method === 'DELETE';
   }
 
   get memory(): ReadMeter {
@@ -378,11 +383,11 @@ async function readKey(
  */
 async function sendFullValue(
   store: NodeAccess,
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   request: PutRequest,
   firstOutcome: ReadOutcome | undefined,
 ): Promise<void> {
-  const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+  const { accept, 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
   const attempt = async (meter: ReadMeter): Promise<FullRead> => {
     const outcome = firstOutcome ?? (await readKey(store, request, meter));
     firstOutcome = undefined;
@@ -390,7 +395,7 @@ async function sendFullValue(
       return outcome;
     return await loadFullValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });
   };
-  sendRead(reply, await runMeteredRead(reply.reservation, attempt, request.timeoutMs));
+  sendRead(exchange, await runMeteredRead(exchange.reservation, attempt, request.timeoutMs));
 }
 
 /** Whether a value is sent as it is stored, and needs no reservation. */
@@ -398,18 +403,18 @@ function isSmallRawValue(version: Version): boolean {
   return version.value.length <= unreservedBytesMax && version.isTree !== true && !isExpiringHash(version);
 }
 
-function sendRead(reply: KeyRequestContext, outcome: FullRead): void {
-  if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
-  if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.fingerprint?.dot);
+function sendRead(exchange: KeyRequestContext, outcome: FullRead): void {
+  if (outcome.kind === 'unavailable') return sendNoValue(exchange, outcome);
+  if (outcome.kind === 'missing') return sendNoValue(exchange, outcome, outcome.fingerprint?.dot);
   const { record } = outcome;
-  const wantsRawSiblings = record !== undefined && hasSiblings(record) && isRawValueRequest(reply);
+  const wantsRawSiblings = record !== undefined && hasSiblings(record) && isRawValueRequest(exchange);
   const version = wantsRawSiblings ? record.version : outcome.version;
-  const { 'if-match': ifMatch } = reply.requestHeaders;
+  const { 'if-match': ifMatch } = exchange.requestHeaders;
   if (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch)) {
     const message = "the key's current version does not match If-Match";
-    return reply.sendError({ code: 'CONDITION_FAILED', message }, versionHeaders(version.dot, outcome));
+    return exchange.sendError({ code: 'CONDITION_FAILED', message }, versionHeaders(version.dot, outcome));
   }
-  sendValue(reply, version, replicaHeaders(outcome), (tags) => matchesEntityTags(outcome, tags));
+  sendValue(exchange, version, replicaHeaders(outcome), (tags) => matchesEntityTags(outcome, tags));
 }
 
 /**

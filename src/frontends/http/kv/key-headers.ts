@@ -72,13 +72,13 @@ export type ReplicaCounts =
   | { readonly answered: number; readonly required: number }
   | { readonly acknowledged: number; readonly required: number };
 
-export function replicaHeaders(replicas: ReplicaCounts): OutgoingHttpHeader[] {
-  const answered = 'answered' in replicas ? replicas.answered : replicas.acknowledged;
-  return ['X-Replicas-Answered', answered, 'X-Replicas-Required', replicas.required];
+export function replicaHeaders(counts: ReplicaCounts): OutgoingHttpHeader[] {
+  const answered = 'answered' in counts ? counts.answered : counts.acknowledged;
+  return ['X-Replicas-Answered', answered, 'X-Replicas-Required', counts.required];
 }
 
 /** The `X-Replicas-*` headers, plus the `ETag` if a version id is given. */
-export function versionHeaders(dot: Dot | undefined, replicas: ReplicaCounts): OutgoingHttpHeader[] {
-  const headers = replicaHeaders(replicas);
+export function versionHeaders(dot: Dot | undefined, counts: ReplicaCounts): OutgoingHttpHeader[] {
+  const headers = replicaHeaders(counts);
   return dot === undefined ? headers : [...headers, 'ETag', formatEntityTag(dot)];
 }

@@ -17,8 +17,8 @@ export interface RequestTarget {
 }
 
 const slash = 0x2f;
-const dotSegment = /\/\.\.?(?:\/|$)/;
-const absoluteForm = /^https?:\/\/[^/?#]+/i;
+const dotSegmentPattern = /\/\.\.?(?:\/|$)/;
+const absoluteFormPattern = /^https?:\/\/[^/?#]+/i;
 const kvPrefix = '/kv/';
 
 /**
@@ -26,13 +26,13 @@ const kvPrefix = '/kv/';
  * §3.2.2). Throws `BAD_REQUEST` for any other form and for dot segments.
  */
 export function parseTarget(url: string): RequestTarget {
-  const target = url.charCodeAt(0) === slash ? url : originForm(url);
+  const target = url.charCodeAt(0) === slash ? url : toOriginForm(url);
   if (target.includes('#')) {
     throw badRequest('the request target contains a "#"; encode it as %23');
   }
   const queryStart = target.indexOf('?');
   const path = queryStart < 0 ? target : target.slice(0, queryStart);
-  if (dotSegment.test(path)) {
+  if (dotSegmentPattern.test(path)) {
     throw badRequest(
       'the path contains a "." or ".." segment; encode its dots as %2e if they belong to a key',
     );
@@ -81,8 +81,8 @@ export function percentDecode(text: string): Uint8Array {
   return bytes.subarray(0, length);
 }
 
-function originForm(url: string): string {
-  const authority = absoluteForm.exec(url);
+function toOriginForm(url: string): string {
+  const authority = absoluteFormPattern.exec(url);
   if (authority === null) {
     throw badRequest('the request target must be a path such as /kv/mykey');
   }

@@ -18,7 +18,7 @@ const noHeaders: readonly string[] = [];
 const noSniffHeaders = ['X-Content-Type-Options', 'nosniff'] as const;
 const sandboxHeaders = [...noSniffHeaders, 'Content-Security-Policy', 'sandbox allow-scripts'] as const;
 /** Content types that at least one browser renders as a page. `text/xsl` is XML, and `multipart/x-mixed-replace` may contain any type. */
-const renderableTypes = /html|xml|xsl|multipart/i;
+const renderablePattern = /html|xml|xsl|multipart/i;
 /** Common types that no browser renders as a page. */
 const safeTypes: ReadonlySet<string> = new Set([defaultContentType, 'text/plain', 'application/json']);
 
@@ -28,17 +28,17 @@ const safeTypes: ReadonlySet<string> = new Set([defaultContentType, 'text/plain'
  */
 function securityHeaders(contentType: string): readonly string[] {
   if (safeTypes.has(contentType)) return noHeaders;
-  return renderableTypes.test(contentType) ? sandboxHeaders : noSniffHeaders;
+  return renderablePattern.test(contentType) ? sandboxHeaders : noSniffHeaders;
 }
 
 /** Replies to a read with the value, or with 304 if the client already has this version. Appends to `headers`. */
 export function sendValue(
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   version: Pick<Version, 'dot' | 'expiresAtMs'> & ReadValue,
   headers: OutgoingHttpHeader[],
   matchesTags: (tags: string) => boolean = (tags) => matchesVersion(tags, version.dot),
 ): void {
-  const { accept, 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+  const { accept, 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
   const isNotModified = ifNoneMatch !== undefined && matchesTags(ifNoneMatch);
   const rendered = isNotModified ? undefined : toResponseValue(version, accept);
   const { isCollection, isJson } = rendered ?? chooseRepresentation(version.contentType, accept);
@@ -49,11 +49,11 @@ export function sendValue(
   if (isCollection) headers.push('Vary', 'Accept');
   const storedType = storedTypeHeader(version.contentType, isJson);
   if (storedType !== undefined) headers.push('X-Stored-Type', storedType);
-  if (rendered === undefined) return reply.send(304, headers);
+  if (rendered === undefined) return exchange.send(304, headers);
   const { value, contentType } = rendered;
   const type = contentType === '' ? defaultContentType : contentType;
   headers.push('Content-Type', type, 'Content-Length', value.length, ...securityHeaders(type));
-  reply.send(200, headers, reply.method === 'HEAD' ? undefined : value);
+  exchange.send(200, headers, exchange.method === 'HEAD' ? undefined : value);
 }
 
 /**
@@ -67,13 +67,16 @@ export function storedTypeHeader(contentType: string, isJson: boolean): string |
 
 /** Replies to a read that found no value or did not reach its quorum. */
 export function sendNoValue(
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   outcome: Omit<MissingOutcome, 'fingerprint'> | UnavailableOutcome,
   tombstoneDot?: Dot,
 ): void {
   const { answered, required } = outcome;
   const { code, message } = outcome.kind === 'missing' ? notFound : outcome;
-  reply.sendError({ code, message, details: { answered, required } }, versionHeaders(tombstoneDot, outcome));
+  exchange.sendError(
+    { code, message, details: { answered, required } },
+    versionHeaders(tombstoneDot, outcome),
+  );
 }
 
 type MissingOutcome = Extract<ReadOutcome, { readonly kind: 'missing' }>;
@@ -81,17 +84,17 @@ type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>
 const notFound = { code: 'NOT_FOUND', message: 'not found' } as const;
 
 export function sendWriteOutcome(
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   outcome: WriteOutcome,
   extraHeaders?: readonly OutgoingHttpHeader[],
 ): void {
   if (outcome.kind === 'refused') {
     const { code, message } = outcome;
-    return reply.sendError({ code, message, details: { outcome: 'not-applied' } });
+    return exchange.sendError({ code, message, details: { outcome: 'not-applied' } });
   }
   const headers = versionHeaders(outcome.dot, outcome);
   if (extraHeaders !== undefined) headers.push(...extraHeaders);
-  if (outcome.kind === 'stored') return reply.send(204, headers);
+  if (outcome.kind === 'stored') return exchange.send(204, headers);
   const { code, message, acknowledged, required, silence: quorumFailure } = outcome;
   const details = {
     outcome: 'unknown',
@@ -99,15 +102,15 @@ export function sendWriteOutcome(
     required,
     ...quorumFailureDetails(quorumFailure),
   } as const;
-  reply.sendError({ code, message, details }, headers);
+  exchange.sendError({ code, message, details }, headers);
 }
 
 /** Replies to a write that threw `error`. `isSubmitted` means that the write was already passed to the node, so its outcome is unknown. */
-export function refuseWrite(reply: KeyRequestContext, error: unknown, isSubmitted: boolean): void {
+export function refuseWrite(exchange: KeyRequestContext, error: unknown, isSubmitted: boolean): void {
   const errorReply = toErrorReply(error);
   if (isSubmitted && errorReply.code !== 'BAD_REQUEST')
-    reply.refuse({ ...errorReply, details: { outcome: 'unknown' } });
-  else refuseNotApplied(reply, errorReply);
+    exchange.refuse({ ...errorReply, details: { outcome: 'unknown' } });
+  else refuseNotApplied(exchange, errorReply);
 }
 
 const noBody = new Uint8Array(0);
@@ -117,22 +120,22 @@ const noBody = new Uint8Array(0);
  * bodies, or undefined if no body is expected.
  */
 export async function receiveAndWrite(
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   budget: BodyBudget | undefined,
   write: (body: Uint8Array) => Promise<void>,
 ): Promise<void> {
   let incomingBody: IncomingBody | undefined;
   let isSubmitted = false;
   try {
-    if (budget !== undefined && reply.bufferedBody === undefined)
-      incomingBody = reply.receiveBody(budget.load, budget.bodyLimits);
-    const body = incomingBody === undefined ? (reply.bufferedBody ?? noBody) : await incomingBody.read();
+    if (budget !== undefined && exchange.bufferedBody === undefined)
+      incomingBody = exchange.receiveBody(budget.load, budget.bodyLimits);
+    const body = incomingBody === undefined ? (exchange.bufferedBody ?? noBody) : await incomingBody.read();
     // The client disconnected before sending the whole body, so nothing is written.
     if (body === undefined) return;
     isSubmitted = true;
     await write(body);
   } catch (error) {
-    refuseWrite(reply, error, isSubmitted);
+    refuseWrite(exchange, error, isSubmitted);
   } finally {
     incomingBody?.release();
   }

@@ -56,8 +56,8 @@ const contentRangePattern = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
 
 /** The index of the first item requested by the `Range` header; undefined if the client wants the whole value. */
 export function parseRangeStart({ range: header }: IncomingHttpHeaders): number | undefined {
-  const [, first] = header === undefined ? [] : (rangePattern.exec(header) ?? []);
-  return first === undefined ? undefined : Number(first);
+  const [, firstItem] = header === undefined ? [] : (rangePattern.exec(header) ?? []);
+  return firstItem === undefined ? undefined : Number(firstItem);
 }
 
 /** Parses `Content-Range` into item indexes, with `end` exclusive. Throws `BAD_REQUEST`. */
@@ -87,7 +87,7 @@ export class RangeHandler {
 
   /** Sends the part that starts at item `first`. Rejects with `QUORUM_NOT_MET` if its items cannot be fetched. */
   async send(
-    reply: KeyRequestContext,
+    exchange: KeyRequestContext,
     key: Uint8Array,
     { found, first, meter }: { found: FoundRead; first: number; meter: ReadMeter },
   ): Promise<void> {
@@ -109,28 +109,28 @@ export class RangeHandler {
     const { part, size } = read.result;
     if (part === undefined) {
       const error = { code: 'BAD_REQUEST', status: 416, message: `item ${first} is out of range` } as const;
-      return reply.sendError(error, ['Content-Range', `items */${size}`]);
+      return exchange.sendError(error, ['Content-Range', `items */${size}`]);
     }
     meter.reserveOrThrow(part.value.length);
     if (part.end === size) this.#cachedVersions.delete(cacheKey);
-    else this.#cache(cacheKey, found);
+    else this.#cacheVersion(cacheKey, found);
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
     if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
     headers.push('Content-Range', formatContentRange(part, size));
     headers.push('Content-Type', part.contentType, 'Content-Length', part.value.length);
-    reply.send(206, headers, part.value);
+    exchange.send(206, headers, part.value);
   }
 
-  #cache(cacheKey: string, found: FoundRead): void {
+  #cacheVersion(cacheKey: string, found: FoundRead): void {
     const [oldest] = this.#cachedVersions.size < cachedVersionsMax ? [] : this.#cachedVersions.keys();
     if (oldest !== undefined && !this.#cachedVersions.has(cacheKey)) this.#cachedVersions.delete(oldest);
     this.#cachedVersions.set(cacheKey, found);
   }
 
   /** Appends the items in the body to the collection. */
-  async append(reply: KeyRequestContext, request: PutRequest): Promise<void> {
+  async append(exchange: KeyRequestContext, request: PutRequest): Promise<void> {
     const { value, contentType = '', originalVersion } = request;
-    const itemRange = parseContentRange(reply.requestHeaders);
+    const itemRange = parseContentRange(exchange.requestHeaders);
     const chunk = decodeCollection({ value, contentType });
     if (chunk === undefined || chunk.size !== itemRange.end - itemRange.start) {
       throw badRequest(
@@ -140,14 +140,14 @@ export class RangeHandler {
     const operation = singleKeyOperation(request, (current) =>
       this.#decideAppend(current, { chunk, itemRange, originalVersion }),
     );
-    const outcome = await runAtomicUpdate(this.#store, reply, operation);
+    const outcome = await runAtomicUpdate(this.#store, exchange, operation);
     if (outcome?.kind !== 'done') return;
     const { result, dot } = outcome;
     // A client that retries after a lost reply gets 204 without an `ETag`.
     if (result !== 'mismatch')
-      return reply.send(204, versionHeaders(result === 'added' ? dot : undefined, outcome));
+      return exchange.send(204, versionHeaders(result === 'added' ? dot : undefined, outcome));
     sendConditionFailed(
-      reply,
+      exchange,
       dot,
       outcome,
       `the key does not hold the ${itemRange.start} items that precede this range`,

@@ -26,7 +26,7 @@ export interface RecordableRequest {
 
 const argBytesMax = 200;
 /** The query parameters that are safe to record. Others may contain a key, a key prefix, or a misplaced access token. */
-const recordableOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
+const recordablePattern = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
 
 export class ReplyRecorder {
   readonly #recentRequests: RecentRequests;
@@ -79,7 +79,7 @@ export class ReplyRecorder {
     const options = queries
       .join('?')
       .split('&')
-      .filter((part) => recordableOption.test(part));
+      .filter((part) => recordablePattern.test(part));
     const target =
       (key === undefined ? path : Buffer.from(key).toString()) +
       (options.length === 0 ? '' : `?${options.join('&')}`);
@@ -98,8 +98,8 @@ export class ReplyRecorder {
     if (user?.isAnonymous === false) return user.name;
     let name = this.#clientNames.get(requestHeaders);
     if (name === undefined) {
-      const { 'user-agent': agent = '' } = requestHeaders;
-      name = agent.startsWith('Mozilla/') ? 'a browser' : (agent.split(/[ /]/, 1)[0] ?? '');
+      const { 'user-agent': userAgent = '' } = requestHeaders;
+      name = userAgent.startsWith('Mozilla/') ? 'a browser' : (userAgent.split(/[ /]/, 1)[0] ?? '');
       // Node.js's default user agents are too common to identify a client.
       if (/^(?:|node|undici)$/.test(name)) name = remoteAddress;
       this.#clientNames.set(requestHeaders, name);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
 import { parseRequestOptions } from './request-options.ts';
 
-const rules = { replicas: 3, method: 'PUT', wallNow: () => 1_000_000 };
+const rules = { replicaCount: 3, method: 'PUT', wallNow: () => 1_000_000 };
 
 test('every known parameter is read', () => {
   assert.deepEqual(parseRequestOptions('r=1&w=3&mode=strict&timeout=250&ttl=60000', rules), {

@@ -52,7 +52,7 @@ const allParameters = new Set([...getParameters, ...putParameters, ...postParame
 
 export interface RequestParseContext {
   /** The replication factor N. */
-  readonly replicas: number;
+  readonly replicaCount: number;
   readonly method: string | undefined;
   /** Returns the wall-clock time in milliseconds. */
   readonly wallNow: () => number;
@@ -60,7 +60,7 @@ export interface RequestParseContext {
 
 /** Parses a raw query string. Throws `BAD_REQUEST` for an invalid parameter, or `CONDITION_FAILED` if `expires_at` is in the past. */
 export function parseRequestOptions(query: string, context: RequestParseContext): KeyRequestOptions {
-  const { replicas, method, wallNow } = context;
+  const { replicaCount, method, wallNow } = context;
   if (query === '') return noOptions;
   const options: { -readonly [Field in keyof KeyRequestOptions]: KeyRequestOptions[Field] } = {};
   const allowed = allowedParameters(method);
@@ -73,7 +73,7 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
       throw badRequest(`${problem}; valid parameters are ${allowed.join(', ')}`);
     }
     if (name === 'add' || name === 'least') {
-      if (options[name] !== undefined) throw duplicateParameter(name);
+      if (options[name] !== undefined) throw duplicateError(name);
       options[name] = parseInt64Option(name, value);
       continue;
     }
@@ -88,12 +88,12 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
       continue;
     }
     if (name === 'mode') {
-      if (options.quorumMode !== undefined) throw duplicateParameter(name);
-      options.quorumMode = parseMode(value);
+      if (options.quorumMode !== undefined) throw duplicateError(name);
+      options.quorumMode = parseQuorumMode(value);
       continue;
     }
-    const parameter = numericParameter(name, replicas);
-    if (options[parameter.field] !== undefined) throw duplicateParameter(parameter.exclusiveNames ?? name);
+    const parameter = numericParameter(name, replicaCount);
+    if (options[parameter.field] !== undefined) throw duplicateError(parameter.exclusiveNames ?? name);
     const number = parseInRange(name, value, parameter);
     if (parameter.field !== 'expiresAtMs') options[parameter.field] = number;
     else options.expiresAtMs = name === 'ttl' ? wallNow() + number : validateExpiry(number, wallNow());
@@ -117,12 +117,12 @@ function allowedParameters(method: string | undefined): readonly string[] {
 
 const exclusiveNames = 'ttl" or "expires_at';
 
-function numericParameter(name: string, replicas: number): NumericParameter {
+function numericParameter(name: string, replicaCount: number): NumericParameter {
   switch (name) {
     case 'r':
-      return { field: 'r', max: replicas, unit: 'replicas' };
+      return { field: 'r', max: replicaCount, unit: 'replicas' };
     case 'w':
-      return { field: 'w', max: replicas, unit: 'replicas' };
+      return { field: 'w', max: replicaCount, unit: 'replicas' };
     case 'timeout':
       return { field: 'timeoutMs', max: clientLimits.requestTimeoutMsMax, unit: 'milliseconds' };
     case 'ttl':
@@ -141,7 +141,7 @@ export function validateExpiry(expiresAtMs: number, nowMs: number): number {
   );
 }
 
-function parseMode(text: string): NodeConfig['quorumMode'] {
+function parseQuorumMode(text: string): NodeConfig['quorumMode'] {
   if (text === 'strict' || text === 'sloppy') return text;
   throw badRequest(
     `query parameter "mode" is ${JSON.stringify(text.slice(0, 64))}; expected strict or sloppy`,
@@ -157,7 +157,7 @@ function parseInt64Option(name: string, text: string): Int64 {
   );
 }
 
-function duplicateParameter(name: string): StoreError {
+function duplicateError(name: string): StoreError {
   return badRequest(`query parameter "${name}" is given twice`);
 }
 

@@ -41,9 +41,9 @@ import { parseRequestOptions, type KeyRequestOptions } from './request-options.t
 
 export interface SiblingHandlerOptions extends NodeAccess, BodyBudget {
   /** Serves a read through the normal path for keys without siblings. */
-  readonly readSingleValue: (reply: KeyRequestContext, target: RequestTarget) => void;
+  readonly readSingleValue: (exchange: KeyRequestContext, target: RequestTarget) => void;
   /** The replication factor N. */
-  readonly replicas: number;
+  readonly replicaCount: number;
 }
 
 type FoundSiblings = Extract<SiblingsOutcome, { readonly kind: 'found' }>;
@@ -63,36 +63,36 @@ export class SiblingHandler {
   }
 
   /** Handles the request and returns true if siblings are enabled for its key. Otherwise returns false. */
-  tryHandle(reply: KeyRequestContext, target: RequestTarget): boolean {
+  tryHandle(exchange: KeyRequestContext, target: RequestTarget): boolean {
     const { path, query } = target;
     if (this.#options.node.siblings.keys.prefixes.length === 0) return false;
     const key = tryParseKeyPath(path);
     if (key === undefined || !this.#options.node.siblings.keys.has(keyBytes(key))) return false;
-    if (isRawValueRequest(reply)) return false;
-    switch (reply.method) {
+    if (isRawValueRequest(exchange)) return false;
+    switch (exchange.method) {
       case 'GET':
       case 'HEAD':
-        void this.#get(reply, key, target);
+        void this.#get(exchange, key, target);
         return true;
       case 'PUT':
       case 'DELETE':
       case 'POST':
-        this.#write(reply, key, query);
+        this.#write(exchange, key, query);
         return true;
       default:
         return false;
     }
   }
 
-  async #get(reply: KeyRequestContext, key: Uint8Array, target: RequestTarget): Promise<void> {
+  async #get(exchange: KeyRequestContext, key: Uint8Array, target: RequestTarget): Promise<void> {
     try {
-      const options = this.#parseOptions(reply, target.query);
-      const request = { ...options, key, client: reply };
-      const outcome = (await this.#waitForChange(reply, request)) ?? (await this.#read(reply, request));
-      if (outcome.kind === 'found' && outcome.isLarge) this.#options.readSingleValue(reply, target);
-      else sendRead(reply, outcome);
+      const options = this.#parseOptions(exchange, target.query);
+      const request = { ...options, key, client: exchange };
+      const outcome = (await this.#waitForChange(exchange, request)) ?? (await this.#read(exchange, request));
+      if (outcome.kind === 'found' && outcome.isLarge) this.#options.readSingleValue(exchange, target);
+      else sendRead(exchange, outcome);
     } catch (error) {
-      reply.refuse(toErrorReply(error));
+      exchange.refuse(toErrorReply(error));
     }
   }
 
@@ -110,13 +110,16 @@ export class SiblingHandler {
   }
 
   /** For a long poll, waits for a change. Resolves to the last read, or to undefined if the key must be read now. */
-  async #waitForChange(reply: KeyRequestContext, request: KeyRequest): Promise<SiblingsOutcome | undefined> {
+  async #waitForChange(
+    exchange: KeyRequestContext,
+    request: KeyRequest,
+  ): Promise<SiblingsOutcome | undefined> {
     const { node, load } = this.#options;
-    const waitMs = parseWaitMs(reply.requestHeaders);
+    const waitMs = parseWaitMs(exchange.requestHeaders);
     if (waitMs === 0) return undefined;
-    const { 'if-none-match': ifNoneMatch } = reply.requestHeaders;
+    const { 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
     const poll = async (): Promise<PollResult<SiblingsOutcome | undefined>> => {
-      const outcome = await this.#read(reply, request);
+      const outcome = await this.#read(exchange, request);
       if (outcome.kind === 'unavailable') return { outcome, hasChanged: true };
       if (outcome.kind === 'missing') return { outcome, hasChanged: ifNoneMatch !== undefined };
       const [first, ...others] = outcome.siblings;
@@ -125,7 +128,7 @@ export class SiblingHandler {
       // Return a large collection immediately: `#get` passes it to `readSingleValue`, which runs its own long poll.
       const hasChanged = !isNotModified || others.length > 0 || outcome.isLarge;
       return {
-        outcome: hasChanged ? outcome : keepIfSmall(reply, outcome),
+        outcome: hasChanged ? outcome : keepIfSmall(exchange, outcome),
         hasChanged,
         expiresAtMs: first?.expiresAtMs,
       };
@@ -133,33 +136,33 @@ export class SiblingHandler {
     return await longPoll(node, request, { waitMs, load, poll });
   }
 
-  #write(reply: KeyRequestContext, key: Uint8Array, query: string): void {
+  #write(exchange: KeyRequestContext, key: Uint8Array, query: string): void {
     const { siblings } = this.#options.node;
-    const { method, requestHeaders: headers } = reply;
+    const { method, requestHeaders: headers } = exchange;
     try {
       if (method === 'POST') throw unsupportedError('?add=');
       const request = {
-        ...this.#parseOptions(reply, query),
+        ...this.#parseOptions(exchange, query),
         key,
         context: parseWriteContext(headers),
-        client: reply,
+        client: exchange,
       };
       const isPut = method === 'PUT';
       const contentType = (isPut ? parseContentType(headers) : undefined) ?? '';
-      void receiveAndWrite(reply, isPut ? this.#options : undefined, async (value) => {
+      void receiveAndWrite(exchange, isPut ? this.#options : undefined, async (value) => {
         const outcome = await (isPut
           ? siblings.write({ ...request, value, contentType })
           : siblings.delete(request));
-        sendWriteOutcome(reply, outcome, contextHeader(outcome.context));
+        sendWriteOutcome(exchange, outcome, contextHeader(outcome.context));
       });
     } catch (error) {
-      refuseWrite(reply, error, false);
+      refuseWrite(exchange, error, false);
     }
   }
 
   #parseOptions({ method }: KeyRequestContext, query: string): Omit<KeyRequestOptions, 'add'> {
-    const { replicas, wallNow } = this.#options;
-    return parseRequestOptions(query, { replicas, method, wallNow });
+    const { replicaCount, wallNow } = this.#options;
+    return parseRequestOptions(query, { replicaCount, method, wallNow });
   }
 }
 
@@ -184,37 +187,37 @@ function contextHeader(context: string | undefined): readonly OutgoingHttpHeader
   return context === undefined ? [] : ['X-Causal-Context', context];
 }
 
-function sendRead(reply: KeyRequestContext, outcome: SiblingsOutcome): void {
-  if (outcome.kind !== 'found') return sendNoValue(reply, outcome);
+function sendRead(exchange: KeyRequestContext, outcome: SiblingsOutcome): void {
+  if (outcome.kind !== 'found') return sendNoValue(exchange, outcome);
   const headers = replicaHeaders(outcome);
   const { siblings } = outcome;
   headers.push(...contextHeader(outcome.context));
-  const { 'if-match': ifMatch } = reply.requestHeaders;
+  const { 'if-match': ifMatch } = exchange.requestHeaders;
   if (ifMatch !== undefined && !siblings.some(({ dot }) => matchesVersion(ifMatch, dot))) {
-    return reply.sendError(
+    return exchange.sendError(
       { code: 'CONDITION_FAILED', message: 'no current version of the key matches If-Match' },
       headers,
     );
   }
   const [first, ...others] = siblings;
-  if (first !== undefined && others.length === 0) sendValue(reply, first, headers);
-  else sendSiblings(reply, outcome, headers);
+  if (first !== undefined && others.length === 0) sendValue(exchange, first, headers);
+  else sendSiblings(exchange, outcome, headers);
 }
 
 /** Replies with all siblings (status 300), in the format that the client prefers. */
 function sendSiblings(
-  reply: KeyRequestContext,
+  exchange: KeyRequestContext,
   { siblings }: FoundSiblings,
   headers: OutgoingHttpHeader[],
 ): void {
-  const { accept = '' } = reply.requestHeaders;
+  const { accept = '' } = exchange.requestHeaders;
   const multipartQuality = acceptQuality(accept, ['multipart/mixed', 'multipart/*']);
   const isMultipart = multipartQuality > acceptQuality(accept, ['application/json', 'application/*']);
   const boundary = `sibling-${Math.random().toString(36).slice(2)}${Math.random().toString(36).slice(2)}`;
   const body = isMultipart ? encodeMultipart(siblings, boundary) : Buffer.from(encodeJson(siblings));
   const type = isMultipart ? `multipart/mixed; boundary=${boundary}` : 'application/json; charset=utf-8';
   headers.push('Vary', 'Accept', ...noCacheHeaders, 'Content-Type', type, 'Content-Length', body.length);
-  reply.send(300, headers, reply.method === 'HEAD' ? undefined : body);
+  exchange.send(300, headers, exchange.method === 'HEAD' ? undefined : body);
 }
 
 function encodeJson(siblings: readonly Sibling[]): string {

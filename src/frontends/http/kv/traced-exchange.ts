@@ -17,9 +17,9 @@ export function withTracing(exchange: KeyRequestContext, tracing: Tracing): KeyR
   });
   if (span === undefined) return exchange;
   const traceError =
-    (send: 'sendError' | 'refuse'): KeyRequestContext['refuse'] =>
+    (sendMethod: 'sendError' | 'refuse'): KeyRequestContext['refuse'] =>
     (error, extraHeaders) => {
-      exchange[send](error, extraHeaders);
+      exchange[sendMethod](error, extraHeaders);
       const { code, message } = error;
       const { status } = httpStatusOf(code);
       // By OpenTelemetry's conventions, only a 5xx status marks a server span as failed.

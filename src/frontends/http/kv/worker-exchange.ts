@@ -42,21 +42,21 @@ export function findWorkerForKeys(
 /** Forwards a request and relays the reply. Resolves to false if the worker has declined the request, which must then run here. */
 export async function tryForwardToWorker(
   { node }: NodeAccess,
-  reply: ForwardableRequest & Pick<KeyRequestContext, 'isDisconnected'>,
+  exchange: ForwardableRequest & Pick<KeyRequestContext, 'isDisconnected'>,
   {
     worker,
     target,
     body,
   }: { readonly worker: NodeId; readonly target: RequestTarget; readonly body: Uint8Array },
 ): Promise<boolean> {
-  if (node.workers === undefined || reply.isDisconnected) return false;
-  const content = encodeRequest(reply, target, body);
-  const answer = await node.workers.send(worker, {
+  if (node.workers === undefined || exchange.isDisconnected) return false;
+  const content = encodeRequest(exchange, target, body);
+  const outcome = await node.workers.send(worker, {
     service: httpService,
     content,
     updateCount: 1,
-    client: reply,
+    client: exchange,
   });
-  if (answer.kind !== 'declined') relayReply(reply, answer);
-  return answer.kind !== 'declined';
+  if (outcome.kind !== 'declined') relayReply(exchange, outcome);
+  return outcome.kind !== 'declined';
 }

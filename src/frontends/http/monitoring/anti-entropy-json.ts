@@ -17,7 +17,7 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     user === undefined || user.mayReadAll
       ? unreadable
       : unreadable.filter(({ key }) => key !== undefined && user.mayRead(key));
-  const total = (count: (replica: PeerSyncStatus) => number): number =>
+  const sumOverPeers = (count: (replica: PeerSyncStatus) => number): number =>
     peers.reduce((sum, replica) => sum + count(replica), 0);
   return {
     enabled: isEnabled,
@@ -31,8 +31,8 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     last_run_unix: Math.floor((lastSession?.atWallMs ?? 0) / 1_000),
     // Always 0, because there is no per-tick limit. All differing records are fetched, as fast as the client load allows.
     max_per_tick: 0,
-    total_errors: total((replica) => replica.errors),
-    total_pulled: total((replica) => replica.fetched),
+    total_errors: sumOverPeers((replica) => replica.errors),
+    total_pulled: sumOverPeers((replica) => replica.fetched),
     level: peers.every((replica) => replica.isEqual),
     evidence: {
       complete: authorityGap === undefined,

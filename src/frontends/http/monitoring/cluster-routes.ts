@@ -58,8 +58,8 @@ export function clusterRoutes({
   const localStats = (): MemberStats => getStats(node, recentLoad.stats);
   return [
     route('GET /debug/figures', 'monitor', () => json(localStats())),
-    route('GET /debug/cluster', 'monitor', async ({ reply }) => {
-      const { authorization } = reply.requestHeaders;
+    route('GET /debug/cluster', 'monitor', async ({ exchange }) => {
+      const { authorization } = exchange.requestHeaders;
       const authorizedClient = {
         ...peerClient,
         getStats: (id: NodeId) => peerClient.getStats(id, authorization),

@@ -413,8 +413,8 @@ function sumCounters({ node, componentCounters }: MetricsSources, ...names: read
 }
 
 function tombstoneFloorLagSeconds({ node, process }: MetricsSources): number | undefined {
-  const floorsMs = node.floor().partitions.map(({ floorMs }) => floorMs || process?.startedWallMs);
-  const knownFloorsMs = floorsMs.filter((floorMs) => floorMs !== undefined);
+  const tombstoneFloorsMs = node.floor().partitions.map(({ floorMs }) => floorMs || process?.startedWallMs);
+  const knownFloorsMs = tombstoneFloorsMs.filter((floorMs) => floorMs !== undefined);
   return knownFloorsMs.length === 0
     ? undefined
     : Math.max(0, node.wallNow() - Math.min(...knownFloorsMs)) / 1_000;

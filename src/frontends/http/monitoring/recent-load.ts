@@ -27,7 +27,7 @@ export function countOperations(node: Pick<StatusApi, 'counters'>): number {
 
 interface Totals {
   readonly atMs: number;
-  readonly operations: number;
+  readonly operationCount: number;
   /** The number of requests whose latency was measured. */
   readonly measuredCount: number;
   readonly sumMs: number;
@@ -49,13 +49,13 @@ export class RecentLoad {
   readonly #now: () => number;
   readonly #timer: NodeJS.Timeout;
   readonly #samples: { readonly requests: number; readonly latencyMs: number | null }[] = [];
-  #previous: Totals;
+  #previousTotals: Totals;
 
   /** Takes a sample every few seconds, until `stop`. `now` is a monotonic clock. */
   constructor(node: Pick<StatusApi, 'counters' | 'durations'>, now = () => performance.now()) {
     this.#node = node;
     this.#now = now;
-    this.#previous = this.#totals();
+    this.#previousTotals = this.#readTotals();
     this.#timer = setInterval(() => this.sample(), sampleIntervalMs);
     this.#timer.unref();
   }
@@ -65,12 +65,12 @@ export class RecentLoad {
   }
 
   sample(): void {
-    const [previous, totals] = [this.#previous, this.#totals()];
-    this.#previous = totals;
+    const [previous, totals] = [this.#previousTotals, this.#readTotals()];
+    this.#previousTotals = totals;
     const seconds = (totals.atMs - previous.atMs) / 1_000;
     const measuredCount = totals.measuredCount - previous.measuredCount;
     this.#samples.push({
-      requests: roundToPrecision((totals.operations - previous.operations) / seconds),
+      requests: roundToPrecision((totals.operationCount - previous.operationCount) / seconds),
       latencyMs:
         measuredCount === 0 ? null : roundToPrecision((totals.sumMs - previous.sumMs) / measuredCount),
     });
@@ -86,11 +86,11 @@ export class RecentLoad {
     };
   }
 
-  #totals(): Totals {
+  #readTotals(): Totals {
     const durations = Object.values(this.#node.durations).flatMap((outcomes) => Object.values(outcomes));
     return {
       atMs: this.#now(),
-      operations: countOperations(this.#node),
+      operationCount: countOperations(this.#node),
       measuredCount: durations.reduce((sum, { cumulativeCounts }) => sum + (cumulativeCounts.at(-1) ?? 0), 0),
       sumMs: durations.reduce((sum, { sumMs }) => sum + sumMs, 0),
     };

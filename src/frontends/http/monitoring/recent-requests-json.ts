@@ -16,7 +16,7 @@ import type { RequestsPage } from '../console/console-schemas.ts';
 const listedRequestsMax = 200;
 
 /** One node's recent requests. A request is listed only if the user may read its keys. */
-export function requestsPage(
+export function buildRequestsPage(
   node: NodeApi,
   { recent }: RequestHistory,
   user: User | undefined,
@@ -96,23 +96,23 @@ export function mergeRequestPages(pages: readonly RequestsPage[]): RequestsPage 
 }
 
 /** Warnings about a node's recent failed and slow requests, for `mini-dynamo status`. */
-export function requestWarnings(node: string, page: RequestsPage | undefined): readonly string[] {
+export function requestWarnings(nodeId: string, page: RequestsPage | undefined): readonly string[] {
   if (page === undefined) return [];
-  const { failed_last_minute: count, failed, slow } = page;
+  const { failed_last_minute: failedCount, failed, slow } = page;
   const [last] = failed;
   const slowest = slow.toSorted((left, right) => right.took_ms - left.took_ms)[0];
   const formatRequestCount = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
   return [
-    ...(count === 0 || last === undefined
+    ...(failedCount === 0 || last === undefined
       ? []
       : [
-          `${node}: ${formatRequestCount(count)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
+          `${nodeId}: ${formatRequestCount(failedCount)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
             `(${last.code}, ${last.cause}). ${last.outcome}.`,
         ]),
     ...(slowest === undefined
       ? []
       : [
-          `${node}: ${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
+          `${nodeId}: ${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
             `${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
         ]),
   ];

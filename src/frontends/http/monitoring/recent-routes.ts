@@ -16,7 +16,7 @@ import {
   type ActivityPage,
   type UserPage,
 } from '../console/console-schemas.ts';
-import { mergeRequestPages, requestsPage } from './recent-requests-json.ts';
+import { mergeRequestPages, buildRequestsPage } from './recent-requests-json.ts';
 import { parseQueryFields } from '../query-fields.ts';
 import { json, route, type Route } from '../route.ts';
 
@@ -41,9 +41,9 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
   }
 
   return [
-    route('GET /debug/requests', 'user', async ({ query, reply: { user, requestHeaders } }) => {
+    route('GET /debug/requests', 'user', async ({ query, exchange: { user, requestHeaders } }) => {
       const isLocalOnly = isLocalScope(parseQueryFields(query, ['of']).of);
-      const local = requestsPage(node, history, user);
+      const local = buildRequestsPage(node, history, user);
       if (isLocalOnly) return json(local);
       const pages = await fetchFromPeers(
         '/debug/requests?of=node',
@@ -52,8 +52,8 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
       );
       return json(mergeRequestPages([local, ...pages]));
     }),
-    route('GET /keys/activity', 'user', async ({ query, reply }) => {
-      const { user, requestHeaders, remoteAddress } = reply;
+    route('GET /keys/activity', 'user', async ({ query, exchange }) => {
+      const { user, requestHeaders, remoteAddress } = exchange;
       const fields = parseQueryFields(query, ['of', 'key', 'key_base64', 'window', 'name', 'changed']);
       const key = parseKeyQuery(fields);
       if (user?.mayRead(key) === false)
@@ -73,7 +73,7 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
       const pages = await fetchFromPeers(path, requestHeaders.authorization, activitySchema);
       return json({ ...mergeActivity([local, ...pages]), may_write: user?.mayWrite(key) !== false });
     }),
-    route('GET /user', 'user', ({ reply: { user } }) =>
+    route('GET /user', 'user', ({ exchange: { user } }) =>
       json({
         name: user?.name ?? null,
         admin: user?.isAdmin !== false,

@@ -61,7 +61,7 @@ export interface StatusOptions {
 export function statusRoutes(options: StatusOptions): readonly Route[] {
   const { node, paths, peerTls, clientTls, componentCounters, processStats } = options;
   return [
-    route('GET /health', 'none', ({ reply }) => healthResponse(node, reply.requestHeaders.accept)),
+    route('GET /health', 'none', ({ exchange }) => healthResponse(node, exchange.requestHeaders.accept)),
     route('GET /ready', 'none', ({ query }) => {
       const readiness =
         new URLSearchParams(query).get('keys') === 'most' ? readinessForMostKeys(node) : node.readiness();
@@ -85,8 +85,12 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     }),
     route('GET /debug/load', 'monitor', () => json(loadJson(node))),
     route('GET /debug/hints', 'monitor', () => json(hintsJson(node, paths))),
-    route('GET /debug/ae', 'monitor', ({ reply }) => json(antiEntropyJson(node.antiEntropy(), reply.user))),
-    route('GET /debug/floor', 'monitor', ({ reply }) => json(tombstoneFloorJson(node.floor(), reply.user))),
+    route('GET /debug/ae', 'monitor', ({ exchange }) =>
+      json(antiEntropyJson(node.antiEntropy(), exchange.user)),
+    ),
+    route('GET /debug/floor', 'monitor', ({ exchange }) =>
+      json(tombstoneFloorJson(node.floor(), exchange.user)),
+    ),
     route('GET /debug/persist', 'monitor', () =>
       json({
         ...persistenceJson(node.storage(), paths),

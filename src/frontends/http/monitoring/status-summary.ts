@@ -77,14 +77,17 @@ export function authoritativeCell(page: AntiEntropyPage | undefined): string {
 }
 
 /** Warns if hints cannot be delivered to a node that is up. */
-export function hintWarnings(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
+export function hintWarnings(
+  nodeId: string,
+  page: z.infer<typeof hintsSchema> | undefined,
+): readonly string[] {
   if (page === undefined || page.count === 0 || page.last_error === '') return [];
-  return [`${name}: ${page.last_error}`];
+  return [`${nodeId}: ${page.last_error}`];
 }
 
 /** Warns about each problem with anti-entropy or the tombstone floor. */
 export function repairWarnings(
-  name: string,
+  nodeId: string,
   antiEntropy: AntiEntropyPage | undefined,
   floor: FloorPage | undefined,
 ): readonly string[] {
@@ -93,7 +96,7 @@ export function repairWarnings(
     const { incomplete_partitions: count } = antiEntropy.evidence;
     const cause = antiEntropy.evidence.cause ?? 'unknown';
     warnings.push(
-      `${name}: may be missing acknowledged writes in ${formatPartitionCount(count)} until repair completes (${cause})`,
+      `${nodeId}: may be missing acknowledged writes in ${formatPartitionCount(count)} until repair completes (${cause})`,
     );
   }
   for (const replica of antiEntropy?.owners ?? []) {
@@ -109,13 +112,13 @@ export function repairWarnings(
         ? 'never compared'
         : `compared ${formatDuration(replica.last_compared_ms)} ago`;
     const error = replica.last_error === '' ? '' : `; ${replica.last_error}`;
-    warnings.push(`${name}: differs from ${replica.id}: ${lag}, ${lastCompared}${error}`);
+    warnings.push(`${nodeId}: differs from ${replica.id}: ${lag}, ${lastCompared}${error}`);
   }
   const { foreign: misplaced, unreadable } = antiEntropy ?? {};
   if (misplaced !== undefined && misplaced.last_error !== '' && misplaced.records + misplaced.hints > 0) {
     const backlogText = `${misplaced.records} records and ${misplaced.hints} hints`;
     warnings.push(
-      `${name}: ${backlogText} are waiting to be handed off to their new owners: ${misplaced.last_error}`,
+      `${nodeId}: ${backlogText} are waiting to be handed off to their new owners: ${misplaced.last_error}`,
     );
   }
   if (unreadable !== undefined && unreadable.count > 0) {
@@ -123,16 +126,16 @@ export function repairWarnings(
     const example = first?.key === undefined ? '' : `, such as ${JSON.stringify(first.key)}`;
     const count = unreadable.count === 1 ? '1 key' : `${unreadable.count} keys`;
     warnings.push(
-      `${name}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +
+      `${nodeId}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +
         'Overwrite or delete any keys that stay unreadable; /debug/ae lists them',
     );
   }
-  const reasons = new Map<string, number>();
+  const countByReason = new Map<string, number>();
   for (const { reason } of floor?.partitions ?? []) {
-    if (reason !== '') reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
+    if (reason !== '') countByReason.set(reason, (countByReason.get(reason) ?? 0) + 1);
   }
-  for (const [reason, count] of reasons) {
-    warnings.push(`${name}: the tombstone floor of ${formatPartitionCount(count)} is stalled: ${reason}`);
+  for (const [reason, count] of countByReason) {
+    warnings.push(`${nodeId}: the tombstone floor of ${formatPartitionCount(count)} is stalled: ${reason}`);
   }
   const [first, ...others] = floor?.blocking_keys ?? [];
   if (first !== undefined) {
@@ -141,9 +144,9 @@ export function repairWarnings(
       kind === 'repair'
         ? `the version of ${formatBlockingKey(first)} on ${peer} has been refused here`
         : `${kind === 'hint' ? 'a hint' : 'a record'} of ${formatBlockingKey(first)} could not be delivered to ${peer}`;
-    const more = others.length === 0 ? '' : `; /debug/floor lists ${others.length} more`;
+    const moreNote = others.length === 0 ? '' : `; /debug/floor lists ${others.length} more`;
     warnings.push(
-      `${name}: ${subject} for ${formatDuration(blockedMs)} (${code}), which holds back the tombstone floor${more}`,
+      `${nodeId}: ${subject} for ${formatDuration(blockedMs)} (${code}), which holds back the tombstone floor${moreNote}`,
     );
   }
   return warnings;
@@ -180,7 +183,7 @@ export function peerTlsCell(page: PeersPage | undefined): string {
 
 /** Warns about each peer or client certificate that has expired or expires soon. */
 export function certificateWarnings(
-  name: string,
+  nodeId: string,
   page: PeersPage | undefined,
   nowMs: number,
 ): readonly string[] {
@@ -191,7 +194,7 @@ export function certificateWarnings(
   return certificates.flatMap(({ audience, expiresMs = Infinity }) => {
     const remainingMs = expiresMs - nowMs;
     if (remainingMs > certificateWarningMs) return [];
-    const certificate = `${name}: its certificate for ${audience}, or its CA,`;
+    const certificate = `${nodeId}: its certificate for ${audience}, or its CA,`;
     if (remainingMs <= 0) return [`${certificate} has expired, so ${audience} refuse new connections`];
     return [`${certificate} expires in ${formatDuration(remainingMs)}: replace the certificate files`];
   });
@@ -207,12 +210,12 @@ export const loadSchema = z.object({
 export type LoadPage = z.infer<typeof loadSchema>;
 
 /** Warns if requests are queued for admission. */
-export function loadWarnings(name: string, page: LoadPage | undefined): readonly string[] {
+export function loadWarnings(nodeId: string, page: LoadPage | undefined): readonly string[] {
   if (page === undefined || page.queued === 0) return [];
-  const refused = page.refused_late + page.refused_full;
+  const refusedCount = page.refused_late + page.refused_full;
   return [
-    `${name}: ${page.queued} requests are queued, the oldest for ${Math.round(page.oldest_ms)} ms` +
-      `; the concurrency limit is ${page.limit}, and ${refused} requests have been refused since startup`,
+    `${nodeId}: ${page.queued} requests are queued, the oldest for ${Math.round(page.oldest_ms)} ms` +
+      `; the concurrency limit is ${page.limit}, and ${refusedCount} requests have been refused since startup`,
   ];
 }
 

@@ -76,18 +76,18 @@ function summarizeCopies({ level: isInSync, newest, nodes, hints }: WhyFields): 
 export function describeArrival(id: string, { arrived: arrival }: Pick<CopyFields, 'arrived'>): string {
   if (arrival === null) return 'unknown: it arrived before the last restart, or too long ago';
   const { path, from } = arrival;
-  const ago = `${formatDuration(arrival.ago_ms)} ago`;
+  const agoText = `${formatDuration(arrival.ago_ms)} ago`;
   const isLocal = from === id;
   switch (path) {
     case 'write':
-      return isLocal ? `client write coordinated here, ${ago}` : `client write from ${from}, ${ago}`;
+      return isLocal ? `client write coordinated here, ${agoText}` : `client write from ${from}, ${agoText}`;
     case 'read':
-      return `read repair by ${isLocal ? 'this node' : from}, ${ago}`;
+      return `read repair by ${isLocal ? 'this node' : from}, ${agoText}`;
     case 'handoff':
-      return `handed over by ${from}, ${ago}`;
+      return `handed over by ${from}, ${agoText}`;
     case 'anti-entropy':
-      return `fetched from ${from} by anti-entropy, ${ago}`;
+      return `fetched from ${from} by anti-entropy, ${agoText}`;
     default:
-      return `${path} at ${from}, ${ago}`;
+      return `${path} at ${from}, ${agoText}`;
   }
 }

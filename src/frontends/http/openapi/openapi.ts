@@ -176,15 +176,15 @@ function buildResponses(
  * Adds the error schema to a health probe's 503 response. A 503 has either the probe's usual body or, if the request was refused, an error
  * body.
  */
-function withErrorSchema(types: MediaTypes, error: object): MediaTypes {
+function withErrorSchema(types: MediaTypes, errorRef: object): MediaTypes {
   const { 'application/json': jsonMedia } = types;
-  const schema = jsonMedia === undefined ? error : { anyOf: [jsonMedia.schema, error] };
+  const schema = jsonMedia === undefined ? errorRef : { anyOf: [jsonMedia.schema, errorRef] };
   return { ...types, 'application/json': { schema }, 'text/plain': { schema: { type: 'string' } } };
 }
 
 /** Derives the `operationId` from a route name. For example, `GET /redis/*` becomes `getRedisWords`. */
-function toOperationId(route: string): string {
-  const [method = '', path = ''] = route.replace('*', 'words').split(' ');
+function toOperationId(routeName: string): string {
+  const [method = '', path = ''] = routeName.replace('*', 'words').split(' ');
   const words = path.split(/\W+/).filter((word) => word !== '');
   return [method.toLowerCase(), ...words.map((word) => word.slice(0, 1).toUpperCase() + word.slice(1))].join(
     '',

@@ -40,7 +40,7 @@ import {
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 
 /** A measure of replication lag; null until the region has reported it. */
-const lagValue = z.number().nullable();
+const lagSchema = z.number().nullable();
 const regionsSchema = z.object({
   here: z.string().nullable(),
   home: z.string().nullable(),
@@ -52,10 +52,10 @@ const regionsSchema = z.object({
       silent_ms: z.number().nullable(),
       problem: z.string(),
       has_all: z.boolean(),
-      behind_ms: lagValue,
-      behind_partitions: lagValue,
-      lag_ms: lagValue,
-      lag_partitions: lagValue,
+      behind_ms: lagSchema,
+      behind_partitions: lagSchema,
+      lag_ms: lagSchema,
+      lag_partitions: lagSchema,
       clock_ahead_ms: z.number(),
     }),
   ),

@@ -32,13 +32,13 @@ const binaryType = 'application/octet-stream';
 const anyMediaType = [binaryType, '*/*'];
 const eventStreamType = 'text/event-stream';
 /** A diagnostic response, whose fields may change. */
-const diagnosticJson = z.looseObject({});
-const key = z.object({ key: optionalString, key_base64: optionalString });
+const diagnosticSchema = z.looseObject({});
+const keyQuerySchema = z.object({ key: optionalString, key_base64: optionalString });
 const nodeScopeParameter = { of: z.literal('node').optional().describe('return only the data of this node') };
-const result = z.object({ result: z.unknown() });
-const resultsSchema = z.array(z.union([result, z.object({ error: z.string() })]));
+const resultSchema = z.object({ result: z.unknown() });
+const resultsSchema = z.array(z.union([resultSchema, z.object({ error: z.string() })]));
 
-const siblings = z.object({
+const siblingsSchema = z.object({
   siblings: z.array(
     z.object({
       value: optionalString,
@@ -58,7 +58,7 @@ const writeParameters = {
   mode: z.enum(['strict', 'sloppy']).optional(),
   timeout: optionalInt.describe('the request timeout in milliseconds'),
 };
-const conditionalHeaders = z.object({
+const conditionsSchema = z.object({
   'If-Match': optionalString.describe('write only if the key has this ETag; * matches any existing value'),
   'If-None-Match': optionalString.describe('set to * to write only if the key does not exist'),
   'X-Causal-Context': optionalString.describe(
@@ -99,7 +99,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
         206: { description: 'A part of a large collection.', response: anyMediaType },
         300: {
           description: 'The key has several concurrent values (siblings).',
-          response: [siblings, 'multipart/mixed'],
+          response: [siblingsSchema, 'multipart/mixed'],
         },
         304: { description: 'The key still has this version.' },
       },
@@ -111,14 +111,14 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
         ttl: optionalInt.describe('time to live in milliseconds'),
         expires_at: optionalInt.describe('when the value expires, in milliseconds since 1970'),
       }),
-      headers: conditionalHeaders,
+      headers: conditionsSchema,
       body: binaryType,
       status: 204,
     },
     delete: {
       summary: 'Deletes a key. Succeeds even if the key does not exist.',
       query: z.object(writeParameters),
-      headers: conditionalHeaders,
+      headers: conditionsSchema,
       status: 204,
     },
     post: {
@@ -129,7 +129,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
         ttl: optionalInt,
         timeout: writeParameters.timeout,
       }),
-      headers: conditionalHeaders,
+      headers: conditionsSchema,
       response: z.unknown().meta({ type: 'integer', format: 'int64' }),
       otherResponses: {
         204: {
@@ -141,7 +141,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
 };
 
 export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription>>> = {
-  'GET /openapi.json': { summary: 'This document.', response: diagnosticJson },
+  'GET /openapi.json': { summary: 'This document.', response: diagnosticSchema },
   'GET /openapi': { summary: 'This document as an HTML page.', response: 'text/html' },
   'GET /health': {
     summary: 'Whether this node is healthy.',
@@ -167,7 +167,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'POST /keys': {
     summary: 'Updates several keys in one transaction, if all conditions hold.',
-    headers: conditionalHeaders.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
+    headers: conditionsSchema.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
     status: 204,
   },
   'GET /keys/tree': {
@@ -182,7 +182,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'POST /keys/about': { summary: 'The types of keys, and when they expire.' },
   'GET /keys/activity': {
     summary: 'The recent writers of a key, and the users viewing it in the web console.',
-    query: key.extend({
+    query: keyQuerySchema.extend({
       ...nodeScopeParameter,
       window: optionalString.describe('distinguishes browser windows of the same user'),
       changed: z.enum(['yes', 'no']).optional().describe('whether this viewer has unsaved changes'),
@@ -214,24 +214,27 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
     query: z.object({ channel: optionalString, pattern: optionalString }),
     response: eventStreamType,
   },
-  'POST /redis': { summary: 'Runs a Redis command, in the format used by @upstash/redis.', response: result },
+  'POST /redis': {
+    summary: 'Runs a Redis command, in the format used by @upstash/redis.',
+    response: resultSchema,
+  },
   'POST /redis/pipeline': { summary: 'Runs several Redis commands.', response: resultsSchema },
   'POST /redis/multi-exec': {
     summary: 'Runs several Redis commands in one transaction.',
     response: resultsSchema,
   },
-  'GET /redis/*': { summary: 'Runs the Redis command in the path.', response: result },
+  'GET /redis/*': { summary: 'Runs the Redis command in the path.', response: resultSchema },
   'POST /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last argument.',
     body: binaryType,
     isBodyOptional: true,
-    response: result,
+    response: resultSchema,
   },
   'PUT /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last argument.',
     body: binaryType,
     isBodyOptional: true,
-    response: result,
+    response: resultSchema,
   },
   'GET /redis/subscribe/*': {
     summary: 'Subscribes to channels, in the format used by @upstash/redis.',
@@ -274,16 +277,19 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
   'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
   'POST /internal/get': { summary: 'This node’s local copy of a key.' },
-  'POST /internal/put': { summary: 'Merges a record into this node’s store.', response: diagnosticJson },
+  'POST /internal/put': { summary: 'Merges a record into this node’s store.', response: diagnosticSchema },
   'POST /internal/keys': {
     summary: 'Lists this node’s local keys and their versions, one page at a time.',
-    response: diagnosticJson,
+    response: diagnosticSchema,
   },
   'GET /debug/why': {
     summary: 'Each node’s copy of a key, and how that copy arrived.',
-    query: key,
+    query: keyQuerySchema,
   },
-  'GET /debug/ring': { summary: 'The partitions per node, and the replicas of a given key.', query: key },
+  'GET /debug/ring': {
+    summary: 'The partitions per node, and the replicas of a given key.',
+    query: keyQuerySchema,
+  },
   'GET /debug/load': { summary: 'Running and queued requests.' },
   'GET /debug/hints': { summary: 'Hints that this node stores for other nodes.' },
   'GET /debug/ae': { summary: 'Anti-entropy status: differences between replicas.' },
